@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
+import json
 import os
 import secrets
 from collections.abc import Callable, Generator, Iterator
@@ -17,8 +19,12 @@ from tests.guard import sitecustomize  # noqa: F401 - importing it is what it ta
 from tests.nowhere import NO_IDENTITY
 from tests.servers import RunningServer
 
-settings.register_profile("default", deadline=None, max_examples=100, suppress_health_check=[HealthCheck.too_slow])
-settings.register_profile("nightly", parent=settings.get_profile("default"), max_examples=2_000)
+# Every run draws the same examples. Only --hypothesis-seed changes them, which tests/groups.py passes with these profiles.
+settings.register_profile(
+    "default", deadline=None, max_examples=100, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
+)
+settings.register_profile("random", parent=settings.get_profile("default"), derandomize=False)
+settings.register_profile("nightly", parent=settings.get_profile("random"), max_examples=2_000)
 settings.load_profile(os.environ.get("BLEEPSTORE_TEST_PROFILE", "default"))
 
 # Where these say "CI", pytest shows whole differences, and takes hours for that of two large bodies.
@@ -32,7 +38,6 @@ StartServer = Callable[..., RunningServer]
 
 STARTED = pytest.StashKey[list[RunningServer]]()  # the servers that a test has started
 LOG_LINES, LOG_LINE_MAX = 20, 400  # of each server, in the report of a failed test
-NEVER = 2**31 - 1  # the highest threshold that the garbage collector takes
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -81,13 +86,30 @@ def start_server(request: pytest.FixtureRequest, tmp_path: Any) -> Iterator[Star
 
 
 @pytest.fixture(scope="session")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    """One server with two workers that the session's tests share: use bucket names of your own, and leave it running."""
-    shared = RunningServer(tmp_path_factory.mktemp("server") / "data", workers=2)
-    try:
-        yield shared.start()
-    finally:
-        shared.kill9()
+def shared_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StartServer]:
+    """Like `start_server`, but all tests that give the same arguments get the same server, which saves a second each.
+
+    Use bucket names of your own, and leave it running.
+    """
+    running: dict[str, RunningServer] = {}
+
+    def share(*args: str, **fields: Any) -> RunningServer:
+        configuration = json.dumps([args, fields], sort_keys=True)
+        if configuration not in running:
+            running[configuration] = RunningServer(tmp_path_factory.mktemp("server") / "data", args=args, **fields)
+            running[configuration].start()
+        return running[configuration]
+
+    with contextlib.ExitStack() as stack:
+        yield share
+        for server in running.values():
+            stack.callback(server.kill9)
+
+
+@pytest.fixture(scope="session")
+def server(shared_server: StartServer) -> RunningServer:
+    """The shared server with the default settings and two workers."""
+    return shared_server(workers=2)
 
 
 @pytest.fixture(scope="session")
@@ -137,23 +159,9 @@ def pytest_configure(config: Any) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Keep the garbage collector away from modules and collected tests: a walk through them stops a test for a second."""
+    """Keep the garbage collector away from modules and collected tests: each walk through them costs a second."""
     gc.collect()
     gc.freeze()
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_call() -> Generator[None, None, None]:
-    """Put full garbage collections off until the test has ended.
-
-    One stops all threads of the test's process for up to a second, and a test that measures time would blame the server.
-    """
-    thresholds = gc.get_threshold()
-    gc.set_threshold(*thresholds[:2], NEVER)
-    try:
-        return (yield)
-    finally:
-        gc.set_threshold(*thresholds)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -30,7 +30,7 @@ ENGINE_TIMEOUT_S = 280.0  # for an answer where the metadata are in a database: 
 ACCESS_KEY = "test-access-key"
 SECRET_KEY = "test-secret-key-0123456789"
 # All that a server has of the tests' environment. The last lets the whole suite run without the short way.
-PASSED_ON = ("PATH", "HOME", "LANG", "TMPDIR", "BLEEPSTORE_SERVER_SHORT_WAY")
+PASSED_ON = ("PATH", "HOME", "LANG", "TMPDIR", "PYTHONHASHSEED", "BLEEPSTORE_SERVER_SHORT_WAY")
 STORAGE_PREFIX = "BLEEPSTORE_STORAGE_"
 METADATA_PREFIX = "BLEEPSTORE_METADATA_"
 # Further variables, of which each server gets a value of its own: a function's, of the server's name (tests/engines.py).

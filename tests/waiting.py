@@ -1,21 +1,56 @@
-"""Waiting for another process or thread, where a test has no clock to pass."""
+"""The only ways in which a test may use the real clock. None of them can fail because the machine is slow or busy."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import TypeVar
 
-PATIENCE_S = 20.0  # for what happens at once on an idle machine
+# For something that takes a moment on an idle machine. It ends a test that hangs, and is no bound on speed.
+PATIENCE_S = 60.0
+NEVER_S = 3_600  # a timeout that must not fire during a test
 POLL_S = 0.02
+
+T = TypeVar("T")
+
+
+def wait_until(condition: Callable[[], T | None], what: str, timeout_s: float = PATIENCE_S) -> T:
+    """Return the first true value of `condition`. `what` completes the failure's message "gave up waiting for …"."""
+    for _ in attempts(timeout_s):
+        if found := condition():
+            return found
+    raise AssertionError(f"gave up waiting for {what}")
 
 
 def eventually(condition: Callable[[], object], timeout_s: float = PATIENCE_S) -> bool:
-    """Return whether the condition comes to hold in time. Give `timeout_s` if the time matters to the test."""
+    """Return whether the condition comes to hold. Use it in an `assert`."""
+    return any(condition() for _ in attempts(timeout_s))
+
+
+def attempts(timeout_s: float = PATIENCE_S, pause_s: float = POLL_S) -> Iterator[None]:
+    """Pace a polling loop. The last attempt begins after the deadline, so a stalled test still looks once more."""
     until_s = time.monotonic() + timeout_s
     while True:
-        is_late = time.monotonic() > until_s  # read first, so that the last attempt begins after the deadline
-        if condition():
-            return True
+        is_late = time.monotonic() > until_s
+        yield
         if is_late:
-            return False
-        time.sleep(POLL_S)
+            return
+        time.sleep(pause_s)
+
+
+def let_pass(seconds: float) -> None:
+    """Let at least this much time pass: until something has expired, or to pace a load.
+
+    The test must still pass if it is a minute more. Never use it to give another process time to do something.
+    """
+    time.sleep(seconds)
+
+
+@contextmanager
+def takes_at_least(seconds: float) -> Iterator[None]:
+    """Assert that a timeout does not fire early. Start its timer inside the block."""
+    began_s = time.monotonic()
+    yield
+    took_s = time.monotonic() - began_s
+    assert took_s >= seconds, f"it ended after {took_s:.3f} s, before {seconds} s had passed"
