@@ -8,8 +8,8 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from tests.cost import slowness
-from tests.reliability.standstill import longest_wait
+from tests.limits.cost import slowness
+from tests.limits.standstill import longest_wait
 from tests.servers import RunningServer
 from tests.signing import STREAMING_UNSIGNED_TRAILER, UNSIGNED, Draft, Keys, sign
 

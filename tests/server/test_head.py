@@ -10,7 +10,7 @@ from hypothesis import given, strategies as st
 from bleepstore.domain.errors import S3Error
 from bleepstore.server.head import RequestHead, check_arriving, parse_head, refused_request
 from bleepstore.server.limits import WireLimits
-from tests.cost import cost_s
+from tests.limits.cost import cost_s
 
 LIMITS = WireLimits()
 HEAD = (

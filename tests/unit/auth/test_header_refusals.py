@@ -26,7 +26,7 @@ from bleepstore.domain.errors import (
     SignatureDoesNotMatch,
 )
 from bleepstore.domain.principals import ANONYMOUS, Principal
-from tests.cost import cost_s
+from tests.limits.cost import cost_s
 from tests.unit.auth.examples import (
     CREDENTIAL,
     EMPTY_SHA256,

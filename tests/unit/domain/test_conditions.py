@@ -15,7 +15,7 @@ from bleepstore.domain.conditions import (
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import InvalidArgument, NotModified, PreconditionFailed
 from bleepstore.domain.types import Condition
-from tests.cost import cost_s
+from tests.limits.cost import cost_s
 
 ETAG = "9b2cf535f27731c974343645a3985328"
 MODIFIED_MS = 1_771_761_600_500

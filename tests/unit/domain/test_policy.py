@@ -20,7 +20,7 @@ from bleepstore.domain.policy_reading import POLICY_MAX_BYTES, load, parse
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.s3.rule import Level
 from bleepstore.s3.views import BLUEPRINTS
-from tests.cost import cost_s
+from tests.limits.cost import cost_s
 
 ALICE = Principal("a" * 64, "alice", "key-of-alice")
 BOB = Principal("b" * 64, "bob", "key-of-bob")

@@ -7,7 +7,7 @@ from hypothesis import given, strategies as st
 
 from bleepstore.domain.errors import InvalidArgument, InvalidRange
 from bleepstore.domain.ranges import ByteRange, parse_copy_source_range, parse_range
-from tests.cost import cost_s
+from tests.limits.cost import cost_s
 
 
 @pytest.mark.parametrize(

@@ -26,7 +26,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.types import Versioning
 from bleepstore.s3 import xml
 from bleepstore.s3.xml import BucketConfiguration, CompletePart, DeleteItem, tree
-from tests.cost import cost_s
+from tests.limits.cost import cost_s
 
 NS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 XSI = 'xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"'

@@ -29,7 +29,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.s3 import xml
 from bleepstore.s3.xml.text import TOGETHER_MAX_BYTES, escape, key_text, key_texts, url_encoded
-from tests.cost import cost_s
+from tests.limits.cost import cost_s
 
 NOON_MS = 1_771_761_600_000
 ETAG = "9b2cf535f27731c974343645a3985328"
