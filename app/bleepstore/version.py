@@ -1,3 +1,3 @@
-"""The version of this package. Packaging, `bleepstore version`, metrics, traces and health checks read it here."""
+"""The version of this package. After a change, `make version` copies it into the chart, the schemas and the manual."""
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"

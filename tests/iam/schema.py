@@ -12,6 +12,7 @@ import botocore.session
 import yaml
 
 from bleepstore.iam.actions import ACTIONS
+from bleepstore.version import __version__
 
 PATHS = {name: Path(__file__).parents[2] / "schemas" / f"{name}-api.openapi.yaml" for name in ("iam", "sts")}
 HEAD = """\
@@ -91,7 +92,7 @@ def document(service: str) -> str:
         "openapi": "3.1.0",
         "info": {
             "title": f"BleepStore {service.upper()} API",
-            "version": "0.1.0",
+            "version": __version__,
             "description": SUBJECTS[service] + DESCRIPTION,
         },
         "servers": [{"url": "/"}],

@@ -16,6 +16,7 @@ from bleepstore.config import all_settings, load_config
 from bleepstore.config.files import absolute
 from bleepstore.metadata.sql.connections import open_writer
 from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.version import __version__
 
 ROOT = Path(__file__).parents[2]
 
@@ -33,10 +34,9 @@ def no_settings_around(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name)
 
 
-def test_the_version_is_printed() -> None:
-    code, out, _ = run("version")
-    assert code == 0
-    assert out.startswith("bleepstore 0.")
+@pytest.mark.parametrize("asked", ["version", "--version"])
+def test_the_version_is_printed(asked: str) -> None:
+    assert run(asked) == (0, f"bleepstore {__version__}\n", "")
 
 
 def test_a_wrong_setting_ends_with_code_2_and_one_line() -> None:

@@ -16,9 +16,12 @@ from bleepstore.cli import backup, exchange
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation
 from bleepstore.config import ConfigError, all_settings, load_with_places, minio
 from bleepstore.settings import Setting, nearest
+from bleepstore.version import __version__
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
+
+VERSION_LINE = f"bleepstore {__version__}"
 
 # Settings that have a short flag in addition to the one with their full name.
 SHORT_FLAGS = {
@@ -192,6 +195,7 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
     settings, of_servers = _settings_parser(), _settings_parser(SHORT_FLAGS)
     # A new setting could change the meaning of an abbreviated flag, hence allow_abbrev=False everywhere.
     parser = argparse.ArgumentParser("bleepstore", description="An S3-compatible object store.", allow_abbrev=False)
+    parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
     commands = parser.add_subparsers(metavar="COMMAND", required=True)
 
     def add(name: str, command: Command, text: str, to: _Commands = commands, prefix: str = "") -> _Parser:
@@ -285,7 +289,9 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
     shells = commands.add_parser("completion", help="Print a script that completes commands.", allow_abbrev=False)
     shells.add_argument("shell", choices=("bash", "zsh", "tcsh"), help="the shell that will read it")
     shells.set_defaults(prints=_completion)
-    commands.add_parser("version", help="Print the version.", allow_abbrev=False).set_defaults(prints=_version)
+    commands.add_parser("version", help="Print the version.", allow_abbrev=False).set_defaults(
+        prints=lambda _: VERSION_LINE
+    )
     return parser
 
 
@@ -372,12 +378,6 @@ def _credentials(config: Config, user_name: str) -> tuple[str, str]:
             return user.access_key, user.secret_key
     names = ", ".join(["root", *(user.name for user in config.auth.users)])
     raise ConfigError(f"--user: there is no user {user_name}; there are {names}")
-
-
-def _version(_: argparse.Namespace) -> str:
-    from bleepstore.version import __version__
-
-    return f"bleepstore {__version__}"
 
 
 def _completion(options: argparse.Namespace) -> str:
