@@ -19,15 +19,9 @@ export UV_NATIVE_TLS := true
 # Further arguments: make run ARGS="--port 9001", make test ARGS="-k listing"
 ARGS ?=
 
-# Tests run in two processes for each processor, because many wait for servers and disks; JOBS=0 runs them in one, for a debugger.
-# Those of a file stay together.
-JOBS ?= $(shell expr $$(nproc) \* 2)
-PYTEST := $(BIN)/python -m pytest -n $(JOBS) --maxprocesses 4 --dist loadfile --no-loadscope-reorder
-
-# What `make test-backends` runs on: back ends of tests/storages.py, engines for the metadata of tests/engines.py such as
-# metadata-redis, or one of each. Engines of one process, metadata-local and metadata-rocksdb, are mostly left to tests/contract,
-# and so are dynamodb, firestore and cosmos: their emulators take an hour.
-BACKENDS ?= local memory sqlite aws aws-moto+metadata-postgres gcp+metadata-raft azure+metadata-redis
+# tests/groups.py runs the tests. JOBS is the number of processes (0 for a debugger), and SEED repeats a run with random examples.
+# GROUPS chooses groups of `make test-full`, and BACKENDS the back ends and engines of `make test-backends`.
+RUN_GROUPS = exec $(BIN)/python -m tests.groups $(if $(JOBS),--jobs $(JOBS)) $(if $(SEED),--seed $(SEED))
 
 .PHONY: help
 help: ## Say what can be made
@@ -38,32 +32,38 @@ run: $(BIN)/bleepstore ## Start the server on 127.0.0.1:9000 with its data in ./
 	@exec $(BIN)/bleepstore serve $(ARGS)
 
 .PHONY: test
-test: $(VENV)/.dev ## Run the test suite
-	@exec $(PYTEST) $(ARGS)
+test: $(VENV)/.test ## Run the tests that need nothing but Python
+	@$(RUN_GROUPS) quick -- $(ARGS)
+
+.PHONY: test-full
+test-full: $(VENV)/.dev ## Run all tests, with every engine, back end and client, or some groups: GROUPS="clients helm"
+	@PYTHON="$(PYTHON)" sh tests/install-components.sh || echo "Tests that need what was not installed will fail."
+	@export BLEEPSTORE_REQUIRE_COMPONENTS="$${BLEEPSTORE_REQUIRE_COMPONENTS:-1}"; $(RUN_GROUPS) $(GROUPS) -- $(ARGS)
+
+.PHONY: test-endpoint
+test-endpoint: $(VENV)/.test ## Run the tests of S3 against the server at BLEEPSTORE_ENDPOINT
+	@if [ -z "$${BLEEPSTORE_ENDPOINT:-}" ]; then echo "Set BLEEPSTORE_ENDPOINT and the keys: see tests/README.md." >&2; exit 1; fi
+	@$(RUN_GROUPS) endpoint -- $(ARGS)
 
 .PHONY: test-long-way
-test-long-way: $(VENV)/.dev ## Run what the S3 interface promises once more, with server.short_way off
-	@BLEEPSTORE_SERVER_SHORT_WAY=false exec $(BIN)/python -m pytest tests/s3 $(ARGS)
+test-long-way: $(VENV)/.dev ## Run the tests of S3 with server.short_way off
+	@$(RUN_GROUPS) long-way -- $(ARGS)
 
 .PHONY: test-backends
-test-backends: $(VENV)/.dev ## Run what the S3 interface promises on each storage back end and metadata engine: BACKENDS="aws metadata-redis"
-	@$(MAKE) --no-print-directory --jobs "$$(nproc)" --output-sync $(BACKENDS:%=test-on-%)
-
-test-on-%: STORAGE = $(filter-out metadata-%,$(subst +, ,$*))
-test-on-%: METADATA = $(patsubst metadata-%,%,$(filter metadata-%,$(subst +, ,$*)))
-test-on-%:
-	@echo "== $*"; $(if $(STORAGE),BLEEPSTORE_TEST_STORAGE=$(STORAGE)) $(if $(METADATA),BLEEPSTORE_TEST_METADATA=$(METADATA)) \
-		$(BIN)/python -m pytest -q --durations 0 --durations-min 30 -m "not nightly$(if $(STORAGE), and not any_storage\
-		)$(if $(METADATA), and not needs_sqlite)$(if $(filter local rocksdb,$(METADATA)), and not beside_the_server)" \
-		tests/s3 $(if $(STORAGE),tests/clients/test_boto3.py tests/clients/test_boto3_transfers.py) $(ARGS)
+test-backends: $(VENV)/.dev ## Run the tests of S3 on each storage back end, or on some: BACKENDS="aws metadata-redis"
+	@$(RUN_GROUPS) $(if $(BACKENDS),$(BACKENDS:%=on-%),backends) -- $(ARGS)
 
 .PHONY: test-image
 test-image: $(VENV)/.dev ## Build the container image and run it, with the engine that DOCKER_HOST leads to
-	@exec $(BIN)/python -m pytest -m image --timeout 1500 tests/image $(ARGS)
+	@$(RUN_GROUPS) image -- $(ARGS)
 
 .PHONY: test-nightly
-test-nightly: $(VENV)/.dev ## Run the test suite with its long tests, and property tests with more examples
-	@BLEEPSTORE_TEST_PROFILE=nightly exec $(PYTEST) -m "not image" --timeout 14400 $(ARGS)
+test-nightly: $(VENV)/.dev ## Run the tests that take hours, and property tests with more examples
+	@$(RUN_GROUPS) nightly -- $(ARGS)
+
+.PHONY: bench-limits
+bench-limits: $(VENV)/.dev ## Measure every bound on time, rate, memory and size; leave the machine idle
+	@$(RUN_GROUPS) limits -- $(ARGS)
 
 .PHONY: check
 check: $(VENV)/.dev ## Lint, check the format and the types
@@ -101,9 +101,14 @@ chart: $(VENV)/.dev ## Write what the Helm chart has from elsewhere: its README'
 	@exec $(BIN)/python -m helm.generate $(ARGS)
 
 .PHONY: test-deps
-test-deps: ## Install the programs that the client tests need (Debian; as root)
+test-deps: ## Install the programs that make test-full needs (Debian; as root)
 	@PYTHON="$(PYTHON)" sh tests/install-components.sh
-	@sh tests/build-components.sh
+
+.PHONY: version
+version: ## Copy the version in app/bleepstore/version.py into the chart, the schemas and the manual
+	@number=$$(sed -n 's/^__version__ = "\(.*\)"$$/\1/p' app/bleepstore/version.py); \
+	sed -E -i 's/((version|appVersion): "?|bleepstore[-:])[0-9]+\.[0-9]+\.[0-9]+/\1'"$$number/g" \
+		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/install.md schemas/*.openapi.yaml
 
 .PHONY: lock
 lock: ## Choose the packages' versions anew
@@ -115,6 +120,9 @@ lock: ## Choose the packages' versions anew
 	@uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
 		--custom-compile-command "make lock" --constraint requirements-dev.lock --extra all \
 		--output-file requirements-image.lock pyproject.toml
+	@uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url \
+		--custom-compile-command "make lock" --constraint requirements-dev.lock --extra test \
+		--output-file requirements-test.lock pyproject.toml
 
 .PHONY: sbom
 sbom: $(VENV)/.run ## Write sbom.json, the bill of materials (CycloneDX) of the image's Python packages
@@ -122,7 +130,7 @@ sbom: $(VENV)/.run ## Write sbom.json, the bill of materials (CycloneDX) of the 
 
 .PHONY: clean
 clean: ## Remove the environment and what tools left; ./data stays
-	@rm -rf $(VENV) .pytest_cache .mypy_cache .ruff_cache .hypothesis build dist tests/clients/node_modules
+	@rm -rf $(VENV) .venv-test .pytest_cache .mypy_cache .ruff_cache .hypothesis build dist tests/clients/node_modules
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 # -- The environment ---------------------------------------------------------------------------------------------------
@@ -138,21 +146,27 @@ $(VENV)/.run: requirements.lock | $(VENV)/bin/python
 
 # The command itself, which runs this checkout's code. As an installed package it also takes its extras: .venv/bin/pip install
 # 'bleepstore[aws]'.
-$(BIN)/bleepstore: requirements.lock | $(VENV)/.run
+$(BIN)/bleepstore: requirements.lock app/bleepstore/version.py | $(VENV)/.run
 	@if [ -n "$(UV)" ]; then $(UV) pip install --quiet --python $(BIN)/python --no-deps --editable .; \
 	else $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --editable .; fi
 	@touch $@
 
-# The development set holds the server's, at the same versions.
-$(VENV)/.dev: requirements-dev.lock | $(VENV)/bin/python
-	@echo "Installing what the tests need …"
-	$(call install,requirements-dev.lock)
+# Each set holds the one before it, at the same versions.
+$(VENV)/.test: requirements-test.lock | $(VENV)/bin/python
+	@echo "Installing what make test needs …"
+	$(call install,requirements-test.lock)
 	@touch $(VENV)/.run $@
 
+$(VENV)/.dev: requirements-dev.lock | $(VENV)/bin/python
+	@echo "Installing what development needs …"
+	$(call install,requirements-dev.lock)
+	@touch $(VENV)/.run $(VENV)/.test $@
+
+# The installers are not quiet, so that a first run shows its progress.
 define install
 @if [ -n "$(UV)" ]; then \
-	$(UV) pip install --quiet --python $(BIN)/python --require-hashes -r $(1); \
+	$(UV) pip install --python $(BIN)/python --require-hashes -r $(1); \
 else \
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --require-hashes -r $(1); \
+	$(BIN)/python -m pip install --disable-pip-version-check --no-deps --require-hashes -r $(1); \
 fi
 endef

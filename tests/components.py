@@ -9,6 +9,7 @@ import importlib
 import os
 import shutil
 import subprocess
+from functools import cache
 from pathlib import Path
 from types import ModuleType
 from typing import NoReturn
@@ -16,75 +17,59 @@ from typing import NoReturn
 import pytest
 
 MISSING = "component missing: "  # begins the reason of every such skip; the closing summary counts them
+PYTHON_ONLY = "BLEEPSTORE_TEST_PYTHON_ONLY"  # set by `make test`, which has to pass on a machine that has nothing else
 NODE_MAJOR_MIN = 20  # what the AWS SDK asks for
-AWS_CLI = Path(__file__).parent.parent / ".tools" / "aws-cli" / "bin" / "aws"
-PROMETHEUS = Path(__file__).parent.parent / ".tools" / "prometheus" / "usr" / "bin"
-NGINX = Path(__file__).parent.parent / ".tools" / "nginx" / "usr" / "sbin" / "nginx"
-AZURITE = Path(__file__).parent.parent / ".tools" / "azurite" / "node_modules" / ".bin" / "azurite-blob"
-MC = Path(__file__).parent.parent / ".tools" / "mc"
-FAKE_GCS = Path(__file__).parent.parent / ".tools" / "fake-gcs-server"
-_TOOLS = Path(__file__).parent.parent / ".tools"
-# Debian does not put PostgreSQL's programs on the PATH.
-DATABASES = (
-    *sorted(Path("/usr/lib/postgresql").glob("*/bin"), reverse=True),
-    _TOOLS / "databases" / "bin",
-    _TOOLS / "redis",
-    _TOOLS / "rqlite",
-)
-VAULT = _TOOLS / "vault" / "bin" / "vault"
-HELMS = {major: Path(__file__).parent.parent / ".tools" / f"helm{major}" / "helm" for major in (3, 4)}
+TOOLS = Path(__file__).parent.parent / ".tools"  # filled by install-components.sh
 NODE_MODULES = Path(__file__).parent / "clients" / "node_modules"
+WITH_CONDA = "make test-deps, with micromamba"
+WITH_GO = "make test-deps, with Go 1.21 or newer"
 
 # Commands whose Debian package has another name.
-_PACKAGES = {"aws": "awscli", "node": "nodejs", "ip": "iproute2"}
+_PACKAGES = {"aws": "awscli", "node": "nodejs", "ip": "iproute2", "promtool": "prometheus"}
+# Debian keeps these programs off the PATH.
+_SYSTEM_FOLDERS = ("/usr/sbin", *sorted(Path("/usr/lib/postgresql").glob("*/bin"), reverse=True))
 
 
-def require(command: str) -> str:
-    """The path of a program."""
-    path = shutil.which(command)
-    if path is None:
-        _missing(command, f"make test-deps, or the package {_PACKAGES.get(command, command)} of your distribution")
-    return path
+def require(command: str, folder: str = "", how: str = "") -> str:
+    """The path of a program: the pinned one in `folder` of .tools (by default COMMAND/bin), or else the machine's."""
+    package = _PACKAGES.get(command, command)
+    return _find(command, folder) or _missing(
+        command, how or f"make test-deps, or the package {package} of your distribution"
+    )
 
 
 def require_aws_cli() -> str:
-    """The AWS CLI: the one that BLEEPSTORE_TEST_AWS names, that of `make test-deps`, or the first on the PATH."""
-    named = os.environ.get("BLEEPSTORE_TEST_AWS")
-    if named:
-        return named
-    return str(AWS_CLI) if AWS_CLI.is_file() else require("aws")
+    """The AWS CLI, unless BLEEPSTORE_TEST_AWS names another one."""
+    return os.environ.get("BLEEPSTORE_TEST_AWS") or require("aws")
 
 
 def require_database(program: str) -> str:
-    """A program of PostgreSQL, Redis or rqlite: the machine's, or that of `make test-deps`."""
-    places = os.pathsep.join([os.environ.get("PATH", ""), *map(str, DATABASES)])
-    return shutil.which(program, path=places) or require(program)
+    """A program of PostgreSQL, Redis or rqlite."""
+    if program == "rqlited":
+        return require(program, "rqlite/bin", WITH_GO)
+    if program == "redis-server":
+        return require(program, "redis/bin")
+    return require(program, "postgres/bin", WITH_CONDA)
 
 
 def require_nginx() -> str:
-    """The machine's, which is not on everybody's PATH, or that of `make test-deps`."""
-    found = shutil.which("nginx", path=f"{os.environ.get('PATH', '')}{os.pathsep}/usr/sbin")
-    return found or (str(NGINX) if NGINX.is_file() else require("nginx"))
+    return require("nginx", "nginx/usr/sbin")
 
 
 def require_azurite() -> str:
-    """The emulator of Azure's blobs, of `make test-deps`. It needs Node.js."""
+    """The emulator of Azure's blobs. It needs Node.js."""
     require("node")
-    if not AZURITE.is_file():
-        _missing("azurite", "make test-deps")
-    return str(AZURITE)
+    return require("azurite-blob", "azurite/node_modules/.bin", "make test-deps")
 
 
 def require_fake_gcs() -> str:
-    """The emulator of Google's storage, of `make test-deps`, or the first on the PATH."""
-    path = str(FAKE_GCS) if FAKE_GCS.is_file() else shutil.which("fake-gcs-server")
-    if path is None:
-        _missing("fake-gcs-server", "make test-deps, with Go 1.21 or newer")
-    return path
+    """The emulator of Google's storage."""
+    return require("fake-gcs-server", how=WITH_GO)
 
 
 def require_firestore() -> str:
-    """The emulator's archive, of Google's Debian package google-cloud-cli-firestore-emulator. Other machines skip it."""
+    """The emulator's archive. `make test-deps` cannot install it, so its absence is always a skip."""
+    _refuse_in_make_test("firestore")
     places = Path("/usr/lib/google-cloud-sdk").glob("platform/cloud-firestore-emulator/*.jar")
     path = next(places, None)
     if path is None:
@@ -93,46 +78,35 @@ def require_firestore() -> str:
 
 
 def require_vault() -> str:
-    """Vault's server, of `make test-deps` where there is micromamba, or Vault's or OpenBao's on the PATH."""
-    path = str(VAULT) if VAULT.is_file() else shutil.which("vault") or shutil.which("bao")
-    if path is None:
-        pytest.skip(f"{MISSING}vault. Get it from its makers")
-    return path
+    """The server of Vault or OpenBao."""
+    return _find("vault") or _find("bao") or _missing("vault", WITH_CONDA)
 
 
 def require_mc() -> str:
-    """MinIO's client, of `make test-deps`. Not the one on the PATH, which is mostly Midnight Commander."""
-    if not MC.is_file():
-        _missing("mc", "make test-deps, with Go 1.21 or newer")
-    return str(MC)
+    """MinIO's client. Not the `mc` on the PATH, which is mostly Midnight Commander."""
+    path = _find("mc")
+    return path if path and Path(path).is_relative_to(TOOLS) else _missing("mc", WITH_CONDA)
 
 
 def require_helm(major: int) -> str:
-    """Helm 3 or 4, of `make test-deps`, or the first on the PATH that is of this major version."""
-    if HELMS[major].is_file():
-        return str(HELMS[major])
-    path = shutil.which("helm")
-    asked = [path or "true", "version", "--template", "{{.Version}}"]
-    if path is None or not subprocess.run(asked, capture_output=True, text=True).stdout.startswith(f"v{major}."):
-        _missing(f"helm {major}", "make test-deps, with Go 1.21 or newer")
-    return path
+    """Helm 3 or 4."""
+    path = _find("helm", f"helm{major}/bin")
+    return path if path and _helm_version(path).startswith(f"v{major}.") else _missing(f"helm {major}", WITH_CONDA)
+
+
+def require_opentofu() -> tuple[str, Path]:
+    """OpenTofu, and the folder that serves it as a `filesystem_mirror` with the AWS provider."""
+    program, mirror = require("tofu", "opentofu/bin", WITH_CONDA), TOOLS / "opentofu" / "plugins"
+    return (program, mirror) if mirror.is_dir() else _missing("terraform-provider-aws", WITH_CONDA)
 
 
 def require_prometheus() -> str:
-    """Prometheus' server, of `make test-deps`, or the first on the PATH."""
-    return _of_prometheus("prometheus")
+    return require("prometheus", "prometheus/usr/bin")
 
 
 def require_promtool() -> str:
-    """As `require_prometheus`, the program that checks rules, metrics and configurations."""
-    return _of_prometheus("promtool")
-
-
-def _of_prometheus(program: str) -> str:
-    path = str(PROMETHEUS / program) if (PROMETHEUS / program).is_file() else shutil.which(program)
-    if path is None:
-        _missing(program, "make test-deps, or the package prometheus of your distribution")
-    return path
+    """The program that checks Prometheus' rules, metrics and configurations."""
+    return require("promtool", "prometheus/usr/bin")
 
 
 def require_python(module: str, package: str | None = None) -> ModuleType:
@@ -140,7 +114,7 @@ def require_python(module: str, package: str | None = None) -> ModuleType:
     try:
         return importlib.import_module(module)
     except ImportError:
-        _missing(package or module, f"make test, which makes its own environment, or pip install {package or module}")
+        _missing(package or module, f"make test-full, which installs it, or pip install {package or module}")
 
 
 def require_node_module(name: str) -> Path:
@@ -166,6 +140,7 @@ def require_engine() -> str:
 
 def require_root() -> None:
     """For what only root may do: mounts, namespaces."""
+    _refuse_in_make_test("root")
     if os.geteuid() != 0:
         _missing("root", "run the tests as root")
 
@@ -177,7 +152,25 @@ def require_path(path: str, how: str) -> Path:
     return Path(path)
 
 
+def _find(command: str, folder: str = "") -> str | None:
+    _refuse_in_make_test(command)
+    places = [TOOLS / (folder or f"{command}/bin"), os.environ.get("PATH", ""), *_SYSTEM_FOLDERS]
+    return shutil.which(command, path=os.pathsep.join(map(str, places)))
+
+
+@cache
+def _helm_version(path: str) -> str:
+    return subprocess.run([path, "version", "--template", "{{.Version}}"], capture_output=True, text=True).stdout
+
+
+def _refuse_in_make_test(name: str) -> None:
+    """Fail even where the component is there, so that the mistake shows on the machine of the test's author."""
+    if os.environ.get(PYTHON_ONLY) == "1":
+        pytest.fail(f"this test needs {name}, which `make test` does not have: mark it `full`", pytrace=False)
+
+
 def _missing(name: str, how: str) -> NoReturn:
+    _refuse_in_make_test(name)
     if os.environ.get("BLEEPSTORE_REQUIRE_COMPONENTS") == "1":
         pytest.fail(
             f"{MISSING}{name}; BLEEPSTORE_REQUIRE_COMPONENTS=1 forbids the skip. Get it by: {how}", pytrace=False

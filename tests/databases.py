@@ -7,9 +7,9 @@ import json
 import os
 import shutil
 import signal
+import stat
 import subprocess
 import tempfile
-import time
 import urllib.request
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
@@ -17,10 +17,11 @@ from pathlib import Path
 from typing import Any, Self
 
 from tests.components import require_database, require_python
-from tests.emulators import START_TIMEOUT_S, wait_for
+from tests.emulators import wait_for
 from tests.ports import free_port
 from tests.process_tree import tree
 from tests.servers import METADATA_PREFIX
+from tests.waiting import PATIENCE_S, attempts, wait_until
 
 NOBODY = 65534
 
@@ -79,6 +80,14 @@ class Database(ABC):
     @abstractmethod
     def launch(self, args: Sequence[str]) -> subprocess.Popen[bytes]: ...
 
+    @abstractmethod
+    def dump(self) -> bytes:
+        """Return all its data, in the form that its own backup tool gives."""
+
+    @abstractmethod
+    def load(self, dump: bytes) -> None:
+        """Fill it from a dump. It has to be running and empty."""
+
     def remove(self) -> None:  # noqa: B027 - most have nothing there
         """Delete what is not in `folder`."""
 
@@ -88,6 +97,7 @@ class Redis(Database):
 
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
+        self._snapshot = folder / "dump.rdb"
         self._command = [
             require_database("redis-server"), "--bind", "127.0.0.1", "--port", str(self.port), "--dir", str(folder),
             "--save", "", "--appendonly", "yes", "--appendfsync", "always",
@@ -98,43 +108,63 @@ class Redis(Database):
     def start(self, *args: str) -> None:
         """It listens before it has loaded its data."""
         super().start(*args)
-        redis, until_s = require_python(self.package), time.monotonic() + START_TIMEOUT_S
-        while time.monotonic() < until_s:
+        redis = require_python(self.package)
+        for _ in attempts():
             with contextlib.suppress(redis.ConnectionError), redis.Redis.from_url(self.url) as client:
                 client.ping()
                 return
-            time.sleep(0.02)
         raise AssertionError("Redis does not answer")
 
     def launch(self, args: Sequence[str]) -> subprocess.Popen[bytes]:
         return _quietly([*self._command, *args])
 
+    def dump(self) -> bytes:
+        with require_python(self.package).Redis.from_url(self.url) as client:
+            client.save()
+        return self._snapshot.read_bytes()
+
+    def load(self, dump: bytes) -> None:
+        """Redis reads a snapshot only at its start, and only if it has no append-only file."""
+        self.kill9()
+        self._snapshot.write_bytes(dump)
+        self.start("--appendonly", "no")
+        with require_python(self.package).Redis.from_url(self.url) as client:
+            client.config_set("appendonly", "yes")
+            wait_until(lambda: not client.info()["aof_rewrite_in_progress"], "Redis to write its append-only file")
+
 
 class Postgres(Database):
-    """As root it runs as nobody, for it refuses root. Nobody may not read a test's folder, so its data are elsewhere."""
+    """PostgreSQL refuses to run as root, so root runs it as the user `nobody`.
+
+    That user cannot enter a test's folder, so the data are elsewhere. If it cannot enter the checkout, so are the programs.
+    """
 
     package = "psycopg"
 
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
+        self._programs = Path(require_database("postgres")).parent
         self._folder = Path(tempfile.mkdtemp(prefix="postgres-"))
         self._user = NOBODY if os.getuid() == 0 else None
         if self._user is not None:
             os.chown(self._folder, self._user, -1)
+            if not all(parent.stat().st_mode & stat.S_IXOTH for parent in self._programs.parents):
+                self._programs = (
+                    shutil.copytree(self._programs.parent, self._folder / "programs", symlinks=True) / "bin"
+                )
         self.url = f"postgresql://test@127.0.0.1:{self.port}/postgres"
         self.environ = {f"{METADATA_PREFIX}ENGINE": "postgres", f"{METADATA_PREFIX}POSTGRES_URL": self.url}
         self._run("initdb", "--auth", "trust", "--username", "test", "--encoding", "UTF8", "--no-sync").wait()
 
     def start(self, *args: str) -> None:
         """It ends at once while a process that was killed still holds its memory. Later it listens before it accepts anybody."""
-        psycopg, until_s = require_python(self.package), time.monotonic() + START_TIMEOUT_S
-        while time.monotonic() < until_s:
+        psycopg = require_python(self.package)
+        for _ in attempts():
             if self._process is None or self._process.poll() is not None:
                 with contextlib.suppress(AssertionError):
                     super().start(*args)
             with contextlib.suppress(psycopg.OperationalError), psycopg.connect(self.url):
                 return
-            time.sleep(0.1)
         raise AssertionError("PostgreSQL does not answer")
 
     def launch(self, args: Sequence[str]) -> subprocess.Popen[bytes]:
@@ -142,11 +172,18 @@ class Postgres(Database):
         places = [f"port={self.port}", "listen_addresses=127.0.0.1", f"unix_socket_directories={self._folder}"]
         return self._run("postgres", *[flag for setting in (*places, *args) for flag in ("-c", setting)])
 
+    def dump(self) -> bytes:
+        return subprocess.check_output([self._programs / "pg_dump", "--no-owner", self.url])
+
+    def load(self, dump: bytes) -> None:
+        command = [self._programs / "psql", "--no-psqlrc", "--quiet", "--set", "ON_ERROR_STOP=1", self.url]
+        subprocess.check_output(command, input=dump)
+
     def remove(self) -> None:
         shutil.rmtree(self._folder)
 
     def _run(self, program: str, *args: str) -> subprocess.Popen[bytes]:
-        command = [require_database(program), "-D", str(self._folder / "data"), *args]
+        command = [str(self._programs / program), "-D", str(self._folder / "data"), *args]
         return _quietly(command, cwd=self._folder, user=self._user)
 
 
@@ -171,6 +208,14 @@ class Rqlite(Database):
 
     def launch(self, args: Sequence[str]) -> subprocess.Popen[bytes]:
         return _quietly([*self._command, *args])
+
+    def dump(self) -> bytes:
+        with urllib.request.urlopen(f"{self.url}/db/backup", timeout=PATIENCE_S) as answer:
+            return bytes(answer.read())
+
+    def load(self, dump: bytes) -> None:
+        request = urllib.request.Request(f"{self.url}/db/load", dump, {"Content-Type": "application/octet-stream"})
+        urllib.request.urlopen(request, timeout=PATIENCE_S).close()
 
 
 class RqliteCluster:
@@ -197,24 +242,20 @@ class RqliteCluster:
 
     def leader(self) -> Rqlite:
         """The node that leads, as any other says."""
-        until_s = time.monotonic() + START_TIMEOUT_S
-        while time.monotonic() < until_s:
+        for _ in attempts():
             for url in self.urls:
                 with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/nodes?ver=2", timeout=2) as answer:
                     for found in json.load(answer)["nodes"]:
                         if found.get("leader"):
                             return next(node for node in self.nodes if node.name == found["id"])
-            time.sleep(0.05)
         raise AssertionError("there is no leader")
 
 
 def wait_for_leader(url: str) -> None:
     """Wait until this node of rqlite knows who leads."""
-    until_s = time.monotonic() + START_TIMEOUT_S
-    while time.monotonic() < until_s:
+    for _ in attempts():
         with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/readyz", timeout=2):
             return
-        time.sleep(0.05)  # the other side of a process boundary: there is no clock to pass
     raise AssertionError(f"{url} has no leader")
 
 

@@ -7,7 +7,6 @@ import secrets
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -21,8 +20,8 @@ from tests.components import (
 )
 from tests.ports import free_port
 from tests.servers import ROOT
+from tests.waiting import PATIENCE_S, attempts, wait_until
 
-START_TIMEOUT_S = 30.0
 AZURITE_ACCOUNT = "devstoreaccount1"
 # Everybody's: Azurite's documentation has it.
 AZURITE_KEY = "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw=="
@@ -98,17 +97,16 @@ def vault() -> Iterator[tuple[str, str]]:
     port, token = free_port(), secrets.token_hex(16)
     command = [program, "server", "-dev", f"-dev-listen-address=127.0.0.1:{port}", f"-dev-root-token-id={token}"]
     with running([*command, "-dev-no-store-token"], port):
-        address, begin = f"http://127.0.0.1:{port}", time.monotonic()
-        while not requests.get(f"{address}/v1/auth/token/lookup-self", headers={"X-Vault-Token": token}, timeout=10).ok:
-            assert time.monotonic() - begin < START_TIMEOUT_S, "Vault does not know its root token"
-            time.sleep(0.05)  # the port is open before the store is
+        address, headers = f"http://127.0.0.1:{port}", {"X-Vault-Token": token}
+        lookup = f"{address}/v1/auth/token/lookup-self"  # the port is open before the store is
+        wait_until(lambda: requests.get(lookup, headers=headers, timeout=PATIENCE_S).ok, "Vault to know its root token")
         yield address, token
 
 
 def create_gcs_bucket(endpoint: str, name: str) -> None:
     """That it is there already is fine."""
     requests = require_python("requests")
-    requests.post(f"{endpoint}/storage/v1/b", json={"name": name}, timeout=10)
+    requests.post(f"{endpoint}/storage/v1/b", json={"name": name}, timeout=PATIENCE_S)
 
 
 def create_azure_container(endpoint: str, name: str) -> None:
@@ -146,9 +144,9 @@ def running(command: list[str], port: int) -> Iterator[None]:
 
 
 def wait_for(process: subprocess.Popen[bytes], program: str, port: int) -> None:
-    begin = time.monotonic()
-    while time.monotonic() - begin < START_TIMEOUT_S and process.poll() is None:
-        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 1):
+    for _ in attempts():
+        if process.poll() is not None:
+            break
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), PATIENCE_S):
             return
-        time.sleep(0.05)  # the other side of a process boundary: there is no clock to pass
     raise AssertionError(f"{program} does not answer (exit code {process.poll()})")

@@ -1,106 +1,151 @@
 #!/bin/sh
-# Installs the programs that tests run against the server, or the server against them: Debian packages that are missing,
-# the npm packages of tests/clients, the emulator of Azure's storage, and Prometheus. build-components.sh builds the others. Run
-# again it does nothing. Without it those tests are skipped, and the closing summary counts them.
+# Installs the programs that tests need, at pinned versions: sh tests/install-components.sh [NAME…]. Without names it
+# installs all of them. What is there already stays. Debian's packages need root; all else goes into .tools.
 set -eu
 cd "$(dirname "$0")/.."
 
-# program package
-wanted="
-chromium chromium
-docker-compose docker-compose
-go golang-go
-node nodejs
-npm npm
-openssl openssl
-rclone rclone
-redis-check-rdb redis-tools
-restic restic
-s3cmd s3cmd
-s3fs s3fs
-strace strace
-wrk wrk
-"
+ALL="strace openssl curl postgres rqlite redis aws mc rclone helm opentofu vault node azurite fake-gcs-server
+     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk"
 
-missing=$(echo "$wanted" | while read -r program package; do
-  if [ -n "$program" ] && ! command -v "$program" >/dev/null 2>&1; then echo "$package"; fi
-done)
+install() {
+  case $1 in
+    chromium | curl | docker-compose | openssl | restic | s3cmd | s3fs | strace | wrk) debian "$1" "$1" ;;
+    aws) aws_cli ;;
+    azurite) npm_packages tests/azurite .tools/azurite ;;
+    fake-gcs-server) go_program fake-gcs-server install github.com/fsouza/fake-gcs-server@v1.55.1 ;;
+    helm) conda helm3 kubernetes-helm=3.19.0; conda helm4 kubernetes-helm=4.2.0 ;;
+    mc) conda mc minio-client=2025.08.13.08.35.41 ;;
+    nginx) unpacked nginx usr/sbin/nginx ;;
+    node) npm_packages tests/clients tests/clients ;;
+    opentofu) conda opentofu opentofu=1.11.5 terraform-provider-aws=6.46.0 ;;
+    postgres) conda postgres postgresql=17.10 ;;
+    prometheus) unpacked prometheus usr/bin/prometheus ;; # with promtool
+    rclone) conda rclone rclone=1.73.3 ;;
+    redis) redis ;;
+    rqlite) rqlite ;;
+    vault) conda vault vault=1.21 ;;
+    *) fail "there is no component '$1'. There are: $(echo $ALL)" ;;
+  esac
+}
 
-if [ -n "$missing" ]; then
-  # shellcheck disable=SC2086  # a list of words
-  set -- $missing
-  if ! command -v apt-get >/dev/null 2>&1; then
-    echo "install these with your package manager: $*" >&2
-    exit 1
-  fi
-  if [ "$(id -u)" -ne 0 ]; then
-    echo "installing $* needs root: sudo make test-deps" >&2
-    exit 1
-  fi
+fail() {
+  echo "$0: $1" >&2
+  exit 1
+}
+
+has() { command -v "$1" >/dev/null 2>&1; }
+
+# debian PROGRAM PACKAGE: installs the package unless the program is on the PATH.
+debian() {
+  if has "$1"; then return; fi
+  has apt-get || fail "install $2 with your package manager"
+  [ "$(id -u)" -eq 0 ] || fail "installing $2 needs root: sudo make test-deps"
+  echo "Installing $2"
+  apt install -y --no-install-recommends "$2"
+}
+
+# apt ARGUMENT…: runs apt-get. If that fails, its lists of packages may be missing or old.
+apt() {
   export DEBIAN_FRONTEND=noninteractive
-  apt-get update -q
-  apt-get install -q -y --no-install-recommends "$@"
-fi
+  apt-get -qq "$@" >/dev/null 2>&1 || { apt-get -qq update && apt-get -qq "$@" >/dev/null; }
+}
 
-# unpacked NAME PROGRAM: unpacks a Debian package into .tools, where its program is on neither PATH. Installed, nginx and
-# prometheus would each start a server.
+# unpacked PACKAGE PROGRAM: unpacks a Debian package into .tools. Installing it would start a server.
 unpacked() {
-  if command -v "$1" >/dev/null 2>&1 || [ -x "/$2" ] || [ -x ".tools/$1/$2" ]; then
-    return
-  fi
-  if ! command -v apt-get >/dev/null 2>&1; then
-    echo "install $1 with your package manager" >&2
-    exit 1
-  fi
-  if [ "$(id -u)" -eq 0 ]; then
-    apt-get update -q
-  fi
+  if has "$1" || [ -x "/$2" ] || [ -x ".tools/$1/$2" ]; then return; fi
+  has apt-get || fail "install $1 with your package manager"
+  echo "Unpacking $1"
   rm -rf ".tools/$1"
   mkdir -p ".tools/$1"
-  (cd ".tools/$1" && apt-get download -q "$1" && dpkg-deb --extract "$1"_*.deb . && rm "$1"_*.deb)
+  (cd ".tools/$1" && apt download "$1" && dpkg-deb --extract "$1"_*.deb . && rm "$1"_*.deb)
 }
-unpacked nginx usr/sbin/nginx
-unpacked prometheus usr/bin/prometheus # with promtool
 
-# Debian's redis-server would start one too. Its program is that of redis-tools, under another name.
-if ! command -v redis-server >/dev/null 2>&1 && [ ! -x .tools/redis/redis-server ]; then
-  mkdir -p .tools/redis
-  ln -sf "$(command -v redis-check-rdb)" .tools/redis/redis-server
-fi
+# is_current NAME WHAT: whether .tools/NAME was installed to the end, and from WHAT. If not, its remains are removed.
+is_current() {
+  if [ "$(cat ".tools/$1/.installed" 2>/dev/null)" = "$2" ]; then return; fi
+  echo "Installing $1"
+  rm -rf ".tools/$1"
+  return 1
+}
 
-# conda NAME PROGRAM PACKAGE: installs a package of conda-forge into .tools/NAME, unless the program is there.
+installed() { echo "$2" >".tools/$1/.installed"; }
+
+# conda NAME PACKAGE…: installs packages of conda-forge into .tools/NAME.
 conda() {
-  if [ -x ".tools/$1/bin/$2" ]; then return; fi
-  if command -v micromamba >/dev/null 2>&1; then
-    micromamba create --quiet --yes --prefix ".tools/$1" --channel conda-forge "$3"
-  else
-    echo "$2 is not there, nor micromamba to get it. Tests that need it will be skipped: install it yourself." >&2
+  name=$1
+  shift
+  if ! has micromamba; then
+    echo "$name was not installed: that takes micromamba. Without it on the PATH, its tests are skipped." >&2
+  elif ! is_current "$name" "$*"; then
+    micromamba create --quiet --yes --prefix "$PWD/.tools/$name" --override-channels --channel conda-forge "$@" >/dev/null ||
+      fail "could not install $*"
+    installed "$name" "$*"
   fi
 }
-# Debian's package of PostgreSQL would start a server as well, and it has none of Vault.
-if ! ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1; then conda databases postgres 'postgresql=17'; fi
-conda vault vault 'vault=1.21'
 
-# The AWS CLI of today, in an environment of its own: it pins a botocore of its own. With awscrt it has every checksum.
-aws_cli=.tools/aws-cli
-if [ ! -x "$aws_cli/bin/aws" ]; then
-  "${PYTHON:-python3}" -m venv "$aws_cli"
-  "$aws_cli/bin/python" -m pip install --quiet --disable-pip-version-check 'awscli==1.46.3' 'botocore[crt]'
-fi
+# Debian's package redis-server would start a server. Its program is that of redis-tools, under another name.
+redis() {
+  if has redis-server; then return; fi
+  debian redis-check-rdb redis-tools
+  mkdir -p .tools/redis/bin
+  ln -sf "$(command -v redis-check-rdb)" .tools/redis/bin/redis-server
+}
 
-# Installed once for a lock file: what was installed lies beside it.
-clients=tests/clients
-if ! cmp -s "$clients/package-lock.json" "$clients/node_modules/.installed-lock.json"; then
-  (cd "$clients" && npm ci --no-audit --no-fund --loglevel=error)
-  cp "$clients/package-lock.json" "$clients/node_modules/.installed-lock.json"
-fi
+# The AWS CLI pins its own botocore, so it gets its own environment. With awscrt it has every checksum.
+aws_cli() {
+  version=awscli==1.46.3
+  if is_current aws "$version"; then return; fi
+  "${PYTHON:-python3}" -m venv .tools/aws
+  .tools/aws/bin/python -m pip install --quiet --disable-pip-version-check "$version" 'botocore[crt]'
+  installed aws "$version"
+}
 
-# Azurite, with a lock of its own.
-azurite=.tools/azurite
-if ! cmp -s tests/azurite/package-lock.json "$azurite/installed-lock.json"; then
-  rm -rf "$azurite"
-  mkdir -p "$azurite"
-  cp tests/azurite/package.json tests/azurite/package-lock.json "$azurite/"
-  (cd "$azurite" && npm ci --no-audit --no-fund --loglevel=error)
-  cp "$azurite/package-lock.json" "$azurite/installed-lock.json"
-fi
+# npm_packages FROM TO: installs what FROM/package-lock.json names into TO/node_modules.
+npm_packages() {
+  if cmp -s "$1/package-lock.json" "$2/node_modules/.installed-lock.json"; then return; fi
+  debian node nodejs
+  debian npm npm
+  echo "Installing the npm packages of $1"
+  if [ "$1" != "$2" ]; then mkdir -p "$2" && cp "$1/package.json" "$1/package-lock.json" "$2/"; fi
+  (cd "$2" && npm ci --no-audit --no-fund --loglevel=error)
+  cp "$1/package-lock.json" "$2/node_modules/.installed-lock.json"
+}
+
+# rqlite replaces two modules, so it can only be built inside a module that does the same.
+rqlite() {
+  debian gcc build-essential
+  go_program rqlite -C tests/rqlite install github.com/rqlite/rqlite/v8/cmd/rqlited
+}
+
+# go_program NAME ARGUMENT…: builds a program that no package has into .tools/NAME/bin. Go 1.21 and later fetch the release
+# of Go that a module asks for.
+go_program() {
+  program=$1
+  shift
+  source="$* $(cksum "tests/$program/go.mod" 2>/dev/null || true)"
+  if is_current "$program" "$source"; then return; fi
+  go=go
+  if [ -z "$(go env GOTOOLCHAIN 2>/dev/null)" ]; then
+    conda go go-nocgo=1.26
+    go=$PWD/.tools/go/bin/go
+  fi
+  if ! has "$go"; then
+    echo "$program was not built: that takes Go 1.21 or newer. Its tests are skipped." >&2
+    return
+  fi
+  # Nobody debugs these programs, and the compiler may take more memory: both save time.
+  GOFLAGS="${GOFLAGS:-} -gcflags=all=-dwarf=false -ldflags=-w" GOGC=400 CC=gcc CGO_ENABLED=1 CGO_CFLAGS=-O1 \
+    GOBIN="$PWD/.tools/$program/bin" "$go" "$@"
+  installed "$program" "$source"
+}
+
+mkdir -p .tools
+# shellcheck disable=SC2086  # a list of words
+[ $# -gt 0 ] || set -- $ALL
+# One failure does not keep the others from being installed. In a list with ||, the subshell would ignore set -e.
+status=0
+for component in "$@"; do
+  (install "$component") &
+  wait $! || status=1
+done
+exit $status

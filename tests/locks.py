@@ -13,7 +13,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).parent.parent
-NAMES = ("requirements.lock", "requirements-dev.lock", "requirements-image.lock")
+NAMES = ("requirements.lock", "requirements-test.lock", "requirements-dev.lock", "requirements-image.lock")
 
 
 class Pin(NamedTuple):
@@ -64,11 +64,12 @@ def wanted_by(lock: str) -> list[Requirement]:
     extras = project["optional-dependencies"]
     further = {
         "requirements.lock": (),
-        "requirements-dev.lock": ("dev",),
+        "requirements-test.lock": ("test",),
+        "requirements-dev.lock": ("test", "dev"),
         "requirements-image.lock": ("aws", "gcp", "azure", "traces"),
     }
     texts = project["dependencies"] + [text for extra in further[lock] for text in extras[extra]]
-    return [Requirement(text) for text in texts]
+    return [Requirement(text) for text in texts if not text.startswith("bleepstore[")]
 
 
 def _is_asked(requirement: Requirement, extra: str) -> bool:

@@ -21,11 +21,11 @@ from typing import Any
 from tests.log_scan import leaks, secrets_in
 from tests.nowhere import NO_IDENTITY, NO_WAY_OUT
 from tests.ports import free_port
+from tests.waiting import PATIENCE_S, attempts
 
 ROOT = Path(__file__).parent.parent
 GUARD = ROOT / "tests" / "guard"
-START_TIMEOUT_S = 20.0
-STOP_TIMEOUT_S = 40.0
+STOP_TIMEOUT_S = 30 + PATIENCE_S  # a server gives its requests 30 s to end
 ENGINE_TIMEOUT_S = 280.0  # for an answer where the metadata are in a database: an archive takes a thousand commits
 ACCESS_KEY = "test-access-key"
 SECRET_KEY = "test-secret-key-0123456789"
@@ -117,16 +117,15 @@ class RunningServer:
             self.wait_until_ready()
         return self
 
-    def wait_until_ready(self, timeout_s: float = START_TIMEOUT_S) -> None:
-        begin = time.monotonic()
-        while time.monotonic() - begin < timeout_s:
+    def wait_until_ready(self, timeout_s: float = PATIENCE_S) -> None:
+        began_s = time.monotonic()  # noqa: TID251 - benchmarks read `started_s`
+        for _ in attempts(timeout_s, pause_s=0.01):
             if self.process is None or self.process.poll() is not None:
                 break
             # The first worker answers before the master has begun the others.
             if self._answers() and len(self.worker_pids()) >= self.workers:
-                self.started_s = time.monotonic() - begin
+                self.started_s = time.monotonic() - began_s  # noqa: TID251
                 return
-            time.sleep(0.01)  # the other side of a process boundary: there is no clock to pass
         raise ServerDied(f"no answer from {self.endpoint}:\n{self.log()[-8000:]}")
 
     def worker_pids(self) -> list[int]:
@@ -216,11 +215,10 @@ def _boto_session() -> Any:
 
 def _wait_for_port(host: str, port: int) -> None:
     """Orphans of a killed master end a moment after it."""
-    for _ in range(500):
+    for _ in attempts(pause_s=0.01):
         with socket.socket() as probe:
             if probe.connect_ex((host, port)) != 0:
                 return
-        time.sleep(0.01)
     raise ServerDied(f"somebody still listens on {host}:{port}")
 
 

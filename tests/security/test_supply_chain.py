@@ -61,6 +61,7 @@ def test_a_bill_of_materials_lists_every_package_of_the_image() -> None:
     assert needed == pinned, "something needs each package"
 
 
+@pytest.mark.full
 def test_no_locked_package_has_a_known_vulnerability() -> None:
     """S-30. Seen to fail: see the next test."""
     source = os.environ.get(ADVISORIES)

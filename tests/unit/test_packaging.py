@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -69,7 +70,10 @@ def test_nothing_but_the_package_is_in_the_wheel(installed: Path) -> None:
     assert not list(installed.rglob("test_*.py"))
 
 
-@pytest.mark.parametrize("name", locks.NAMES)
+# The check reads the installed packages, and `make test` installs only those of the first two files.
+@pytest.mark.parametrize(
+    "name", [*locks.NAMES[:2], *(pytest.param(name, marks=pytest.mark.ci) for name in locks.NAMES[2:])]
+)
 def test_a_lock_file_is_complete_without_dependency_resolution(name: str) -> None:
     """`make` installs it with `--no-deps`: pip 23 refuses some complete lock files when it resolves dependencies.
 
@@ -83,6 +87,25 @@ def test_a_lock_file_is_complete_without_dependency_resolution(name: str) -> Non
 
 
 def test_make_installs_without_dependency_resolution() -> None:
-    assert (
-        "pip install --quiet --disable-pip-version-check --no-deps --require-hashes" in (ROOT / "Makefile").read_text()
+    assert "pip install --disable-pip-version-check --no-deps --require-hashes" in (ROOT / "Makefile").read_text()
+
+
+def test_make_test_installs_a_part_of_the_development_set() -> None:
+    """Both sets go into one environment, so they have to agree on versions."""
+    test, dev = (
+        {(pin.name, pin.version) for pin in locks.pins((ROOT / name).read_text())} for name in locks.NAMES[1:3]
     )
+    assert test < dev
+    assert not {name for name, _ in test} & {"locust", "matplotlib", "moto", "playwright"}
+
+
+def test_the_chart_the_schemas_and_the_manual_have_this_version() -> None:
+    paths = [*ROOT.glob("schemas/*.openapi.yaml"), *ROOT.glob("helm/bleepstore/*.*"), *ROOT.glob("docs/*.md")]
+    stated = re.compile(r'(?:\bversion: |appVersion: "|bleepstore[-:])(\d+\.\d+\.\d+)')
+    found = {(path.name, number) for path in paths for number in stated.findall(path.read_text())}
+    assert {each for each in found if each[1] != __version__} == set(), "make version"
+    assert {"Chart.yaml", "s3-api.openapi.yaml", "install.md"} <= {name for name, _ in found}
+
+
+def test_the_changelog_begins_with_this_version() -> None:
+    assert re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)[0] == __version__

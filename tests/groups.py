@@ -1,0 +1,176 @@
+"""Runs named groups of tests, each in a pytest process of its own: python -m tests.groups NAME… [-- PYTEST ARGUMENT…].
+
+The Makefile and .ci/run call this. tests/README.md says which group holds what.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import random
+import subprocess
+import sys
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+
+from tests import engines, storages
+from tests.components import PYTHON_ONLY
+
+ROOT = Path(__file__).parent.parent
+WITH_ENGINE = ROOT / ".ci" / "with-container-engine"
+ENDPOINT = "BLEEPSTORE_ENDPOINT"
+JOBS_MAX = 4  # each process collects all tests and starts its own servers
+USUAL = "not nightly and not image"
+
+
+@dataclass(frozen=True)
+class Group:
+    paths: str  # below tests/, separated by blanks
+    marks: str = USUAL
+    environ: Mapping[str, str] = field(default_factory=dict)
+    arguments: Sequence[str] = ()
+    is_serial: bool = False
+    is_random: bool = False
+    needs_containers: bool = False
+
+
+def on(choice: str, paths: str = "") -> Group:
+    """The S3 tests on a back end (`aws`), an engine (`metadata-redis`), or both (`aws+metadata-redis`)."""
+    environ, marks = {}, [USUAL]
+    for part in choice.split("+"):
+        engine = part.removeprefix("metadata-")
+        if engine != part and engine in (*engines.SERVICES, *engines.EMBEDDED):
+            environ[engines.VARIABLE] = engine
+            marks += ["needs_sqlite", *(["beside_the_server"] if engine in engines.EMBEDDED else [])]
+        elif part in storages.SERVICES:
+            environ[storages.VARIABLE] = part
+            marks.append("any_storage")
+        else:
+            raise KeyError(part)
+    clients = " clients/test_boto3.py clients/test_boto3_transfers.py" if storages.VARIABLE in environ else ""
+    return Group(paths or f"s3{clients}", " and not ".join(marks), environ)
+
+
+QUICK = "admin conformance contract iam released s3 security server unit test_*.py"
+CI_MARKS = f"ci and not full and {USUAL}"
+QUICK_MARKS = f"not full and not ci and {USUAL}"
+# The engines of one process are left to tests/contract. So are DynamoDB, Firestore and Cosmos DB: their emulators take hours.
+BACKENDS = (
+    "local",
+    "memory",
+    "sqlite",
+    "aws",
+    "aws-moto+metadata-postgres",
+    "gcp+metadata-raft",
+    "azure+metadata-redis",
+)
+ON_BACKENDS = {f"on-{choice}": on(choice) for choice in BACKENDS}  # together they have the name "backends"
+
+FULL = {
+    "unit": Group("unit test_*.py"),
+    "contract": Group("contract"),
+    "s3": Group("s3 conformance"),
+    "server": Group("server"),
+    "security": Group("security iam admin"),
+    "released": Group("released"),
+    "reliability": Group("reliability"),
+    "mutants": Group("mutants"),
+    "clients": Group("clients"),
+    "helm": Group("helm"),
+    "prometheus": Group("prometheus"),
+    "pages": Group("pages"),
+    "long-way": Group("s3", environ={"BLEEPSTORE_SERVER_SHORT_WAY": "false"}),
+    **ON_BACKENDS,
+    # Mutants are left out: only the fixed examples are certain to find them.
+    "random": Group(
+        "unit contract security reliability/test_reference_model.py",
+        f"not full and {USUAL}",
+        arguments=("-k", "not mutant"),
+        is_random=True,
+    ),
+    "image": Group("image", "image", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
+}
+OTHERS = {
+    "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}),
+    "ci-chart": Group("helm", CI_MARKS),
+    "ci-clients": Group("clients", CI_MARKS),
+    "ci-engines": Group(QUICK, CI_MARKS),
+    "ci-postgres-aws": on("aws+metadata-postgres", "clients/test_boto3.py"),
+    "ci-rqlite": on("metadata-raft", "clients/test_boto3.py"),
+    "ci-durability": Group("reliability", CI_MARKS),
+    "nightly": Group(
+        f"{QUICK} clients reliability",
+        "not image",
+        {"BLEEPSTORE_TEST_PROFILE": "nightly"},
+        ("--timeout", "14400", "-k", "not mutant"),
+        is_random=True,
+    ),
+    "limits": Group("limits", "not nightly", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
+    "endpoint": Group("s3", environ={ENDPOINT: os.environ.get(ENDPOINT, "")}, is_serial=True),
+}
+
+
+def group_of(name: str) -> Group:
+    """Raises: KeyError for an unknown name."""
+    return on(name.removeprefix("on-")) if name.startswith("on-") else (FULL | OTHERS)[name]
+
+
+def run(group: Group, jobs: int, seed: int, arguments: Sequence[str]) -> int:
+    """Return pytest's exit code. Paths among the `arguments` take the place of the group's."""
+    # Without bytecode, each process would rewrite the assertions of all tests again.
+    environ = {name: value for name, value in os.environ.items() if name not in (ENDPOINT, "PYTHONDONTWRITEBYTECODE")}
+    environ["PYTHONHASHSEED"] = str(seed if group.is_random else 0)
+    paths = " ".join(f"tests/{path}" for path in group.paths.split())
+    command = [sys.executable, "-m", "pytest", "-o", f"testpaths={paths}", "-m", group.marks, *group.arguments]
+    environ["BLEEPSTORE_TEST_PROFILE"] = "random" if group.is_random else "default"
+    if group.is_random:
+        command.append(f"--hypothesis-seed={seed}")
+    if not group.is_serial:
+        command += ["-n", str(jobs), "--dist", "loadfile", "--no-loadscope-reorder"]
+    if group.needs_containers and WITH_ENGINE.exists():
+        command = [str(WITH_ENGINE), *command]
+    return subprocess.run([*command, *arguments], cwd=ROOT, env=environ | dict(group.environ)).returncode
+
+
+def main(words: list[str]) -> int:
+    cut = words.index("--") if "--" in words else len(words)
+    parser = argparse.ArgumentParser("python -m tests.groups", description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME", help="without names: all groups of make test-full")
+    parser.add_argument("--jobs", type=int, default=min(2 * len(os.sched_getaffinity(0)), JOBS_MAX))
+    parser.add_argument("--seed", type=int, default=random.randrange(1, 2**32), help="for random and nightly")
+    options, arguments = parser.parse_args(words[:cut]), words[cut + 1 :]
+    names = [each for name in options.names or FULL for each in (ON_BACKENDS if name == "backends" else [name])]
+    try:
+        groups = {name: group_of(name) for name in names}
+    except KeyError as unknown:
+        parser.error(f"there is no group, back end or engine {unknown}. The groups: {' '.join(FULL | OTHERS)}")
+
+    outcomes, lines = {}, []
+    for name, group in groups.items():
+        print(f"== {name}{f' (SEED={options.seed})' if group.is_random else ''}", flush=True)
+        began_s = time.monotonic()  # noqa: TID251 - only printed
+        outcomes[name] = code = run(group, options.jobs, options.seed, arguments)
+        minutes = (time.monotonic() - began_s) / 60  # noqa: TID251
+        lines.append(f"{name:<32}{minutes:5.1f} min  {_OUTCOMES.get(code, 'FAILED')}")
+    # A filter such as -k need not match something in every group.
+    is_filtered = bool(arguments) and pytest.ExitCode.OK in outcomes.values()
+    fine = (pytest.ExitCode.OK, *([pytest.ExitCode.NO_TESTS_COLLECTED] if is_filtered else []))
+    failed = [name for name, code in outcomes.items() if code not in fine]
+    if len(groups) > 1:
+        print("", *lines, sep="\n")
+        if failed:
+            print(f'\nTo repeat what failed: make test-full GROUPS="{" ".join(failed)}" SEED={options.seed}')
+    return 1 if failed else 0
+
+
+_OUTCOMES: dict[int, str] = {pytest.ExitCode.OK: "passed", pytest.ExitCode.NO_TESTS_COLLECTED: "no tests"}
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main(sys.argv[1:]))
+    except KeyboardInterrupt:
+        sys.exit(pytest.ExitCode.INTERRUPTED)

@@ -1,0 +1,83 @@
+"""No test is left out of every group, and a group that fails or is empty fails the run."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterable
+from pathlib import Path
+
+import pytest
+
+from tests import components
+from tests.groups import CI_MARKS, FULL, OTHERS, ROOT, USUAL, Group, group_of
+from tests.waiting import PATIENCE_S
+
+TESTS = ROOT / "tests"
+FILES = {
+    path for path in TESTS.rglob("test_*.py") if not {"limits", "node_modules"} & set(path.relative_to(TESTS).parts)
+}
+
+
+def files_of(groups: Iterable[Group]) -> set[Path]:
+    places = [place for group in groups for pattern in group.paths.split() for place in TESTS.glob(pattern)]
+    return {path for path in FILES if any(path.is_relative_to(place) for place in places)}
+
+
+def run(*words: str) -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, "-m", "tests.groups", "--jobs", "0", *words]
+    environ = {"PATH": os.environ["PATH"]}
+    return subprocess.run(command, cwd=ROOT, env=environ, capture_output=True, text=True, timeout=4 * PATIENCE_S)
+
+
+def test_make_test_full_runs_every_file() -> None:
+    unfiltered = [group for group in FULL.values() if group.marks in (USUAL, "image") and not group.environ]
+    assert FILES - files_of(unfiltered) == set()
+
+
+def test_ci_runs_every_test_that_is_marked_for_it() -> None:
+    marked = {path for path in FILES if re.search(r"\bmark\.ci\b", path.read_text())}
+    assert marked
+    assert marked - files_of(group for group in OTHERS.values() if group.marks == CI_MARKS) == set()
+
+
+def test_the_manual_names_every_group() -> None:
+    manual = (TESTS / "README.md").read_text()
+    assert [name for name in FULL if f"`{name}`" not in manual] == []
+
+
+def test_a_back_end_and_an_engine_can_be_combined() -> None:
+    group = group_of("on-sqlite+metadata-rocksdb")
+    assert group.environ == {"BLEEPSTORE_TEST_STORAGE": "sqlite", "BLEEPSTORE_TEST_METADATA": "rocksdb"}
+    assert group.marks == f"{USUAL} and not any_storage and not needs_sqlite and not beside_the_server"
+
+
+@pytest.mark.parametrize("name", ["units", "on-metadata-mysql"])
+def test_an_unknown_name_is_refused_with_the_known_ones(name: str) -> None:
+    done = run(name)
+    assert done.returncode == 2
+    assert f"'{name.removeprefix('on-')}'. The groups: unit contract" in done.stderr
+
+
+def test_the_run_goes_on_after_a_failure_and_says_what_to_repeat(tmp_path: Path) -> None:
+    sample = tmp_path / "test_sample.py"
+    sample.write_text("import os\ndef test_way():\n    assert 'BLEEPSTORE_SERVER_SHORT_WAY' not in os.environ\n")
+    done = run("long-way", "s3", "--seed", "7", "--", str(sample), "-p", "no:cacheprovider")
+    assert done.returncode == 1
+    assert re.findall(r"^(\S+) +[\d.]+ min  (.*)", done.stdout, re.MULTILINE) == [
+        ("long-way", "FAILED"),
+        ("s3", "passed"),
+    ]
+    assert done.stdout.endswith('make test-full GROUPS="long-way" SEED=7\n')
+
+
+def test_a_run_without_any_test_fails(tmp_path: Path) -> None:
+    assert run("s3", "--", str(tmp_path), "-p", "no:cacheprovider").returncode == 1
+
+
+def test_make_test_refuses_a_program_even_where_it_is_installed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(components.PYTHON_ONLY, "1")
+    with pytest.raises(pytest.fail.Exception, match="needs sh.*mark it `full`"):
+        components.require("sh")
