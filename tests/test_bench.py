@@ -7,7 +7,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.servers import ROOT
+
+pytestmark = pytest.mark.full
 
 OPERATIONS = {"PUT", "GET", "HEAD", "LIST", "DELETE"}
 
@@ -25,5 +29,7 @@ def test_the_benchmark_measures_every_operation_without_errors(tmp_path: Path) -
         assert each["requests"] > 0, each
         assert each["errors"] == 0, each
         assert 0 < each["p50_ms"] <= each["p99_ms"], each
-        assert each["server_cpu_us"] >= 0, each
+        assert each["server_cpu_us"] is not None, each
+    # The kernel counts processor time in ticks of 10 ms, so a single operation may show none.
+    assert sum(each["server_cpu_us"] for each in results) > 0
     assert list(tmp_path.iterdir()) == [output]  # the server's data are gone

@@ -11,6 +11,7 @@ from bleepstore.config import load_config
 from tests.conftest import StartServer
 from tests.ports import free_port
 from tests.server.test_listeners import IN_MEMORY, status
+from tests.waiting import PATIENCE_S
 
 AUTO = {"BLEEPSTORE_SERVER_ADMIN_BIND": "auto"}
 
@@ -36,6 +37,7 @@ def test_it_answers_administrators(start_server: StartServer) -> None:
     assert status(server.port + 2, "/photos") == 404
 
 
+@pytest.mark.full
 def test_a_port_that_another_program_has_is_left_to_it(start_server: StartServer) -> None:
     with socket.socket() as other:
         port = free_port()
@@ -47,6 +49,7 @@ def test_a_port_that_another_program_has_is_left_to_it(start_server: StartServer
     assert f"port {port + 2} is already in use" in event["reason"]
 
 
+@pytest.mark.full
 def test_a_port_that_was_chosen_has_to_be_free(start_server: StartServer) -> None:
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))
@@ -54,5 +57,5 @@ def test_a_port_that_was_chosen_has_to_be_free(start_server: StartServer) -> Non
         taken = f"127.0.0.1:{other.getsockname()[1]}"
         server = start_server(*IN_MEMORY, "--server.admin_bind", taken, wait=False)
         assert server.process is not None
-        assert server.process.wait(20) == 1
+        assert server.process.wait(PATIENCE_S) == 1
         assert "choose another port with server.admin_bind" in server.log()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import logging
 import os
-import time
+from collections.abc import Iterator
 from logging.handlers import BufferingHandler
 from pathlib import Path
 from typing import Any
@@ -16,9 +16,9 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from bleepstore.observe.audit import AuditFile
-from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.servers import RunningServer
+from tests.waiting import eventually, let_pass, wait_until
 
 
 def lines(path: Path) -> list[dict[str, Any]]:
@@ -26,21 +26,30 @@ def lines(path: Path) -> list[dict[str, Any]]:
 
 
 def wait_for(path: Path, count: int) -> list[dict[str, Any]]:
-    give_up_s = time.monotonic() + 10
-    while len(found := lines(path)) < count:
-        assert time.monotonic() < give_up_s, found
-        time.sleep(0.01)
-    return found
+    wait_until(lambda: len(lines(path)) >= count, f"{count} lines in {path.name}")
+    return lines(path)
+
+
+@pytest.fixture(scope="module")
+def audited(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
+    folder = tmp_path_factory.mktemp("audited")
+    flags = ("--observability.audit_file", str(folder / "audit.log"), "--server.trusted_proxies", "127.0.0.0/8")
+    server = RunningServer(folder / "data", flags, workers=2)
+    try:
+        yield server.start()
+    finally:
+        server.kill9()
 
 
 @pytest.fixture
-def audited(start_server: StartServer, tmp_path: Path) -> RunningServer:
-    return start_server(
-        "--observability.audit_file", str(tmp_path / "audit.log"), "--server.trusted_proxies", "127.0.0.0/8", workers=2
-    )
+def path(audited: RunningServer) -> Path:
+    """The audit log, emptied. Each test waits for all its lines, so none arrives during the next test."""
+    found = audited.data_dir.parent / "audit.log"
+    found.write_bytes(b"")
+    return found
 
 
-def test_every_request_is_there_once_with_who_did_what(audited: RunningServer, tmp_path: Path) -> None:
+def test_every_request_is_there_once_with_who_did_what(audited: RunningServer, path: Path) -> None:
     s3 = audited.client()
     s3.create_bucket(Bucket="audited")
     for number in range(50):
@@ -50,7 +59,7 @@ def test_every_request_is_there_once_with_who_did_what(audited: RunningServer, t
     with pytest.raises(ClientError):
         s3.get_object(Bucket="audited", Key="missing")
     assert raw.request(audited, "GET", "/audited/k?secret=x", is_anonymous=True).status == 403
-    found = wait_for(tmp_path / "audit.log", 56)
+    found = wait_for(path, 56)
     assert len(found) == 56
     assert len({each["request_id"] for each in found}) == 56
     put = next(each for each in found if each.get("key") == 'k 7 "é"\n')
@@ -59,23 +68,24 @@ def test_every_request_is_there_once_with_who_did_what(audited: RunningServer, t
     refused = [each for each in found if each["status"] >= 400]
     assert sorted(each["code"] for each in refused) == ["AccessDenied", "NoSuchKey"]
     assert sum(each["operation"] == "GetObject" and each["status"] == 200 for each in found) == 3
-    text = (tmp_path / "audit.log").read_text()
+    text = path.read_text()
     for never in (audited.secret_key, "secret=x", "Signature", "AWS4"):
         assert never not in text
 
 
 def test_changes_of_identities_are_there_with_who_made_them_and_those_that_were_refused(
-    audited: RunningServer, tmp_path: Path
+    audited: RunningServer, path: Path
 ) -> None:
     root = iam(audited, audited.access_key, audited.secret_key)
     root.create_user(UserName="ann")
     key = root.create_access_key(UserName="ann")["AccessKey"]
     with pytest.raises(ClientError, match="EntityAlreadyExists"):
         root.create_user(UserName="ann")
+    wait_for(path, 6)  # another worker may answer her, and its lines could overtake these
     ann = iam(audited, key["AccessKeyId"], key["SecretAccessKey"])
     with pytest.raises(ClientError, match="AccessDenied"):
         ann.delete_user(UserName="ann")
-    found = wait_for(tmp_path / "audit.log", 8)
+    found = wait_for(path, 8)
     events = [each for each in found if "event" in each]
     assert [(each["event"], each["action"], each["principal"], each.get("code")) for each in events] == [
         ("identity.changed", "CreateUser", "root", None),
@@ -89,9 +99,10 @@ def test_changes_of_identities_are_there_with_who_made_them_and_those_that_were_
     requests = {each["request_id"]: each for each in found if "event" not in each}
     assert [requests[each["request_id"]]["operation"] for each in events] == [each["action"] for each in events]
     assert {each["remote_address"] for each in events} == {"127.0.0.1"}
-    text = (tmp_path / "audit.log").read_text() + audited.log()
-    assert key["SecretAccessKey"] not in text
-    assert "info identity.refused action=DeleteUser target=user/ann code=AccessDenied" in text
+    assert eventually(
+        lambda: "info identity.refused action=DeleteUser target=user/ann code=AccessDenied" in audited.log()
+    )
+    assert key["SecretAccessKey"] not in path.read_text() + audited.log()
 
 
 def iam(server: RunningServer, access_key: str, secret_key: str) -> Any:
@@ -101,20 +112,20 @@ def iam(server: RunningServer, access_key: str, secret_key: str) -> Any:
     )  # fmt: skip
 
 
-def test_a_file_that_is_moved_away_is_followed_by_a_new_one(audited: RunningServer, tmp_path: Path) -> None:
-    path, old = tmp_path / "audit.log", tmp_path / "audit.log.1"
+def test_a_file_that_is_moved_away_is_followed_by_a_new_one(audited: RunningServer, path: Path) -> None:
+    old = path.with_name("audit.log.1")
     s3 = audited.client()
     s3.create_bucket(Bucket="rotated")
     wait_for(path, 1)
     os.rename(path, old)
-    time.sleep(1.1)  # so long a worker may keep the old file
+    let_pass(1.1)  # a worker may keep the old file for a second
     for number in range(40):
         s3.put_object(Bucket="rotated", Key=f"k{number}", Body=b"x")
     wait_for(path, 40)
     assert len(lines(old)) == 1
 
 
-def test_the_log_says_who_is_behind_a_proxy_and_believes_no_other(audited: RunningServer, tmp_path: Path) -> None:
+def test_the_log_says_who_is_behind_a_proxy_and_believes_no_other(audited: RunningServer, path: Path) -> None:
     s3 = audited.client()
     s3.create_bucket(Bucket="proxied")
     s3.put_object(Bucket="proxied", Key="k", Body=b"x")
@@ -126,9 +137,9 @@ def test_the_log_says_who_is_behind_a_proxy_and_believes_no_other(audited: Runni
             keys=(audited.access_key, audited.secret_key),
             headers={"X-Forwarded-For": forwarded},
         )
-    found = wait_for(tmp_path / "audit.log", 5)
+    found = wait_for(path, 5)
     assert [each["remote_address"] for each in found if each["operation"] == "GetObject"] == ["203.0.113.9"] * 3
-    assert "remote_address=203.0.113.9" in audited.log()
+    assert eventually(lambda: "remote_address=203.0.113.9" in audited.log())
 
 
 def test_a_file_that_cannot_be_written_stops_no_request(tmp_path: Path) -> None:

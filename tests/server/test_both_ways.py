@@ -17,11 +17,13 @@ from tests.server.certificates import self_signed
 from tests.server.smuggling import ambiguous
 from tests.server.test_framing import REFUSED, SMUGGLED
 from tests.server.ways import Case, Ways, both_ways, events
-from tests.server.ways_callers import GROUPS, cases_of
+from tests.server.ways_callers import GROUPS, cases_of, stalls
 from tests.server.ways_corpus import DOMAIN, ROOT, seed
 from tests.servers import RunningServer
+from tests.waiting import NEVER_S
 
-FLAGS = ("--server.limits.body_stall_timeout_s", "1", "--server.domain", DOMAIN)
+STALL_TIMEOUT = "--server.limits.body_stall_timeout_s"
+FLAGS = (STALL_TIMEOUT, str(NEVER_S), "--server.domain", DOMAIN)
 PIPELINED = 12
 FUZZ_SEED = 20
 AGAIN = 3  # the first is noted, the second remembered, the third found
@@ -85,6 +87,7 @@ def test_both_ways_answer_the_same_on_a_connection_that_takes_turns(ways: Ways, 
 
 
 @pytest.mark.parametrize("group", ["reads", "writes", "callers"])
+@pytest.mark.full
 def test_both_ways_answer_the_same_over_tls(secure_ways: Ways, group: str) -> None:
     wires = [case.steps[0] for case in cases_of(group) if not case.ends]
     listing = b"GET /public?list-type=2 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
@@ -100,17 +103,30 @@ def test_both_ways_answer_the_same_over_tls(secure_ways: Ways, group: str) -> No
         ("--auth.enabled", "false", "--observability.metrics", "false", "--observability.health_check", "false"),
     ],
 )
+@pytest.mark.full
 def test_both_ways_answer_the_same_with_other_settings(tmp_path: Path, flags: tuple[str, ...]) -> None:
     with both_ways(tmp_path, seed, *FLAGS, *flags) as both:
-        cases = [case for group in GROUPS for case in cases_of(group) if len(case.steps) == 1]
+        cases = [case for group in (*GROUPS.values(), stalls) for case in group() if len(case.steps) == 1]
         found = [f"{case.name}: {difference}" for case in cases if (difference := both.streams_differ(case.steps[0]))]
         check(found + both.differences_in_log() + both.differences_in_metrics())
 
 
-@pytest.mark.parametrize("group", GROUPS)
+@pytest.mark.parametrize(
+    "group", [each if each == "callers" else pytest.param(each, marks=pytest.mark.full) for each in GROUPS]
+)
 def test_both_ways_answer_what_comes_again_the_same(ways: Ways, group: str) -> None:
     """Heads that come again are remembered, on the short way only."""
-    cases = [case for case in cases_of(group) if len(case.steps) == 1 and not case.ends]
+    check_repeated(ways, [case for case in cases_of(group) if len(case.steps) == 1 and not case.ends])
+
+
+@pytest.mark.full
+def test_both_ways_give_up_on_a_body_that_stops(tmp_path: Path) -> None:
+    with both_ways(tmp_path, seed, STALL_TIMEOUT, "1") as both:
+        check(both.differences(list(stalls())))
+        check_repeated(both, list(stalls()))
+
+
+def check_repeated(ways: Ways, cases: list[Case]) -> None:
     found = [
         f"{case.name}: {difference}" for case in cases if (difference := ways.streams_differ(case.steps[0] * AGAIN))
     ]
@@ -132,7 +148,12 @@ def test_both_ways_find_the_same_end_of_a_request(ways: Ways) -> None:
 
 
 @pytest.mark.parametrize(
-    "count", [2_000, pytest.param(50_000, marks=[pytest.mark.nightly, pytest.mark.timeout(3_600)])]
+    "count",
+    [
+        100,
+        pytest.param(2_000, marks=pytest.mark.full),
+        pytest.param(50_000, marks=[pytest.mark.nightly, pytest.mark.timeout(3_600)]),
+    ],
 )
 def test_both_ways_answer_the_same_to_anything(ways: Ways, scenes: Scenes, count: int) -> None:
     """S-24, of both ways: 0 differences over requests changed before and after they were signed, each sent again and again."""

@@ -16,6 +16,8 @@ from tests import components
 from tests.conftest import StartServer
 from tests.servers import ROOT, RunningServer
 
+pytestmark = pytest.mark.full
+
 TIMEOUT_S = 120
 
 
@@ -36,7 +38,6 @@ def compared(peer: RunningServer, tmp_path: Path, *flags: str) -> Any:
     return json.loads((tmp_path / "out" / "all.json").read_text())
 
 
-@pytest.mark.slow
 def test_our_own_client_measures_each_case_at_both_servers_without_errors(
     start_server: StartServer, tmp_path: Path
 ) -> None:
@@ -59,7 +60,6 @@ def test_our_own_client_measures_each_case_at_both_servers_without_errors(
     assert len(list((tmp_path / "out").glob("*.png"))) == 4
 
 
-@pytest.mark.slow
 def test_wrk_measures_what_it_can(start_server: StartServer, tmp_path: Path) -> None:
     components.require("wrk")
     names = "PUT-1MiB-4-header,DELETE-1KiB-4,LIST-flat-4,COPY-8MiB-1"

@@ -12,8 +12,10 @@ from typing import Any
 
 import pytest
 
+from tests.nowhere import ADDRESS
 from tests.server.test_settings import CONF
 from tests.servers import ROOT, RunningServer
+from tests.waiting import PATIENCE_S
 
 BODY = b"x" * 100_000  # too long for the metadata: it is a file
 
@@ -38,7 +40,7 @@ class FromFolder(RunningServer):
         """A command from another folder."""
         return subprocess.run(
             [sys.executable, "-m", "bleepstore", *arguments, "--config", os.path.join(self.folder, self.file)],
-            cwd=folder, env=self.environment(), capture_output=True, text=True, timeout=60,
+            cwd=folder, env=self.environment(), capture_output=True, text=True, timeout=PATIENCE_S,
         )  # fmt: skip
 
     def events(self, name: str) -> list[dict[str, Any]]:
@@ -90,6 +92,7 @@ def read(server: FromFolder) -> bytes:
     return body
 
 
+@pytest.mark.full
 def test_a_server_has_the_same_data_from_every_folder(start: Start, conf: Path, away: Path) -> None:
     """The file names the objects alone."""
     text = "storage: {local: {root_dir: objects}}"
@@ -104,11 +107,12 @@ def test_a_server_has_the_same_data_from_every_folder(start: Start, conf: Path, 
     assert sorted(each.name for each in conf.iterdir()) == ["bleepstore.yaml", "data", "objects"]
 
 
+@pytest.mark.full
 def test_a_start_says_once_where_it_listens_and_where_data_are(start: Start, conf: Path, away: Path) -> None:
     server = start(
         away,
         "storage: {backends: {cold: {backend: local, local: {root_dir: cold}},"
-        " away: {backend: aws, aws: {bucket: b, prefix: p/, endpoint_url: 'http://127.0.0.1:1', region: r,"
+        f" away: {{backend: aws, aws: {{bucket: b, prefix: p/, endpoint_url: 'http://{ADDRESS}', region: r,"
         " access_key_id: id, secret_access_key: not-in-the-log}}}}",
     )
     (said,) = server.events("server.listening")
@@ -117,13 +121,14 @@ def test_a_start_says_once_where_it_listens_and_where_data_are(start: Start, con
     assert said["metadata"] == f"{conf}/data/metadata.db"
     assert said["storage"] == f"{conf}/data/objects"
     assert said["storage.cold"] == f"{conf}/cold"
-    assert said["storage.away"] == "s3://b/p/ at http://127.0.0.1:1"
+    assert said["storage.away"] == f"s3://b/p/ at http://{ADDRESS}"
     assert "not-in-the-log" not in server.log()
     before = server.log().partition("server.listening")[0]
     assert "Listening at" in before
     assert "Booting worker" not in before
 
 
+@pytest.mark.full
 def test_data_in_the_folder_where_it_is_started_are_still_served(
     start: Start, conf: Path, away: Path, tmp_path: Path
 ) -> None:
@@ -168,6 +173,7 @@ class Gunicorn(FromFolder):
         return super().environment() | file | {"BLEEPSTORE_SERVER_PORT": str(self.port)}
 
 
+@pytest.mark.full
 def test_gunicorn_finds_data_in_the_folder_that_it_changes_to(start: Start, conf: Path, tmp_path: Path) -> None:
     """It reads its configuration before it changes the folder, and the application behind that."""
     (tmp_path / "old" / "data" / "objects" / "blobs").mkdir(parents=True)
@@ -185,7 +191,7 @@ def refusal(*arguments: str, folder: Path) -> str:
     if os.geteuid() == 0:
         command = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", *command]
     environ = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "app")}
-    done = subprocess.run(command, cwd=folder, env=environ, capture_output=True, text=True, timeout=60)
+    done = subprocess.run(command, cwd=folder, env=environ, capture_output=True, text=True, timeout=PATIENCE_S)
     assert done.returncode == 1
     assert done.stderr.count("\n") == 1
     return done.stderr
@@ -197,6 +203,7 @@ def take_away(path: Path) -> None:
     path.chmod(0o555)
 
 
+@pytest.mark.full
 def test_a_folder_that_may_not_be_written_is_named_with_what_to_do(conf: Path, tmp_path: Path) -> None:
     """A configuration in /etc, and a server that is not root."""
     (conf / "bleepstore.yaml").write_text("")
@@ -208,6 +215,7 @@ def test_a_folder_that_may_not_be_written_is_named_with_what_to_do(conf: Path, t
     assert f"; chown {os.geteuid()} {conf}; or name" in refusal("--data-dir", str(conf), folder=tmp_path)
 
 
+@pytest.mark.full
 def test_a_store_that_sudo_has_made_is_named_with_what_to_do(tmp_path: Path) -> None:
     """`sudo bleepstore serve` once, and without it the next time."""
     store = tmp_path / "store"

@@ -32,6 +32,7 @@ def test_they_are_there_and_stay_as_they_are(start_server: StartServer) -> None:
     assert s3.get_bucket_versioning(Bucket="photos")["Status"] == "Enabled"
 
 
+@pytest.mark.full
 def test_one_that_was_deleted_is_made_again_at_the_next_start(start_server: StartServer) -> None:
     server = start_server(*FLAGS)
     s3 = server.client()
@@ -42,12 +43,14 @@ def test_one_that_was_deleted_is_made_again_at_the_next_start(start_server: Star
 
 
 @pytest.mark.parametrize("region", ["", "eu-west-3"])
+@pytest.mark.full
 def test_in_any_region(start_server: StartServer, region: str) -> None:
     server = start_server(*FLAGS, "--server.region", region)
     server.restart()
     assert server.log().count("cannot start") == 0
 
 
+@pytest.mark.full
 def test_where_nothing_outlives_the_process(start_server: StartServer) -> None:
     server = start_server(*FLAGS, "--metadata.engine", "memory", "--storage.backend", "memory")
     assert names(server.client()) == ["logs", "photos"]
@@ -55,6 +58,7 @@ def test_where_nothing_outlives_the_process(start_server: StartServer) -> None:
     assert names(server.client()) == ["logs", "photos"]
 
 
+@pytest.mark.full
 def test_one_without_its_versioning_gets_it(start_server: StartServer) -> None:
     """As a kill between the two leaves it, or an operator who changes his mind."""
     server = start_server("--server.default_buckets", "photos")
@@ -67,6 +71,7 @@ def test_one_without_its_versioning_gets_it(start_server: StartServer) -> None:
 @pytest.mark.parametrize(
     ("access", "reads", "writes"), [("download", 200, 403), ("upload", 403, 200), ("public", 200, 200)]
 )
+@pytest.mark.full
 def test_access_for_everybody_comes_with_the_bucket(
     start_server: StartServer, access: str, reads: int, writes: int
 ) -> None:

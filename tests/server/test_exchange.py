@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import stat
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +26,7 @@ def iam_of(server: RunningServer) -> Any:
 
 
 @pytest.mark.parametrize("kind", [Postgres, Rqlite])
+@pytest.mark.full
 def test_a_store_changes_its_engine(start_server: StartServer, tmp_path: Path, kind: type[Database]) -> None:
     """Objects, versions and users are there afterwards, and nothing is left that nobody knows."""
     old = start_server(data_dir=tmp_path / "old")
@@ -62,13 +64,22 @@ def test_a_store_changes_its_engine(start_server: StartServer, tmp_path: Path, k
             new.kill9()
 
 
-@pytest.fixture
-def exported(start_server: StartServer, tmp_path: Path) -> bytes:
-    server = start_server()
-    server.client().create_bucket(Bucket="photos")
-    server.client().put_object(Bucket="photos", Key="k\u00e9y", Body=b"small")
-    run(server, "export", str(tmp_path / "file"))  # beside the running server
-    return (tmp_path / "file").read_bytes()
+@pytest.fixture(scope="module")
+def source(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
+    server = RunningServer(tmp_path_factory.mktemp("source") / "data")
+    try:
+        yield server.start()
+    finally:
+        server.kill9()
+
+
+@pytest.fixture(scope="module")
+def exported(source: RunningServer) -> bytes:
+    source.client().create_bucket(Bucket="photos")
+    source.client().put_object(Bucket="photos", Key="k\u00e9y", Body=b"small")
+    file = source.data_dir.parent / "file"
+    run(source, "export", str(file))  # beside the running server
+    return file.read_bytes()
 
 
 def test_a_file_that_an_editor_has_saved_is_taken(exported: bytes, tmp_path: Path) -> None:
@@ -81,12 +92,22 @@ def test_a_file_that_an_editor_has_saved_is_taken(exported: bytes, tmp_path: Pat
     ("change", "why"),
     [
         (lambda text: text[: len(text) // 2], "is not complete"),
-        (lambda text: b"", "is not complete"),
-        (lambda text: text.replace(b"\n", b"\n{}\n", 1), "lines before it"),
-        (lambda text: b'{"some": "json"}\n' + text, "was not written by `bleepstore export`"),
-        (lambda text: text.replace(b'"format":1', b'"format":2'), "newer version"),
-        (lambda text: text.replace(b'"created_ms":', b'"created_ms":"x'), "line 3: is no JSON"),
-        (lambda text: text.replace(b'"kind":"settings"', b'"kind":"setting"'), "line 5: unknown kind setting"),
+        pytest.param(lambda text: b"", "is not complete", marks=pytest.mark.full),
+        pytest.param(lambda text: text.replace(b"\n", b"\n{}\n", 1), "lines before it", marks=pytest.mark.full),
+        pytest.param(
+            lambda text: b'{"some": "json"}\n' + text, "was not written by `bleepstore export`", marks=pytest.mark.full
+        ),
+        pytest.param(lambda text: text.replace(b'"format":1', b'"format":2'), "newer version", marks=pytest.mark.full),
+        pytest.param(
+            lambda text: text.replace(b'"created_ms":', b'"created_ms":"x'),
+            "line 3: is no JSON",
+            marks=pytest.mark.full,
+        ),
+        pytest.param(
+            lambda text: text.replace(b'"kind":"settings"', b'"kind":"setting"'),
+            "line 5: unknown kind setting",
+            marks=pytest.mark.full,
+        ),
     ],
 )
 def test_a_damaged_file_is_refused_with_the_reason(exported: bytes, tmp_path: Path, change: Any, why: str) -> None:
@@ -96,6 +117,7 @@ def test_a_damaged_file_is_refused_with_the_reason(exported: bytes, tmp_path: Pa
     assert why in str(refused.value)
 
 
+@pytest.mark.full
 def test_an_import_goes_on_with_a_corrected_file(exported: bytes, tmp_path: Path) -> None:
     """Another file is refused, for the store has a part of the first one already."""
     other, path = RunningServer(tmp_path / "other"), tmp_path / "changed"
@@ -111,6 +133,7 @@ def test_an_import_goes_on_with_a_corrected_file(exported: bytes, tmp_path: Path
     assert path.read_bytes() == exported
 
 
+@pytest.mark.full
 def test_an_import_says_that_it_leaves_out_users(start_server: StartServer, tmp_path: Path) -> None:
     source, target = start_server(), start_server()
     iam_of(source).create_user(UserName="ann")
@@ -122,6 +145,7 @@ def test_an_import_says_that_it_leaves_out_users(start_server: StartServer, tmp_
     assert [user["UserName"] for user in iam_of(target.start()).list_users()["Users"]] == ["bob"]
 
 
+@pytest.mark.full
 def test_a_start_with_another_engine_says_how_to_take_the_buckets_along(
     start_server: StartServer, tmp_path: Path
 ) -> None:
@@ -139,5 +163,6 @@ def test_a_start_with_another_engine_says_how_to_take_the_buckets_along(
 
 
 def test_an_import_is_refused_while_a_server_runs(exported: bytes, start_server: StartServer, tmp_path: Path) -> None:
+    (tmp_path / "file").write_bytes(exported)
     with pytest.raises(AssertionError, match="Stop the server first"):
         run(start_server(data_dir=tmp_path / "running"), "import", str(tmp_path / "file"))

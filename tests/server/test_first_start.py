@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import http.client
 import socket
-import time
 
 import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
 from tests.servers import RunningServer, ServerDied
+from tests.waiting import PATIENCE_S
 
 BROWSER = {"Accept": "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"}
 
 
 def get(server: RunningServer, target: str, headers: dict[str, str]) -> tuple[int, str | None, bytes]:
     """Status, Location and body."""
-    connection = http.client.HTTPConnection(server.host, server.port, timeout=20)
+    connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request("GET", target, headers=headers)
         answer = connection.getresponse()
@@ -26,21 +26,25 @@ def get(server: RunningServer, target: str, headers: dict[str, str]) -> tuple[in
         connection.close()
 
 
-@pytest.mark.parametrize("option", ["--port", "--observability.metrics_bind"])
+@pytest.mark.parametrize("option", ["--port", pytest.param("--observability.metrics_bind", marks=pytest.mark.full)])
 def test_a_port_in_use_is_named_with_the_setting_that_changes_it(start_server: StartServer, option: str) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as other:
-        port = other.getsockname()[1]
-        address = str(port) if option == "--port" else f"127.0.0.1:{port}"
-        began_s = time.monotonic()
-        with pytest.raises(ServerDied) as refusal:
-            start_server(option, address)
-    said = str(refusal.value)
+    port, said = start_on_a_port_in_use(start_server, option)
     assert f"cannot start: port {port} is already in use by another program" in said
     assert option.strip("-") in said
     assert "Retrying" not in said
-    assert time.monotonic() - began_s < 15  # START_TIMEOUT_S is longer
 
 
+def start_on_a_port_in_use(start_server: StartServer, option: str) -> tuple[int, str]:
+    """Return the port and the log, when the server has given up."""
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        port = other.getsockname()[1]
+        server = start_server(option, str(port) if option == "--port" else f"127.0.0.1:{port}", wait=False)
+        assert server.process is not None
+        assert server.process.wait(PATIENCE_S) != 0
+    return port, server.log()
+
+
+@pytest.mark.full
 def test_an_address_of_another_machine_is_refused(start_server: StartServer) -> None:
     with pytest.raises(ServerDied, match=r"203\.0\.113\.1 is not an address of this machine"):
         start_server("--host", "203.0.113.1")

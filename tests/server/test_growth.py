@@ -12,10 +12,11 @@ import pytest
 from loadtests.ladder import AXES
 from tests.servers import ROOT
 
+pytestmark = pytest.mark.full
+
 TIMEOUT_S = 240
 
 
-@pytest.mark.slow
 def test_each_axis_is_climbed_and_every_question_is_answered(tmp_path: Path) -> None:
     flags = ["--quick", "--own-client", "--rounds", "1", "--duration", "0.2", "--workers", "1"]
     places = ["--data-dir", str(tmp_path / "work"), "--output", str(tmp_path / "out" / "all.json")]

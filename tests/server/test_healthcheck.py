@@ -7,16 +7,19 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.conftest import StartServer
-from tests.ports import free_port
+from tests.nowhere import ADDRESS
 from tests.server.certificates import self_signed
 from tests.servers import ROOT, RunningServer
+from tests.waiting import PATIENCE_S
 
 
 def healthcheck(*arguments: str, **environ: str) -> tuple[int, str]:
     kept = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "app")}
     command = [sys.executable, "-m", "bleepstore", "healthcheck", *arguments]
-    done = subprocess.run(command, env=kept | environ, capture_output=True, text=True, timeout=30, check=False)
+    done = subprocess.run(command, env=kept | environ, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
     return done.returncode, done.stderr
 
 
@@ -31,11 +34,12 @@ def test_a_server_that_serves_is_healthy(server: RunningServer) -> None:
 
 
 def test_nobody_there_is_unhealthy() -> None:
-    code, said = healthcheck("--port", str(free_port()))
+    code, said = healthcheck("--port", ADDRESS.rpartition(":")[2])
     assert code == 1
     assert said.startswith("unhealthy: no answer")
 
 
+@pytest.mark.full
 def test_what_is_not_ready_is_unhealthy_and_alive(start_server: StartServer) -> None:
     server = start_server("--storage.reserve_bytes", str(1 << 50))
     code, said = healthcheck(**at(server))
@@ -45,12 +49,14 @@ def test_what_is_not_ready_is_unhealthy_and_alive(start_server: StartServer) -> 
     assert healthcheck("--live", **at(server)) == (0, "")
 
 
+@pytest.mark.full
 def test_where_probes_are_off_an_answer_is_enough(start_server: StartServer) -> None:
     server = start_server("--observability.health_check", "false")
     assert healthcheck("--observability.health_check", "false", **at(server)) == (0, "")
     assert healthcheck(**at(server))[0] == 1
 
 
+@pytest.mark.full
 def test_it_speaks_tls_where_the_server_does(start_server: StartServer, tmp_path: Path) -> None:
     pem = str(self_signed(tmp_path))
     flags = ("--server.tls.cert_file", pem, "--server.tls.key_file", pem)
@@ -64,7 +70,7 @@ def test_no_other_command_does_without_credentials(tmp_path: Path) -> None:
         done = subprocess.run(
             [sys.executable, "-m", "bleepstore", command, "--host", "0.0.0.0", "--data-dir", str(tmp_path)],
             env={"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "app")},
-            capture_output=True, text=True, timeout=30, check=False,
+            capture_output=True, text=True, timeout=PATIENCE_S, check=False,
         )  # fmt: skip
         assert done.returncode == 2, command
         assert "default secret key" in done.stderr

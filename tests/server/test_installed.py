@@ -13,6 +13,7 @@ from tests.components import require_python
 from tests.installed import command_of, environ_of, install
 from tests.nowhere import NO_IDENTITY, NO_WAY_OUT
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S
 
 # Names of our own modules, of modules that Python's library has, and of packages that the server needs.
 NAMES = (
@@ -58,6 +59,7 @@ class InstalledServer(RunningServer):
         return super().environment() | environ_of(self.site, *self.packages) | NO_IDENTITY | NO_WAY_OUT
 
 
+@pytest.mark.full
 def test_every_command_works_in_a_folder_of_any_project(site: Path, crowded: Path, tmp_path: Path) -> None:
     server = InstalledServer(tmp_path / "data", cwd=crowded, workers=2, site=site)
     try:
@@ -84,7 +86,7 @@ def test_every_command_works_in_a_folder_of_any_project(site: Path, crowded: Pat
                 env=environ_of(site),
                 capture_output=True,
                 text=True,
-                timeout=60,
+                timeout=PATIENCE_S,
             )
             assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
         assert server.client().get_object(Bucket="bucket", Key="k")["ContentLength"] == 100_000

@@ -9,7 +9,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
@@ -20,16 +20,17 @@ from botocore.httpsession import URLLib3Session
 
 from tests.ports import free_port
 from tests.servers import ROOT, RunningServer, boto_client
-
-CONSOLE_PORT = free_port()
+from tests.waiting import PATIENCE_S
 
 
 @dataclass
 class LikeMinio(RunningServer):
+    console_port: int = field(default_factory=free_port)
+
     def command(self) -> list[str]:
         return [
             sys.executable, "-m", "bleepstore", "minio", "server", str(self.data_dir), "--address", f":{self.port}",
-            "--console-address", f":{CONSOLE_PORT}", "--quiet", *self.args,
+            "--console-address", f":{self.console_port}", "--quiet", *self.args,
         ]  # fmt: skip
 
     def environment(self) -> dict[str, str]:
@@ -49,7 +50,7 @@ def like_minio(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LikeMinio]:
 
 
 def status(server: RunningServer, path: str, method: str = "GET", port: int | None = None) -> int:
-    connection = http.client.HTTPConnection("127.0.0.1", port or server.port, timeout=10)
+    connection = http.client.HTTPConnection("127.0.0.1", port or server.port, timeout=PATIENCE_S)
     try:
         connection.request(method, path)
         answer = connection.getresponse()
@@ -60,15 +61,8 @@ def status(server: RunningServer, path: str, method: str = "GET", port: int | No
 
 
 def test_it_listens_everywhere_and_takes_any_region(like_minio: LikeMinio) -> None:
-    import boto3
-    from botocore.config import Config
-
     for region in ("us-east-1", "eu-west-3", "mars"):
-        s3 = boto3.client(
-            "s3", endpoint_url=like_minio.endpoint, region_name=region, aws_access_key_id=like_minio.access_key,
-            aws_secret_access_key=like_minio.secret_key, config=Config(s3={"addressing_style": "path"}),
-        )  # fmt: skip
-        s3.list_buckets()
+        like_minio.client(region=region).list_buckets()
     assert "0.0.0.0" in like_minio.log()
 
 
@@ -81,7 +75,7 @@ def test_minios_health_paths(like_minio: LikeMinio, path: str) -> None:
 def test_the_consoles_port_shows_the_api_and_nothing_of_s3(like_minio: LikeMinio) -> None:
     shown = {"/": 302, "/docs": 200, "/openapi.json": 200, "/.bleepstore/docs/docs.js": 200, "/minio/health/live": 200}
     for path, code in shown.items():
-        assert status(like_minio, path, port=CONSOLE_PORT) == code
+        assert status(like_minio, path, port=like_minio.console_port) == code
     like_minio.client().create_bucket(Bucket="docs", ACL="public-read-write")
     for method, path in (
         ("GET", "/docs/"),
@@ -90,9 +84,10 @@ def test_the_consoles_port_shows_the_api_and_nothing_of_s3(like_minio: LikeMinio
         ("GET", "/.bleepstore/x"),
         ("POST", "/"),
     ):
-        assert status(like_minio, path, method, port=CONSOLE_PORT) == 404
+        assert status(like_minio, path, method, port=like_minio.console_port) == 404
 
 
+@pytest.mark.full
 def test_folders_made_before_the_start_are_buckets(like_minio: LikeMinio) -> None:
     (like_minio.data_dir / "made-by-hand").mkdir()
     like_minio.restart()
@@ -121,7 +116,7 @@ def test_minios_own_credentials_are_refused_like_ours(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "bleepstore", "server", str(tmp_path)],
         env={"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "app")},
-        capture_output=True, text=True, timeout=30, check=False,
+        capture_output=True, text=True, timeout=PATIENCE_S, check=False,
     )  # fmt: skip
     assert done.returncode == 2
     assert "default secret key" in done.stderr

@@ -6,6 +6,8 @@ import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from tests.conftest import StartServer
 from tests.reliability.caller import Caller
 from tests.servers import RunningServer
@@ -33,6 +35,7 @@ def test_an_embedded_server_loads_nothing_that_it_does_not_use(start_server: Sta
     assert sorted(loaded & NEVER) == []
 
 
+@pytest.mark.full
 def test_a_lone_worker_leaves_flask_until_a_request_needs_it(start_server: StartServer) -> None:
     """The probes that `start_server` waits for do not."""
     server = start_server(environ=SAYS_WHAT_IT_LOADS)
@@ -41,6 +44,7 @@ def test_a_lone_worker_leaves_flask_until_a_request_needs_it(start_server: Start
     assert "flask" in modules(server.log().partition(FORKED)[2])
 
 
+@pytest.mark.full
 def test_workers_that_share_the_masters_memory_load_nothing_themselves(start_server: StartServer) -> None:
     server = start_server(environ=SAYS_WHAT_IT_LOADS, workers=2)
     use(server)
@@ -49,6 +53,7 @@ def test_workers_that_share_the_masters_memory_load_nothing_themselves(start_ser
     assert {module.partition(".")[0] for module in modules(after)} <= WITH_REQUESTS
 
 
+@pytest.mark.full
 def test_requests_that_need_flask_at_the_same_time_are_all_answered(start_server: StartServer) -> None:
     """The first ones, while hot ones go on."""
     server = start_server()

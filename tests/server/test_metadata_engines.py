@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import signal
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -23,7 +22,7 @@ from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer
 from tests.gateways import BUCKET, aws_environment
 from tests.reliability.aftermath import run
 from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually, wait_until
 
 DATABASES = {Redis: "Redis", Postgres: "PostgreSQL", Rqlite: "rqlite"}  # with their names in the log
 
@@ -37,18 +36,18 @@ def database(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Databas
 
 def status_of(server: RunningServer, path: str) -> tuple[int, Any]:
     try:
-        with urllib.request.urlopen(f"{server.endpoint}{path}", timeout=10) as response:
+        with urllib.request.urlopen(f"{server.endpoint}{path}", timeout=PATIENCE_S) as response:
             return response.status, json.load(response)
     except urllib.error.HTTPError as error:
         return error.code, json.load(error)
 
 
 def wait_for_status(server: RunningServer, path: str, status: int) -> Any:
-    until_s = time.monotonic() + 30
-    while (found := status_of(server, path))[0] != status:
-        assert time.monotonic() < until_s, found
-        time.sleep(0.1)
-    return found[1]
+    def has_status() -> tuple[int, Any] | None:
+        found = status_of(server, path)
+        return found if found[0] == status else None
+
+    return wait_until(has_status, f"status {status} of {path}")[1]
 
 
 def replace_worker_without_metadata(server: RunningServer) -> int:
@@ -61,16 +60,17 @@ def replace_worker_without_metadata(server: RunningServer) -> int:
         assert "Worker failed to boot" not in log
         return "worker.started_without_metadata" in log
 
-    assert eventually(has_started, 60)
+    assert eventually(has_started)
     assert status_of(server, "/healthz")[0] == 200
     (worker,) = server.worker_pids()
     return worker
 
 
+@pytest.mark.full
 def test_a_server_waits_for_its_database_and_outlives_it(start_server: StartServer, database: Database) -> None:
     database.kill9()
     server = start_server(environ=database.environ, workers=2, wait=False)
-    assert eventually(lambda: f"waiting for the metadata: {DATABASES[type(database)]}" in server.log(), 30)
+    assert eventually(lambda: f"waiting for the metadata: {DATABASES[type(database)]}" in server.log())
     database.start()
     server.wait_until_ready()
     s3 = server.client()
@@ -91,6 +91,7 @@ def test_a_server_waits_for_its_database_and_outlives_it(start_server: StartServ
     assert s3.get_object(Bucket="bucket", Key="k")["Body"].read() == b"before"
 
 
+@pytest.mark.full
 def test_a_worker_starts_while_the_database_is_away(start_server: StartServer, database: Database) -> None:
     """Gunicorn would end the whole server if the worker failed. The object is too large for a row: it needs the back end."""
     server = start_server(environ=database.environ)
@@ -109,6 +110,7 @@ def test_a_worker_starts_while_the_database_is_away(start_server: StartServer, d
     assert server.worker_pids() == [worker]
 
 
+@pytest.mark.full
 def test_a_worker_starts_while_a_service_throttles(start_server: StartServer, tmp_path: Path) -> None:
     variable = "BLEEPSTORE_METADATA_DYNAMODB_ENDPOINT_URL"
     with engines.running("dynamodb", tmp_path) as variables, FaultProxy(variables[variable]) as proxy:
@@ -126,6 +128,7 @@ def test_a_worker_starts_while_a_service_throttles(start_server: StartServer, tm
         assert server.worker_pids() == [worker]
 
 
+@pytest.mark.full
 def test_two_servers_share_metadata(start_server: StartServer, database: Database, moto: str) -> None:
     """What one has acknowledged, the other knows: objects at once, and so that a key is deleted."""
     upstream = boto_client(moto, ACCESS_KEY, SECRET_KEY)
@@ -167,6 +170,7 @@ def test_two_servers_share_metadata(start_server: StartServer, database: Databas
     ],
     indirect=["database"],
 )
+@pytest.mark.full
 def test_a_backup_is_refused_and_says_what_to_use(
     start_server: StartServer, database: Database, tmp_path: Path, engine: str, advice: str
 ) -> None:

@@ -8,16 +8,17 @@ import signal
 import subprocess
 import time
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import pytest
 
 from bleepstore.observe.families import FAMILIES, PREFIX
 from tests.components import require_promtool
 from tests.reliability.counting import ask, samples, scrape
-from tests.server.wire import Wire
+from tests.server.halted import halted
+from tests.server.wire import Wire, get
 from tests.servers import RunningServer
-from tests.waiting import eventually
+from tests.waiting import NEVER_S, PATIENCE_S, eventually, wait_until
 
 StartServer = Callable[..., RunningServer]
 
@@ -38,7 +39,30 @@ def server(start_server: StartServer) -> RunningServer:
     return start_server(workers=2)
 
 
-def test_a_day_of_a_bucket_is_in_the_counts(server: RunningServer) -> None:
+@pytest.fixture(scope="module")
+def unused(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
+    """A server that is only scraped."""
+    found = RunningServer(tmp_path_factory.mktemp("unused") / "data", workers=2)
+    try:
+        yield found.start()
+    finally:
+        found.kill9()
+
+
+def wait_for_workers(server: RunningServer) -> None:
+    """Return when every worker has finished its start."""
+    wait_until(lambda: len(samples(scrape(server), "bleepstore_hub_lag_seconds")) == server.workers, "all workers")
+
+
+def _wait_for_count(server: RunningServer, operation: str, count: int) -> None:
+    """A request may be counted after its answer, and another worker may answer the scrape."""
+    labels = {"operation": operation, "status": "200"}
+    wait_until(lambda: _labelled(scrape(server), "s3_operations_total", **labels) >= count, f"{count} of {operation}")
+
+
+def test_a_day_of_a_bucket_is_in_the_counts(start_server: StartServer) -> None:
+    launched_s = time.time()
+    server = start_server(workers=2)
     client = server.client()
     client.create_bucket(Bucket="counted")
     client.put_object(Bucket="counted", Key="small", Body=b"x" * 1_000)
@@ -51,6 +75,7 @@ def test_a_day_of_a_bucket_is_in_the_counts(server: RunningServer) -> None:
     named = {"Bucket": "counted", "Key": "parts", "UploadId": upload}
     etag = client.upload_part(**named, PartNumber=1, Body=b"x" * 5 * MIB)["ETag"]
     client.complete_multipart_upload(**named, MultipartUpload={"Parts": [{"ETag": etag, "PartNumber": 1}]})
+    _wait_for_count(server, "CompleteMultipartUpload", 1)
     text = scrape(server)
     assert _labelled(text, "s3_requests_total", operation="GetObject", code="200", bucket="counted") == 4
     assert _labelled(text, "s3_request_duration_seconds_count", operation="GetObject") == 4
@@ -65,9 +90,10 @@ def test_a_day_of_a_bucket_is_in_the_counts(server: RunningServer) -> None:
         "no sweep"
     )
     last = _labelled(scrape(server), "background_last_run_timestamp_seconds", task="sweep")
-    assert time.time() - 60 < last <= time.time() + 1
+    assert int(launched_s) <= last <= time.time()
 
 
+@pytest.mark.full
 def test_a_request_that_waits_is_in_flight(server: RunningServer) -> None:
     server.client().create_bucket(Bucket="counted")
     asked = ask(server, "PUT", "/counted/slow", b"abcd").data
@@ -80,36 +106,46 @@ def test_a_request_that_waits_is_in_flight(server: RunningServer) -> None:
     wire.close()
 
 
+@pytest.mark.full
 def test_refusals_are_counted_by_reason(start_server: StartServer) -> None:
-    server = start_server("--server.limits.header_timeout_s", "1", workers=2)
-    bad, silent = Wire(server.port), Wire(server.port)
-    bad.send(b"GET / HTTP/1.1\r\nBad header\r\n\r\n")
-    assert bad.answer().status == 400
-    silent.send(b"GET / HT")
-    assert silent.answer().status == 400
-    for wire in (bad, silent):
-        wire.close()
-    text = scrape(server)
+    server = start_server("--server.limits.header_timeout_s", "1")
+    bad = _sent(server, b"GET / HTTP/1.1\r\nBad header\r\n\r\n")
+    with bad, _sent(server, b"GET / HT") as silent:
+        assert bad.answer().status == silent.answer().status == 400
+    with _sent(server, get("/metrics")) as scraper:
+        text = scraper.answer().body.decode()
     assert _labelled(text, "s3_rejected_total", reason="bad_request") == 1
     assert _labelled(text, "s3_rejected_total", reason="head_timeout") == 1
     assert _labelled(text, "s3_rejected_total", reason="failed") == 0
 
 
+def _sent(server: RunningServer, data: bytes) -> Wire:
+    """Return a connection whose bytes are there when it is accepted, so that they arrive before any timeout."""
+    with halted(server.worker_pids()):
+        wire = Wire(server.port)
+        wire.send(data)
+    return wire
+
+
+@pytest.mark.full
 def test_a_full_server_says_so(start_server: StartServer) -> None:
-    server = start_server("--server.limits.worker_connections", "2")
-    held = [Wire(server.port) for _ in range(2)]
-    for wire in held:
-        wire.send(b"GET /x/y HTTP/1.1\r\n")  # a request has begun: they are not given up
-    late = Wire(server.port)
-    time.sleep(0.3)
-    for wire in held:
-        wire.close()
-    late.close()
-    assert eventually(lambda: _labelled(scrape(server), "s3_rejected_total", reason="connection_limit") >= 1), (
-        "nothing counted"
-    )
+    server = start_server("--server.limits.worker_connections", "2", "--server.limits.header_timeout_s", str(NEVER_S))
+    begin, end = b"GET /metrics HTTP/1.1\r\n", b"Host: localhost\r\n\r\n"
+    with Wire(server.port) as scraper, Wire(server.port) as other:
+
+        def refusals() -> float:
+            scraper.send(end + begin)
+            return _labelled(scraper.answer().body.decode(), "s3_rejected_total", reason="connection_limit")
+
+        for wire in (scraper, other):  # a request has always begun on both, so neither is closed as idle
+            wire.send(begin + end + begin)
+            assert wire.answer().status == 200
+        before = refusals()
+        with Wire(server.port):
+            assert eventually(lambda: refusals() > before), "nothing counted"
 
 
+@pytest.mark.full
 def test_strangers_make_no_labels(server: RunningServer) -> None:
     """Methods, paths and buckets of anybody's choice, signed by nobody."""
     wire = Wire(server.port)
@@ -135,6 +171,7 @@ def test_strangers_make_no_labels(server: RunningServer) -> None:
     assert len(http) < 20
 
 
+@pytest.mark.full
 def test_buckets_beyond_the_limit_are_others(start_server: StartServer) -> None:
     server = start_server("--observability.bucket_labels_max", "3", workers=2)
     client = server.client()
@@ -142,6 +179,7 @@ def test_buckets_beyond_the_limit_are_others(start_server: StartServer) -> None:
         client.create_bucket(Bucket=f"counted-{number}")
         for _ in range(3):
             server.client().list_objects_v2(Bucket=f"counted-{number}")  # on connections of their own, to any worker
+        _wait_for_count(server, "ListObjectsV2", 3 * (number + 1))
     text = scrape(server)
     found = samples(text, "bleepstore_s3_requests_total")
     named = {
@@ -150,12 +188,12 @@ def test_buckets_beyond_the_limit_are_others(start_server: StartServer) -> None:
     assert named == {"counted-0": 3, "counted-1": 3, "counted-2": 3, "__other__": 15}
 
 
+@pytest.mark.full
 def test_a_dead_workers_gauges_are_gone_and_its_counts_are_not(server: RunningServer) -> None:
     client = server.client()
     client.create_bucket(Bucket="counted")
-    assert eventually(lambda: len(samples(scrape(server), "bleepstore_hub_lag_seconds")) == 2), (
-        "not both workers are there"
-    )
+    wait_for_workers(server)
+    _wait_for_count(server, "CreateBucket", 1)
     before = samples(scrape(server), "bleepstore_s3_requests_total")
     for pid in server.worker_pids():
         os.kill(pid, signal.SIGSTOP)  # a request under way in each, as far as anybody could tell
@@ -169,40 +207,33 @@ def test_a_dead_workers_gauges_are_gone_and_its_counts_are_not(server: RunningSe
     assert samples(scrape(server), "bleepstore_s3_requests_total") == before
 
 
+@pytest.mark.full
 def test_a_worker_that_stands_still_is_late(server: RunningServer) -> None:
     """It says nothing of itself; its lag grows all the same, and another worker's does not."""
-    assert eventually(lambda: len(samples(scrape(server), "bleepstore_hub_lag_seconds")) == 2), (
-        "not both workers are there"
-    )
-    stopped = server.worker_pids()[0]
-    os.kill(stopped, signal.SIGSTOP)
-    try:
-        time.sleep(1.5)
-        lags = sorted(samples(_scraped_by_another(server), "bleepstore_hub_lag_seconds").values())
-        assert lags[0] < 1.0 < lags[1]
-    finally:
-        os.kill(stopped, signal.SIGCONT)
+    lags_with_one_halted(server)
 
 
-def _scraped_by_another(server: RunningServer) -> str:
-    """Connections that the stopped worker has taken are not answered; the next one may be."""
-    for _ in range(20):
-        try:
-            with urllib.request.urlopen(f"{server.endpoint}/metrics", timeout=0.5) as answer:
-                text: str = answer.read().decode()
-                return text
-        except OSError:
-            continue
-    raise AssertionError("nobody answers")
+def lags_with_one_halted(server: RunningServer) -> list[float]:
+    """Halt one of two workers. Return both lags, sorted, as soon as they are more than a second apart."""
+    wait_for_workers(server)
+
+    def apart() -> list[float] | None:
+        lags = sorted(samples(scrape(server), "bleepstore_hub_lag_seconds").values())
+        return lags if lags[1] - lags[0] > 1.0 else None
+
+    with halted(server.worker_pids()[:1]):
+        return wait_until(apart, "the lag of one worker to grow")
 
 
+@pytest.mark.full
 def test_counts_never_go_back_across_reloads_and_deaths(server: RunningServer) -> None:
     client = server.client(retries={"max_attempts": 4})
     client.create_bucket(Bucket="counted")
     before = _counters(scrape(server))
-    for disturb in (signal.SIGHUP, None, signal.SIGHUP):
+    for turn, disturb in enumerate((signal.SIGHUP, None, signal.SIGHUP), 1):
         for _ in range(5):
             client.list_objects_v2(Bucket="counted")
+        _wait_for_count(server, "ListObjectsV2", 5 * turn)
         _replace(server, by=disturb)
         after = _counters(scrape(server))
         assert {key: value for key, value in before.items() if after.get(key, -1.0) < value} == {}
@@ -228,29 +259,35 @@ def _counters(text: str) -> dict[str, float]:
     return {name: float(value) for name, value in found if not name.startswith(gauges)}
 
 
-def test_every_family_is_there_from_the_start_and_well_formed(server: RunningServer) -> None:
-    text = scrape(server)
+def test_every_family_is_there_from_the_start(unused: RunningServer) -> None:
+    text = scrape(unused)
     for family in FAMILIES:
         kind, name = family.kind, PREFIX + family.name
         assert f"# TYPE {name} {kind}\n" in text
         assert re.search(rf"^# HELP {name} \S", text, re.MULTILINE), name
+
+
+@pytest.mark.full
+def test_every_family_is_well_formed(unused: RunningServer) -> None:
+    text = scrape(unused)
     checked = subprocess.run([require_promtool(), "check", "metrics"], input=text, capture_output=True, text=True)
     ours = [line for line in checked.stderr.splitlines() if any(PREFIX + each.name in line for each in FAMILIES)]
     assert checked.returncode in (0, 3), checked.stderr  # 3: it read all of it, and would name something otherwise
     assert ours == []
 
 
-def test_openmetrics_is_given_to_those_who_ask_for_it(server: RunningServer) -> None:
+def test_openmetrics_is_given_to_those_who_ask_for_it(unused: RunningServer) -> None:
     asked = urllib.request.Request(
-        f"{server.endpoint}/metrics", headers={"Accept": "application/openmetrics-text; version=1.0.0"}
+        f"{unused.endpoint}/metrics", headers={"Accept": "application/openmetrics-text; version=1.0.0"}
     )
-    with urllib.request.urlopen(asked, timeout=10) as answer:
+    with urllib.request.urlopen(asked, timeout=PATIENCE_S) as answer:
         assert answer.headers["Content-Type"].startswith("application/openmetrics-text")
         text = answer.read().decode()
     assert text.endswith("# EOF\n")
     assert "# TYPE bleepstore_http_requests counter\n" in text
 
 
+@pytest.mark.full
 def test_stages_of_authentication_are_sampled(start_server: StartServer) -> None:
     server = start_server()
     client = server.client()

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import re
+import time
+from collections.abc import Iterator
 
 import pytest
 
 from tests.conftest import StartServer
 from tests.server.test_listeners import IN_MEMORY, ask, bearer, status
-from tests.server.test_scrape import Sample, scraped
+from tests.server.test_scrape import START_EARLY_S, Sample, scraped
 from tests.servers import RunningServer
+from tests.waiting import eventually
+
+IMPORTED_S = time.time()  # before any server of this module starts
 
 
 def page(server: RunningServer, name: str) -> dict[Sample, float]:
@@ -26,9 +31,18 @@ def value(samples: dict[Sample, float], name: str, **labels: str) -> float:
     return found[0]
 
 
-@pytest.fixture
-def used(start_server: StartServer) -> RunningServer:
-    server = start_server(workers=2)
+@pytest.fixture(scope="module")
+def used(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
+    """A server after a few requests. Tests only read its metrics."""
+    server = RunningServer(tmp_path_factory.mktemp("used") / "data", workers=2)
+    try:
+        use(server.start())
+        yield server
+    finally:
+        server.kill9()
+
+
+def use(server: RunningServer) -> None:
     s3 = server.client()
     s3.create_bucket(Bucket="photos")
     for number in range(3):
@@ -37,7 +51,8 @@ def used(start_server: StartServer) -> RunningServer:
     with pytest.raises(s3.exceptions.NoSuchKey):
         s3.get_object(Bucket="photos", Key="never")
     s3.delete_objects(Bucket="photos", Delete={"Objects": [{"Key": "k0"}]})
-    return server
+    # A request may be counted after its answer, and another worker may answer the scrape.
+    assert eventually(lambda: b'api="deletemultipleobjects"' in ask(server.port, "/minio/v2/metrics/cluster")[2])
 
 
 def test_the_cluster_page_has_capacity_usage_and_requests(used: RunningServer) -> None:
@@ -65,7 +80,7 @@ def test_the_cluster_page_has_capacity_usage_and_requests(used: RunningServer) -
 def test_the_node_page_has_processes_and_disks(used: RunningServer) -> None:
     samples = page(used, "node")
     assert value(samples, "node_process_resident_memory_bytes") > 20e6
-    assert 0 <= value(samples, "node_process_uptime_seconds") < 60
+    assert 0 < value(samples, "node_process_uptime_seconds") <= time.time() - IMPORTED_S + START_EARLY_S
     assert value(samples, "node_file_descriptor_open_total") > 10
     total, free = (value(samples, f"node_drive_{name}_bytes", drive="storage") for name in ("total", "free"))
     assert value(samples, "node_drive_used_bytes", drive="storage") == total - free
@@ -91,6 +106,7 @@ def test_every_family_is_typed_by_its_own_name_and_names_the_server(used: Runnin
         assert all(line.startswith("minio_") for line in given)
 
 
+@pytest.mark.full
 def test_the_token_is_ours_and_without_one_any_is_let_in(start_server: StartServer) -> None:
     path = "/minio/v2/metrics/cluster"
     free = start_server(*IN_MEMORY)
@@ -101,6 +117,7 @@ def test_the_token_is_ours_and_without_one_any_is_let_in(start_server: StartServ
     assert status(guarded.port, path, headers=bearer("ours")) == 200
 
 
+@pytest.mark.full
 def test_switched_off_nothing_is_there(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY, "--observability.metrics", "false")
     assert status(server.port, "/minio/v2/metrics/node") == 404

@@ -17,6 +17,8 @@ from tests.server.certificates import self_signed
 from tests.server.nginx import serving_site
 from tests.servers import ROOT, RunningServer, boto_client
 
+pytestmark = pytest.mark.full
+
 PAGE = ROOT / "docs" / "operation.md"
 
 

@@ -6,17 +6,17 @@ import os
 import signal
 import sys
 from collections.abc import Callable, Iterator
-from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
 import pytest
-from botocore.exceptions import ClientError
+from botocore.exceptions import ClientError, ConnectionClosedError
 
 from tests.server.certificates import self_signed
 from tests.server.test_settings import CONF
+from tests.server.wire import Wire
 from tests.servers import RunningServer, boto_client
-from tests.waiting import eventually
+from tests.waiting import NEVER_S, eventually
 
 USER = "  - {name: %s, access_key: %s-key, secret_key: %s-secret-0123456789}\n"
 
@@ -35,6 +35,8 @@ class Configured(RunningServer):
         return super().environment() | {
             "BLEEPSTORE_SERVER_WORKERS": str(self.workers),
             "BLEEPSTORE_DATA_DIR": str(self.data_dir),  # a checkout may have a folder `data`, which would be taken
+            "BLEEPSTORE_SERVER_SHUTDOWN_TIMEOUT_S": str(NEVER_S),
+            "BLEEPSTORE_SERVER_LIMITS_BODY_STALL_TIMEOUT_S": str(NEVER_S),
         }
 
     def configure(self, *users: str, more: str = "") -> None:
@@ -59,11 +61,17 @@ class Configured(RunningServer):
 
     def answer(self, user: str) -> str:
         """ "" if the user's key works, else the error's code."""
-        try:
-            self.client_of(user).list_buckets()
-        except ClientError as error:
-            return error.response["Error"]["Code"]
-        return ""
+        return answer_to(self.client_of(user))
+
+
+def answer_to(client: Any) -> str:
+    try:
+        client.list_buckets()
+    except ClientError as error:
+        return str(error.response["Error"]["Code"])
+    except ConnectionClosedError:  # a worker that is ending closed the connection before the request arrived
+        return "closed"
+    return ""
 
 
 class Gunicorn(Configured):
@@ -77,6 +85,7 @@ class Gunicorn(Configured):
 
 
 Start = Callable[..., Configured]
+KINDS = [Configured, pytest.param(Gunicorn, marks=pytest.mark.full)]
 
 
 @pytest.fixture
@@ -95,7 +104,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
         server.kill9()
 
 
-@pytest.mark.parametrize("kind", [Configured, Gunicorn])
+@pytest.mark.parametrize("kind", KINDS)
 def test_users_come_and_go_without_a_restart(start: Start, kind: type[Configured]) -> None:
     server = start("ann", "bob", kind=kind, workers=2)
     server.client().create_bucket(Bucket="kept")
@@ -107,6 +116,7 @@ def test_users_come_and_go_without_a_restart(start: Start, kind: type[Configured
     assert [bucket["Name"] for bucket in server.client().list_buckets()["Buckets"]] == ["kept"]
 
 
+@pytest.mark.full
 def test_an_upload_that_has_begun_ends_well(start: Start) -> None:
     server = start("ann")
     client = server.client_of("ann")
@@ -114,19 +124,21 @@ def test_an_upload_that_has_begun_ends_well(start: Start) -> None:
     signer = boto_client(server.endpoint, "ann-key", "ann-secret-0123456789", signature_version="s3v4")
     url = signer.generate_presigned_url("put_object", Params={"Bucket": "slow", "Key": "k"})
     before = server.worker_pids()
-    connection = HTTPConnection("127.0.0.1", server.port, timeout=20)
-    connection.putrequest("PUT", url.removeprefix(server.endpoint))
-    connection.putheader("Content-Length", "2000000")
-    connection.endheaders(bytes(1_000_000))
-    server.configure("bob")
-    os.kill(server.pid, signal.SIGHUP)
-    assert eventually(lambda: server.answer("bob") == "")
-    assert set(before) <= set(server.worker_pids()), "the old worker waits for its request"
-    connection.send(bytes(1_000_000))
-    assert connection.getresponse().status == 200
+    head = f"PUT {url.removeprefix(server.endpoint)} HTTP/1.1\r\nHost: {server.host}:{server.port}\r\n"
+    with Wire(server.port) as wire:
+        wire.send(f"{head}Content-Length: 2000000\r\nExpect: 100-continue\r\n\r\n".encode())
+        assert wire.answer("PUT").status == 100  # the old worker has begun the request
+        wire.send(bytes(1_000_000))
+        server.configure("bob")
+        os.kill(server.pid, signal.SIGHUP)
+        assert eventually(lambda: server.answer("bob") == "")
+        assert set(before) <= set(server.worker_pids()), "the old worker waits for its request"
+        wire.send(bytes(1_000_000))
+        assert wire.answer("PUT").status == 200
     assert eventually(lambda: not set(before) & set(server.worker_pids()))
 
 
+@pytest.mark.full
 def test_an_open_connection_does_not_keep_a_removed_key_alive(start: Start) -> None:
     """The worker that knows the key ends, and with it the connections that the client has kept."""
     server = start("ann")
@@ -134,38 +146,28 @@ def test_an_open_connection_does_not_keep_a_removed_key_alive(start: Start) -> N
     client.list_buckets()
     server.configure("bob")
     os.kill(server.pid, signal.SIGHUP)
-
-    def is_refused() -> bool:
-        try:
-            client.list_buckets()
-        except ClientError as error:
-            return error.response["Error"]["Code"] == "InvalidAccessKeyId"
-        return False
-
-    assert eventually(is_refused)
+    assert eventually(lambda: answer_to(client) == "InvalidAccessKeyId")
 
 
-@pytest.mark.parametrize("kind", [Configured, Gunicorn])
-@pytest.mark.parametrize(
-    ("text", "reason"),
-    [
-        ("auth: {users: [{name: ann", "is not valid YAML"),
-        ("auth: {users: [{name: ann, access_key: ann-key}]}", "secret_key is missing"),
-        ("storage: {backend: s4}\nserver: {prot: 1}", "did you mean server.port?"),
-    ],
-)
-def test_a_file_that_cannot_be_used_changes_nothing(
-    start: Start, kind: type[Configured], text: str, reason: str
-) -> None:
-    server = start("ann", kind=kind)
-    server.file.write_text(text)
-    assert reason in server.refuse_reload()
-    assert server.answer("ann") == ""
-    server.configure("bob")
-    server.reload()
-    assert server.answer("ann") == "InvalidAccessKeyId"
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.full
+def test_a_file_that_cannot_be_used_changes_nothing(start: Start, kind: type[Configured]) -> None:
+    server, user = start("ann", kind=kind), "ann"
+    for text, reason, successor in (
+        ("auth: {users: [{name: ann", "is not valid YAML", "bob"),
+        ("auth: {users: [{name: ann, access_key: ann-key}]}", "secret_key is missing", "eve"),
+        ("storage: {backend: s4}\nserver: {prot: 1}", "did you mean server.port?", "ann"),
+    ):
+        server.file.write_text(text)
+        assert reason in server.refuse_reload()
+        assert server.answer(user) == ""
+        server.configure(successor)
+        server.reload()
+        assert server.answer(user) == "InvalidAccessKeyId"
+        user = successor
 
 
+@pytest.mark.full
 def test_a_broken_certificate_changes_nothing(start: Start, tmp_path: Path) -> None:
     both = self_signed(tmp_path)
     server = start("ann")
@@ -174,7 +176,7 @@ def test_a_broken_certificate_changes_nothing(start: Start, tmp_path: Path) -> N
     assert server.answer("ann") == ""
 
 
-@pytest.mark.parametrize("kind", [Configured, Gunicorn])
+@pytest.mark.parametrize("kind", KINDS)
 def test_a_reload_moves_no_data(start: Start, kind: type[Configured], tmp_path: Path) -> None:
     """Another place is to be locked and recovered first, which a start does."""
     server = start("ann", kind=kind)

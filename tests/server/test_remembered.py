@@ -6,8 +6,8 @@ import random
 import re
 import socket
 import struct
-import time
 import urllib.request
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -16,9 +16,12 @@ import pytest
 from bleepstore.s3.routed import Routed
 from bleepstore.server.head import RequestHead
 from bleepstore.server.remembered import BLOCK_MAX_BYTES, GENERATION_MAX_BYTES, PARSED_BYTES, RememberedHeads
+from tests.conftest import StartServer
+from tests.server.clocked import Clock
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, anonymous, presign, sign
+from tests.waiting import PATIENCE_S, eventually, let_pass
 
 BUCKET = "again"
 GENERATION = GENERATION_MAX_BYTES // (PARSED_BYTES + 40)  # heads as `blocks` makes them
@@ -84,12 +87,14 @@ def test_each_answer_has_the_tags_as_they_are_then(again: RunningServer) -> None
         assert [answer.status for answer in ask(again, strangers)] == [403] * TIMES
 
 
-def test_a_url_expires_however_often_it_was_right(again: RunningServer) -> None:
-    again.client().put_object(Bucket=BUCKET, Key="soon", Body=b"body")
-    request = presign(Draft("GET", f"/{BUCKET}/soon", expires_s=2), keys(again)).wire()
-    assert [answer.status for answer in ask(again, request)] == [200] * TIMES
-    time.sleep(3.1)
-    answers = ask(again, request)
+def test_a_url_expires_however_often_it_was_right(start_server: StartServer, tmp_path: Path) -> None:
+    clock = Clock(tmp_path)
+    server = start_server("--server.default_buckets", BUCKET, **clock.fields)
+    server.client().put_object(Bucket=BUCKET, Key="soon", Body=b"body")
+    request = presign(Draft("GET", f"/{BUCKET}/soon", expires_s=600), keys(server)).wire()
+    assert [answer.status for answer in ask(server, request)] == [200] * TIMES
+    clock.advance(601)
+    answers = ask(server, request)
     assert [(answer.status, answer.code) for answer in answers] == [(403, "AccessDenied")] * TIMES
     assert b"Request has expired" in answers[-1].body
 
@@ -123,8 +128,12 @@ def test_every_request_is_logged_alike_and_counted(again: RunningServer) -> None
     again.client().put_object(Bucket=BUCKET, Key="logged", Body=b"body")
     before = _counted(again)
     ask(again, presign(Draft("GET", f"/{BUCKET}/logged"), keys(again)).wire())
-    time.sleep(0.1)  # the lines of a turn leave behind its answers
-    lines = [line for line in again.log().splitlines() if "key=logged" in line and "GetObject" in line]
+
+    def logged() -> list[str]:
+        return [line for line in again.log().splitlines() if "key=logged" in line and "GetObject" in line]
+
+    assert eventually(lambda: len(logged()) >= TIMES)  # lines follow their answers
+    lines = logged()
     assert len(lines) == TIMES
     said = {re.sub(r"^\S+|request_id=\S+|ms=\S+", "", line) for line in lines}
     assert len(said) == 1
@@ -133,7 +142,7 @@ def test_every_request_is_logged_alike_and_counted(again: RunningServer) -> None
 
 
 def _counted(server: RunningServer) -> float:
-    with urllib.request.urlopen(f"{server.endpoint}/metrics", timeout=10) as answer:
+    with urllib.request.urlopen(f"{server.endpoint}/metrics", timeout=PATIENCE_S) as answer:
         text = answer.read().decode()
     found = re.search(r'bleepstore_s3_operations_total\{operation="GetObject",status="200"\} (\S+)', text)
     return float(found[1]) if found else 0.0
@@ -148,7 +157,7 @@ def test_a_client_that_reads_late_gets_every_byte(again: RunningServer) -> None:
     with Wire(again.port, receive_buffer=4_096) as wire:
         for _ in range(200):
             wire.send(request)
-            time.sleep(0.001)
+            let_pass(0.001)
         assert all(wire.answer().body == body for _ in range(200))
     assert [answer.status for answer in ask(again, request)] == [200] * TIMES
 

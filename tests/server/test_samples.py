@@ -163,18 +163,19 @@ def spoiled(request: Signed, name: str, old: str, new: str) -> Signed:
 
 def test_what_is_wrong_is_refused_though_all_before_it_were_right(alike: RunningServer) -> None:
     right, day_s = keys(alike), 86_400.0
-    date = Draft("GET", "/").timestamp[:8]
+    now = Draft("GET", "/")
+    date, dated = now.timestamp[:8], read(f"/{BUCKET}/key1", right, moment_s=now.moment_s)
     with Wire(alike.port) as wire:
         for expected, request in (
             ((403, "SignatureDoesNotMatch"), read(f"/{BUCKET}/key1", Keys(right.access_key, "guessed"))),
             ((403, "InvalidAccessKeyId"), read(f"/{BUCKET}/key1", Keys("x" * len(right.access_key), "guessed"))),
             (
                 (403, "RequestTimeTooSkewed"),
-                read(f"/{BUCKET}/key1", right, moment_s=Draft("GET", "/").moment_s - day_s),
+                read(f"/{BUCKET}/key1", right, moment_s=now.moment_s - day_s),
             ),
             ((403, "SignatureDoesNotMatch"), spoiled(read(f"/{BUCKET}/key1", right), INVOCATION_ID, "-", "_")),
             ((403, "SignatureDoesNotMatch"), spoiled(read(f"/{BUCKET}/key1", right), "Host", "localhost", "localhorn")),
-            ((403, "AccessDenied"), spoiled(read(f"/{BUCKET}/key1", right), "x-amz-date", date, "20009999")),
+            ((403, "AccessDenied"), spoiled(dated, "x-amz-date", date, "20009999")),
             ((404, "NoSuchKey"), read(f"/{BUCKET}/key9", right)),
             ((404, "NoSuchBucket"), read("/alien/key1", right)),
         ):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import http.client
 import os
+import re
 import shutil
 import signal
 import threading
@@ -18,17 +19,19 @@ from botocore.exceptions import BotoCoreError, ClientError
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.conftest import StartServer
+from tests.process_tree import cpu_s
 from tests.servers import RunningServer
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
+START_EARLY_S = 1.01  # the kernel rounds the boot time down to a second, and the start of a process to a tick
 Labels = tuple[tuple[str, str], ...]
 Sample = tuple[str, Labels]
 
 
 def scraped(server: RunningServer, path: str = "/metrics") -> dict[Sample, float]:
     """Every sample by name without the prefix and labels."""
-    connection = http.client.HTTPConnection(server.host, server.port, timeout=10)
+    connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request("GET", path)
         text = connection.getresponse().read().decode()
@@ -51,7 +54,7 @@ def single(samples: dict[Sample, float], name: str) -> float:
     return samples[name, ()]
 
 
-@pytest.mark.parametrize("engine", ["sqlite", "memory"])
+@pytest.mark.parametrize("engine", ["sqlite", pytest.param("memory", marks=pytest.mark.full)])
 def test_usage_is_exact_after_every_request(start_server: StartServer, engine: str) -> None:
     server = start_server(*(IN_MEMORY if engine == "memory" else ()), workers=1 if engine == "memory" else 2)
     s3 = server.client()
@@ -100,6 +103,7 @@ def test_usage_is_exact_after_every_request(start_server: StartServer, engine: s
     assert found("films") is None
 
 
+@pytest.mark.full
 def test_only_the_largest_buckets_have_labels_and_the_rest_are_summed(start_server: StartServer) -> None:
     server = start_server("--observability.bucket_labels_max", "2")
     s3 = server.client()
@@ -117,36 +121,47 @@ def test_only_the_largest_buckets_have_labels_and_the_rest_are_summed(start_serv
     assert (single(samples, "buckets_total"), single(samples, "objects_total")) == (4, 5)
 
 
+@pytest.mark.full
 def test_what_the_files_and_the_disk_have_is_told(start_server: StartServer) -> None:
     server = start_server()
     server.client().create_bucket(Bucket="photos")
+    for metric, name in (("sqlite_db_bytes", "metadata.db"), ("sqlite_wal_bytes", "metadata.db-wal")):
+        file = server.data_dir / name  # background work may write to it between the two readings
+        assert eventually(lambda metric=metric, file=file: single(scraped(server), metric) == file.stat().st_size > 0)
+    before = shutil.disk_usage(server.data_dir).free
     samples = scraped(server)
-    assert single(samples, "sqlite_db_bytes") == (server.data_dir / "metadata.db").stat().st_size
-    assert single(samples, "sqlite_wal_bytes") == (server.data_dir / "metadata.db-wal").stat().st_size > 0
+    least, most = sorted((before, shutil.disk_usage(server.data_dir).free))
     for disk in ("metadata", "storage"):
         free = samples["disk_free_bytes", (("disk", disk),)]
-        assert abs(free - shutil.disk_usage(server.data_dir).free) < 1 << 30
+        assert least - (1 << 30) < free < most + (1 << 30)  # other tests use the same disk
         assert samples["disk_size_bytes", (("disk", disk),)] > free
         assert samples["inodes", (("disk", disk),)] >= samples["inodes_free", (("disk", disk),)]
 
 
+@pytest.mark.full
 def test_an_engine_without_files_has_none_of_their_metrics(start_server: StartServer) -> None:
     names = {name for name, _ in scraped(start_server(*IN_MEMORY))}
     assert not names & {"sqlite_db_bytes", "sqlite_wal_bytes"}
     assert "buckets_total" in names
 
 
+@pytest.mark.full
 def test_the_processes_are_the_workers_that_live(start_server: StartServer) -> None:
+    launched_s = time.time()
     server = start_server(workers=2)
-    assert eventually(lambda: single(scraped(server), "workers") == 2)
+    assert eventually(lambda: single(scraped(server), "workers") == 2 and any(map(cpu_s, server.worker_pids())))
     before = server.worker_pids()
+    cpu_before_s = sum(map(cpu_s, before))
     samples = scraped(server)
+    cpu_told_s = sum(samples["process_cpu_seconds_total", (("worker", worker),)] for worker in ("0", "1"))
+    assert 0 < round(cpu_before_s, 2) <= round(cpu_told_s, 2) <= round(sum(map(cpu_s, before)), 2)
+    peak_bytes = max(map(_peak_bytes, before))
     for worker in ("0", "1"):
-        assert 10e6 < samples["process_resident_memory_bytes", (("worker", worker),)] < 500e6
+        # The kernel's two counters are approximate. The factor leaves room for that, but not for a wrong unit.
+        assert 10e6 < samples["process_resident_memory_bytes", (("worker", worker),)] < 2 * peak_bytes
         assert 5 < samples["process_open_fds", (("worker", worker),)] < 200
-        assert samples["process_cpu_seconds_total", (("worker", worker),)] >= 0
     began_s = single(samples, "process_start_time_seconds")
-    assert time.time() - 60 < began_s <= time.time()
+    assert launched_s - START_EARLY_S <= began_s <= time.time()
     os.kill(before[0], signal.SIGKILL)
     assert eventually(lambda: len(server.worker_pids()) == 2 and before[0] not in server.worker_pids())
     assert eventually(lambda: single(scraped(server), "workers") == 2)
@@ -158,6 +173,12 @@ def test_the_processes_are_the_workers_that_live(start_server: StartServer) -> N
     assert single(samples, "process_start_time_seconds") == began_s, "a new worker is no new server"
 
 
+def _peak_bytes(pid: int) -> int:
+    (kib,) = re.findall(r"^VmHWM:\s+(\d+) kB", Path(f"/proc/{pid}/status").read_text(), re.MULTILINE)
+    return int(kib) << 10
+
+
+@pytest.mark.full
 def test_many_scrapes_at_once_are_answered_and_requests_go_on(start_server: StartServer) -> None:
     server = start_server()
     server.client().create_bucket(Bucket="photos")
@@ -173,6 +194,7 @@ def test_many_scrapes_at_once_are_answered_and_requests_go_on(start_server: Star
     assert single(scraped(server), "objects_total") == 1
 
 
+@pytest.mark.full
 def test_a_reading_that_fails_takes_nothing_else_with_it(start_server: StartServer) -> None:
     server = start_server()
     server.client().create_bucket(Bucket="photos")
@@ -183,6 +205,7 @@ def test_a_reading_that_fails_takes_nothing_else_with_it(start_server: StartServ
     assert single(samples, "buckets_total") == 1
 
 
+@pytest.mark.full
 def test_usage_is_what_can_be_listed_after_a_storm_with_deaths(start_server: StartServer) -> None:
     """Two workers write to the same buckets, and one after the other is killed amid its commits."""
     server = start_server(workers=2)
@@ -198,14 +221,14 @@ def test_usage_is_what_can_be_listed_after_a_storm_with_deaths(start_server: Sta
     try:
         for _ in range(5):
             before = len(acknowledged)
-            assert eventually(lambda before=before: len(acknowledged) > before + 200, 60)
-            assert eventually(lambda: len(server.worker_pids()) == 2, 30)
+            assert eventually(lambda before=before: len(acknowledged) > before + 200)
+            assert eventually(lambda: len(server.worker_pids()) == 2)
             os.kill(server.worker_pids()[0], signal.SIGKILL)
     finally:
         over.set()
         for thread in threads:
             thread.join()
-    assert eventually(lambda: len(server.worker_pids()) == 2, 30)
+    assert eventually(lambda: len(server.worker_pids()) == 2)
     samples, objects = scraped(server), 0.0
     for name in ("plain-bucket", "kept-bucket"):
         pages = s3.get_paginator("list_object_versions").paginate(Bucket=name)

@@ -6,10 +6,11 @@ import json
 import urllib.request
 
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S, eventually
 
 
 def read(server: RunningServer, path: str) -> str:
-    with urllib.request.urlopen(f"{server.endpoint}{path}", timeout=20) as answer:
+    with urllib.request.urlopen(f"{server.endpoint}{path}", timeout=PATIENCE_S) as answer:
         return str(answer.read().decode())
 
 
@@ -21,6 +22,7 @@ def test_the_parts_have_the_name_that_most_tools_look_for(server: RunningServer)
 
 def test_scrapes_are_not_counted(server: RunningServer) -> None:
     read(server, "/docs")
+    assert eventually(lambda: 'path="/docs"' in read(server, "/metrics"))  # it may be counted after its answer
     for path in ("/metrics", "/minio/v2/metrics/cluster", "/metrics"):
         text = read(server, path)
     counted = [line for line in text.splitlines() if line.startswith("bleepstore_http_requests_total")]

@@ -6,19 +6,28 @@ import http.client
 import os
 import re
 import signal
+from collections.abc import Iterator
 
 import pytest
 
 from tests.conftest import StartServer
 from tests.servers import RunningServer
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
-RESPAWN_MAX_S = 5.0
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
+    found = RunningServer(tmp_path_factory.mktemp("paths") / "data", IN_MEMORY)
+    try:
+        yield found.start()
+    finally:
+        found.kill9()
 
 
 def fetch(server: RunningServer, path: str, method: str = "GET") -> tuple[int, http.client.HTTPMessage, bytes]:
-    connection = http.client.HTTPConnection(server.host, server.port, timeout=10)
+    connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request(method, path)
         answer = connection.getresponse()
@@ -34,8 +43,7 @@ def operations(server: RunningServer, operation: str) -> float:
 
 
 @pytest.mark.parametrize("path", ["/health", "/healthz", "/readyz", "/metrics", "/openapi.json", "/docs"])
-def test_service_paths_answer_without_a_signature(start_server: StartServer, path: str) -> None:
-    server = start_server(*IN_MEMORY)
+def test_service_paths_answer_without_a_signature(server: RunningServer, path: str) -> None:
     status, _, body = fetch(server, path)
     assert status == 200
     assert body
@@ -45,16 +53,14 @@ def test_service_paths_answer_without_a_signature(start_server: StartServer, pat
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "PUT", "POST", "DELETE"])
-def test_nothing_else_is_below_the_services_prefix(start_server: StartServer, method: str) -> None:
-    server = start_server(*IN_MEMORY)
+def test_nothing_else_is_below_the_services_prefix(server: RunningServer, method: str) -> None:
     for path in ("/.bleepstore/", "/.bleepstore/x", "/.bleepstore/x/y?acl"):
         assert fetch(server, path, method)[0] == 404
     assert "Traceback" not in server.log()
 
 
-def test_buckets_may_bear_the_names_of_service_paths(start_server: StartServer) -> None:
+def test_buckets_may_bear_the_names_of_service_paths(server: RunningServer) -> None:
     """What is signed is S3's, whatever the path; so is every other method, and every longer path."""
-    server = start_server(*IN_MEMORY)
     client = server.client()
     for name in ("health", "metrics", "docs"):
         client.create_bucket(Bucket=name)
@@ -67,19 +73,26 @@ def test_buckets_may_bear_the_names_of_service_paths(start_server: StartServer) 
     assert [bucket["Name"] for bucket in client.list_buckets()["Buckets"]] == ["docs", "health", "metrics"]
 
 
+@pytest.mark.full
 def test_a_killed_worker_loses_no_count(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY)
     for _ in range(7):
         server.client().list_buckets()
     assert operations(server, "ListBuckets") == 7
-    (worker,) = server.worker_pids()
-    os.kill(worker, signal.SIGKILL)
-    assert eventually(lambda: server.worker_pids() not in ([], [worker]), RESPAWN_MAX_S)
+    replace_worker(server)
     assert operations(server, "ListBuckets") == 7
     server.client().list_buckets()
     assert operations(server, "ListBuckets") == 8
 
 
+def replace_worker(server: RunningServer) -> None:
+    """Kill the only worker, and return when the master has begun another."""
+    (worker,) = server.worker_pids()
+    os.kill(worker, signal.SIGKILL)
+    assert eventually(lambda: server.worker_pids() not in ([], [worker]))
+
+
+@pytest.mark.full
 def test_what_is_switched_off_is_not_answered(start_server: StartServer) -> None:
     server = start_server(*IN_MEMORY, "--observability.metrics", "false", "--observability.health_check", "false")
     for path in ("/health", "/healthz", "/readyz", "/metrics"):

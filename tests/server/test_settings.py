@@ -109,6 +109,7 @@ class PlainGunicorn(RunningServer):
         return super().environment() | IN_MEMORY | {"BLEEPSTORE_SERVER_PORT": str(self.port)}
 
 
+@pytest.mark.full
 def test_plain_gunicorn_serves_and_stops(tmp_path: Path) -> None:
     server = PlainGunicorn(tmp_path / "data")
     try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -82,6 +83,7 @@ def test_each_request_is_a_span_below_its_callers(start_server: StartServer, col
     server = start(start_server, collector)
     s3 = server.client()
     s3.create_bucket(Bucket="photos")
+    before_ns = time.time_ns()
     s3.put_object(Bucket="photos", Key="cat.jpg", Body=b"meow")
     s3.meta.events.register("before-send.s3.GetObject", lambda request, **_: request.headers.update(traceparent=PARENT))
     for _ in range(3):
@@ -94,7 +96,7 @@ def test_each_request_is_a_span_below_its_callers(start_server: StartServer, col
         "rpc.system.name": "aws-api", "rpc.method": "S3/PutObject", "http.request.method": "PUT", "http.response.status_code": 200,
         "aws.s3.bucket": "photos", "aws.s3.key": "cat.jpg", "enduser.id": "root", "client.address": "127.0.0.1",
     }.items()  # fmt: skip
-    assert 0 < put.end_time_unix_nano - put.start_time_unix_nano < 10_000_000_000
+    assert 0 < put.end_time_unix_nano - put.start_time_unix_nano <= time.time_ns() - before_ns
     assert not put.parent_span_id
     assert {(get.trace_id.hex(), get.parent_span_id.hex()) for get in gets} == {tuple(PARENT.split("-")[1:3])}
     assert len(gets) == 3
@@ -118,6 +120,7 @@ def test_each_request_is_a_span_below_its_callers(start_server: StartServer, col
     ],
     ids=["name", "attributes", "the name wins", "empty is not set"],
 )
+@pytest.mark.full
 def test_opentelemetrys_variables_say_whose_spans_they_are(
     start_server: StartServer, collector: Collector, environ: dict[str, str], expected: dict[str, str]
 ) -> None:
@@ -125,9 +128,11 @@ def test_opentelemetrys_variables_say_whose_spans_they_are(
     server = start_server("--observability.traces_endpoint_url", collector.endpoint, environ=environ)
     server.client().list_buckets()
     server.terminate()
+    assert eventually(lambda: collector.spans)
     assert collector.resources[0].items() >= expected.items()
 
 
+@pytest.mark.full
 def test_who_is_not_kept_is_not_sent(start_server: StartServer, collector: Collector) -> None:
     server = start(start_server, collector, "--observability.traces_sample_percent", "0")
     s3 = server.client()
@@ -137,16 +142,20 @@ def test_who_is_not_kept_is_not_sent(start_server: StartServer, collector: Colle
     )
     s3.list_buckets()
     server.terminate()
+    assert eventually(lambda: collector.spans)
     assert [span.name for span in collector.spans] == ["ListBuckets"]
 
 
+@pytest.mark.full
 def test_a_stop_sends_what_waits(start_server: StartServer, collector: Collector) -> None:
     server = start(start_server, collector)
     server.client().list_buckets()
     server.terminate()
+    assert eventually(lambda: collector.spans)
     assert [span.name for span in collector.spans] == ["ListBuckets"]
 
 
+@pytest.mark.full
 def test_a_collector_that_is_away_costs_no_request(start_server: StartServer, collector: Collector) -> None:
     server = start(start_server, collector)
     collector.close()
@@ -157,6 +166,7 @@ def test_a_collector_that_is_away_costs_no_request(start_server: StartServer, co
     assert len(s3.list_objects_v2(Bucket="photos")["Contents"]) == 50
 
 
+@pytest.mark.full
 def test_a_caller_that_keeps_no_trace_gets_none(start_server: StartServer, collector: Collector) -> None:
     server = start(start_server, collector)
     s3 = server.client()
@@ -166,6 +176,7 @@ def test_a_caller_that_keeps_no_trace_gets_none(start_server: StartServer, colle
     )
     s3.list_buckets()
     server.terminate()
+    assert eventually(lambda: collector.spans)
     assert [span.name for span in collector.spans] == ["CreateBucket"]
 
 

@@ -17,10 +17,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.server.wire import TIMEOUT_S, Answer, Truncated, Wire
+from tests.server.wire import Answer, Truncated, Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, presign
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually
 
 # What each answer has of its own: an id, the time, and versions and uploads that the request made.
 _HEADERS = re.compile(
@@ -206,7 +206,7 @@ def stream_of(port: int, wire: bytes, tls: ssl.SSLContext | None = None) -> byte
     Over TLS nobody says that he sends nothing more: the last request has to ask for the end.
     """
     received = b""
-    plain = socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S)
+    plain = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
     with tls.wrap_socket(plain, server_hostname="localhost") if tls else plain as connection:
         try:
             connection.sendall(wire)

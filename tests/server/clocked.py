@@ -1,0 +1,67 @@
+"""The server with a clock that the test advances: `start_server(**clock.fields)`.
+
+Request limits and the retries of identity providers see no time pass but what the test adds, and providers have an hour to
+answer. The wall clock runs, and is ahead by what the test has added.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+import time
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from tests.waiting import NEVER_S
+
+VARIABLE = "TEST_CLOCK_FILE"
+
+
+class Clock:
+    """The seconds that the test has added, in a file that all workers read."""
+
+    def __init__(self, folder: Path) -> None:
+        self._path, self._added_s, self._lock = folder / "clock", 0.0, threading.Lock()
+        self.advance(0)
+
+    @property
+    def fields(self) -> dict[str, Any]:
+        """The fields of a `RunningServer` that uses this clock."""
+        return self.with_environ({})
+
+    def with_environ(self, environ: dict[str, str]) -> dict[str, Any]:
+        """As `fields`, with further variables."""
+        return {"module": __name__, "environ": {VARIABLE: str(self._path), **environ}}
+
+    def advance(self, seconds: float) -> None:
+        with self._lock:
+            self._added_s += seconds
+            fresh = self._path.with_suffix(".new")
+            fresh.write_text(str(self._added_s))
+            fresh.replace(self._path)
+
+
+def main() -> int:
+    path, wall_s = Path(os.environ[VARIABLE]), time.time
+
+    def added_s() -> float:
+        return float(path.read_bytes())
+
+    time.time = lambda: wall_s() + added_s()  # before the imports, which take it as a default argument
+
+    from bleepstore import cli
+    from bleepstore.core.identities import issuers
+    from bleepstore.s3.rates import Rate
+
+    take, wait_s = Rate.take, Rate.wait_s
+    Rate.take = lambda rate, name, _, count_max=1: take(rate, name, added_s(), count_max)  # type: ignore[method-assign, assignment, misc]
+    Rate.wait_s = lambda rate, name, _: wait_s(rate, name, added_s())  # type: ignore[method-assign, assignment]
+    issuers.Issuers = partial(issuers.Issuers, added_s)  # type: ignore[misc, assignment]
+    issuers.SILENCE_MAX_S = issuers.FETCH_MAX_S = NEVER_S  # type: ignore[misc]
+    return cli.main(sys.argv[1:])
+
+
+if __name__ == "__main__":
+    sys.exit(main())
