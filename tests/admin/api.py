@@ -18,6 +18,7 @@ from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import sign_headers
 from bleepstore.domain.principals import Principal
 from tests.components import require_python
+from tests.waiting import PATIENCE_S
 
 SCHEMA = Path(__file__).parents[2] / "schemas" / "admin-api.openapi.yaml"
 METHODS = ("get", "post", "put", "patch", "delete")
@@ -103,7 +104,7 @@ class Admin:
                 if keys is None
                 else signed(method, f"http://127.0.0.1:{self.port}{target}", sent, keys)
             )
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_S)
         try:
             connection.request(method, target, sent or None, headers)
             response = connection.getresponse()

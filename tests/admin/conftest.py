@@ -33,7 +33,7 @@ class Done(NamedTuple):
 Run = Callable[..., Done]
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="session")
 def administered(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
     folder: Path = tmp_path_factory.mktemp("administered")
     users = json.dumps([{"name": "carl", "access_key": CONFIGURED.access_key, "secret_key": CONFIGURED.secret_key}])
@@ -50,7 +50,7 @@ def administered(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningSe
         server.kill9()
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="session")
 def admin(administered: RunningServer) -> Admin:
     return Admin(int(administered.environ["BLEEPSTORE_SERVER_ADMIN_BIND"].rpartition(":")[2]), TOKEN)
 

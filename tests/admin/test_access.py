@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 import pytest
 
@@ -11,6 +12,7 @@ from tests.admin.conftest import CONFIGURED, ROOT, TOKEN, user_with
 from tests.conftest import StartServer
 from tests.ports import free_port
 from tests.s3 import raw
+from tests.server.clocked import Clock
 from tests.servers import RunningServer
 
 
@@ -84,10 +86,12 @@ def test_a_wrong_token_is_refused(admin: Admin, authorization: str) -> None:
     assert admin.ask("GET", "/admin/status", headers={"Authorization": authorization}).status == 401
 
 
-def test_guesses_of_the_token_are_slowed_down_and_the_right_one_is_not(start_server: StartServer) -> None:
+def test_guesses_of_the_token_are_slowed_down_and_the_right_one_is_not(
+    start_server: StartServer, tmp_path: Path
+) -> None:
     port = free_port()
     limit = ("--server.limits.address_failures_per_min", "2", "--auth.admin_token", TOKEN)
-    start_server("--server.admin_bind", f"127.0.0.1:{port}", *limit)
+    start_server("--server.admin_bind", f"127.0.0.1:{port}", *limit, **Clock(tmp_path).fields)
     guesser = Admin(port, "a-guess")
     answers = [guesser.ask("GET", "/admin/users") for _ in range(3)]
     assert [each.status for each in answers] == [401, 401, 503]

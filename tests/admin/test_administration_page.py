@@ -8,10 +8,14 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from tests.admin.api import Admin
 from tests.conftest import StartServer
 from tests.ports import free_port
 from tests.servers import ACCESS_KEY, ROOT, SECRET_KEY
+
+pytestmark = pytest.mark.full
 
 PAGE = (ROOT / "docs/administration.md").read_text()
 TOKEN = "token-of-the-reader-0123456789"

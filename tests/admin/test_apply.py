@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
-import threading
+from itertools import count
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from botocore.exceptions import ClientError
 
+from bleepstore.cli import admin_apply
 from tests.admin.api import Admin, Keys
 from tests.admin.conftest import TOKEN, Run
 from tests.admin.test_identities import client_of
@@ -120,7 +122,9 @@ def test_a_file_that_cannot_be_meant_changes_nothing(run: Run, text: str, reason
     assert reason in done.err
 
 
-def test_it_waits_for_a_server_that_is_still_starting(run: Run, name: str, tmp_path: Path) -> None:
+def test_it_waits_for_a_server_that_is_still_starting(
+    run: Run, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """As the Job of the Helm chart does, which begins together with the server's pod."""
     port = free_port()
     environ = {"BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{port}", "BLEEPSTORE_AUTH_ADMIN_TOKEN": TOKEN}
@@ -128,11 +132,11 @@ def test_it_waits_for_a_server_that_is_still_starting(run: Run, name: str, tmp_p
     (tmp_path / "users.yaml").write_text(file_of(name, "readonly"))
     url = f"http://127.0.0.1:{port}"
     assert run("apply", "users.yaml", "--endpoint", url).status == 1
-    starting = threading.Timer(0.5, late.start)
-    starting.start()
+    # The server starts during the command's first pause, and each look at the clock takes a second.
+    clock = SimpleNamespace(monotonic=count().__next__, sleep=lambda _: late.process or late.start())
+    monkeypatch.setattr(admin_apply, "time", clock)
     try:
         done = run("apply", "users.yaml", "--endpoint", url, "--wait", "60")
         assert (done.status, done.err) == (0, "")
     finally:
-        starting.join()
         late.kill9()

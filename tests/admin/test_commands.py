@@ -11,6 +11,7 @@ import yaml
 from tests.admin.api import Admin, Keys
 from tests.admin.conftest import ROOT, TOKEN, Run
 from tests.admin.test_identities import client_of
+from tests.nowhere import ADDRESS
 from tests.servers import RunningServer
 
 
@@ -102,12 +103,15 @@ def test_another_machine_names_the_server_and_signs(
     assert (refused.status, "SignatureDoesNotMatch" in refused.err) == (1, True)
 
 
-@pytest.mark.parametrize("endpoint", ["http://127.0.0.1:1", "http://127.0.0.1:{s3}", "ftp://x", "http://x/path"])
-def test_a_wrong_address_is_told(run: Run, administered: RunningServer, endpoint: str) -> None:
-    done = run("status", "--endpoint", endpoint.format(s3=administered.port))
-    assert (done.status, done.out) == (1 if "127" in endpoint else 2, "")
+@pytest.mark.parametrize(
+    ("form", "status"), [("http://{nobody}", 1), ("http://{s3}", 1), ("ftp://{s3}", 2), ("http://{s3}/path", 2)]
+)
+def test_a_wrong_address_is_told(run: Run, administered: RunningServer, form: str, status: int) -> None:
+    endpoint = form.format(nobody=ADDRESS, s3=f"127.0.0.1:{administered.port}")
+    done = run("status", "--endpoint", endpoint)
+    assert (done.status, done.out) == (status, "")
     assert len(done.err.splitlines()) == 1
-    assert endpoint.format(s3=administered.port) in done.err
+    assert endpoint in done.err
 
 
 def test_what_others_have_written_does_not_reach_the_terminal_raw(run: Run, name: str) -> None:

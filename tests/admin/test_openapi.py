@@ -53,7 +53,8 @@ def test_the_document_is_valid_and_of_this_version() -> None:
 
 
 def test_every_operation_answers_as_described(admin: Admin, administered: RunningServer, name: str) -> None:
-    """Adds up with what other tests have asked: every operation has been answered with success at least once."""
+    """Every operation is answered with success at least once."""
+    admin.answered.clear()
     ask = admin.ask
     administered.client().create_bucket(Bucket=name)
     for path in ("status", "config", "metrics", "storage/status", "storage/stats", f"buckets/{name}"):

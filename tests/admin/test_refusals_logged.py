@@ -34,5 +34,5 @@ def test_who_was_refused_what_is_logged(administered: RunningServer, admin: Admi
         ]
 
     assert eventually(lambda: len(logged()) == 2)
-    operations = ["AdminDeleteUser", "MinioRemoveUser"]
-    assert logged() == [("AccessDenied", each, each) for each in operations]
+    operations = ["AdminDeleteUser", "MinioRemoveUser"]  # two workers may write their lines in either order
+    assert sorted(logged()) == [("AccessDenied", each, each) for each in operations]

@@ -3,23 +3,28 @@
 from __future__ import annotations
 
 import json
+import time
 from pathlib import Path
 
 from bleepstore.version import __version__
 from tests.admin.api import Admin
 from tests.admin.conftest import ROOT, TOKEN
+from tests.server.test_scrape import START_EARLY_S
 from tests.servers import SECRET_KEY, RunningServer
 from tests.waiting import eventually
 
+IMPORTED_S = time.time()  # before the server starts
+
 
 def test_the_status_tells_what_runs(admin: Admin, administered: RunningServer) -> None:
+    assert eventually(lambda: len(admin.ask("GET", "/admin/status").body["workers"]) == administered.workers)
     status = admin.ask("GET", "/admin/status").body
     assert (status["status"], status["version"]) == ("ok", __version__)
     assert {each["pid"] for each in status["workers"]} == set(administered.worker_pids())
-    assert 0 <= status["uptime_s"] < 3_600
+    assert 0 <= status["uptime_s"] <= time.time() - IMPORTED_S + START_EARLY_S
     assert status["parts"]["metadata"]["place"] == str(administered.data_dir / "metadata.db")
     assert set(status["background"]) == {"sweep", "lifecycle"}
-    assert eventually(lambda: admin.ask("GET", "/admin/status").body["background"]["sweep"]["last_run"], 30)
+    assert eventually(lambda: admin.ask("GET", "/admin/status").body["background"]["sweep"]["last_run"])
 
 
 def test_settings_have_their_sources_and_no_secrets(admin: Admin) -> None:
@@ -66,7 +71,15 @@ def test_each_request_and_each_change_is_logged_with_who_made_it(
     by_token = admin.ask("DELETE", f"/admin/users/{name}").headers["x-amz-request-id"]
     refused = admin.ask("GET", "/admin/users", headers={}).headers["x-amz-request-id"]
     path = Path(administered.environ["BLEEPSTORE_OBSERVABILITY_AUDIT_FILE"])
-    assert eventually(lambda: refused in path.read_text() and by_token in administered.log())
+
+    # The line of a request follows its answer, and each of the three may come from another worker.
+    def has_all() -> bool:
+        found = {each["request_id"] for each in map(json.loads, path.read_text().splitlines()) if "event" not in each}
+        return (
+            found >= {by_root, by_token, refused} and by_root in administered.log() and by_token in administered.log()
+        )
+
+    assert eventually(has_all)
     lines = {each["request_id"]: each for each in map(json.loads, path.read_text().splitlines())}
     made, deleted = lines[by_root], lines[by_token]
     assert (made["operation"], made["principal"], made["access_key"]) == ("AdminCreateUser", "root", ROOT.access_key)

@@ -18,6 +18,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from joserfc import jwt
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 
+from tests.ports import free_port
+
 CLIENT = "bleepstore"
 CONFIGURATION = "/.well-known/openid-configuration"
 
@@ -30,17 +32,21 @@ class _Server(ThreadingHTTPServer):
 
 
 class OpenIdProvider:
-    """`answers` are the documents that it serves by path, `asked` the paths that were asked for. Change them at will."""
+    """`answers` are the documents that it serves by path, `asked` the paths that were asked for. Change them at will.
+
+    It hangs while `answering` is cleared.
+    """
 
     def __init__(self, certificate: Path | None = None) -> None:
         self.asked: list[str] = []
-        self.delay_s = 0.0
+        self.answering = threading.Event()
+        self.answering.set()
         provider = self
 
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self) -> None:
                 provider.asked.append(self.path)
-                time.sleep(provider.delay_s)
+                provider.answering.wait()
                 status, body = provider.answers.get(self.path, (404, b"{}"))
                 self.send_response(status)
                 if status == 302:
@@ -53,7 +59,7 @@ class OpenIdProvider:
             def log_message(self, *_: object) -> None:
                 """Print nothing."""
 
-        self._server = _Server(("127.0.0.1", 0), Handler)
+        self._server = _Server(("127.0.0.1", free_port()), Handler)
         if certificate is not None:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(certificate)
@@ -70,6 +76,7 @@ class OpenIdProvider:
 
     def close(self) -> None:
         """Stop. Nobody listens at `url` from now on."""
+        self.answering.set()
         self._server.shutdown()
         self._server.server_close()
 
@@ -81,9 +88,9 @@ class OpenIdProvider:
         self.say("/keys", {"keys": [each.as_dict(private=False) for each in self.keys.values()]})
 
     def token(self, *, key: str = "rsa", header: dict[str, Any] | None = None, **claims: Any) -> str:
-        """Return a signed token for CLIENT that is valid for a minute. A claim that is None is left out."""
+        """Return a signed token for CLIENT that is valid for an hour. A claim that is None is left out."""
         now_s = int(time.time())
-        said = {"iss": self.url, "sub": "ann", "aud": CLIENT, "iat": now_s, "exp": now_s + 60, **claims}
+        said = {"iss": self.url, "sub": "ann", "aud": CLIENT, "iat": now_s, "exp": now_s + 3_600, **claims}
         algorithm = {"RSA": "RS256", "EC": "ES256", "OKP": "EdDSA"}[self.keys[key].key_type]
         return jwt.encode(
             {"alg": algorithm, "kid": key, **(header or {})},

@@ -13,6 +13,8 @@ from tests.clients.drivers import AwsCli
 from tests.clients.scenarios import Refused
 from tests.iam.conftest import Account, policy
 
+pytestmark = pytest.mark.full
+
 
 def asked(aws: AwsCli, *arguments: str) -> Any:
     """What `aws iam` prints, as JSON."""

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -114,36 +112,17 @@ def test_wrong_parameters_say_which(account: Account) -> None:
         assert (reply.status, said in reply.body) == (status, True), reply.body
 
 
-def test_long_listings_let_other_requests_run(start_server: StartServer) -> None:
-    """R-35: without pauses, the only worker would answer nobody else until it has read all users."""
-    server = start_server()
-    account = Account(server, None)
-    iam, s3 = account.client(server.access_key, server.secret_key), server.client()
-    s3.create_bucket(Bucket="bucket")
-    _add_users(server)
+@pytest.mark.full
+def test_long_listings_are_complete(start_server: StartServer) -> None:
+    """They pause for other requests (R-35), which tests/limits/test_iam_waits.py measures."""
+    iam = with_users(start_server())
     pages = iam.get_paginator("list_users").paginate(PaginationConfig={"PageSize": 1000})
     assert [each["UserName"] for page in pages for each in page["Users"]] == [f"u{n:05d}" for n in range(USERS)]
-    # A busy machine delays a request now and then. A listing without pauses delays one in every round.
-    assert min(_share_waited(iam, s3) for _ in range(5)) < 0.5, "a request waited for the listing"
+    assert iam.get_account_summary()["SummaryMap"]["Users"] == USERS
 
 
-def _share_waited(iam: Any, s3: Any) -> float:
-    """Return the longest wait of a request during a summary, as a share of the summary's time."""
-    waits_s = []
-    with ThreadPoolExecutor(1) as pool:
-        begin = time.perf_counter()
-        summary = pool.submit(iam.get_account_summary)
-        while not summary.done():
-            asked = time.perf_counter()
-            s3.head_bucket(Bucket="bucket")
-            waits_s.append(time.perf_counter() - asked)
-        took_s = time.perf_counter() - begin
-    assert summary.result()["SummaryMap"]["Users"] == USERS
-    return max(waits_s, default=took_s) / took_s
-
-
-def _add_users(server: RunningServer) -> None:
-    """Write them into the metadata, as requests for each would take minutes."""
+def with_users(server: RunningServer) -> Any:
+    """Write users into the metadata, as requests for each would take minutes. Return the root user's client of IAM."""
     environ = {name: value for name, value in server.environment().items() if name.startswith("BLEEPSTORE_AUTH")}
     store = build_store(load_config({"data_dir": str(server.data_dir)}, environ))
     store.metadata.open()
@@ -154,3 +133,4 @@ def _add_users(server: RunningServer) -> None:
             assert store.metadata.change_identities(edits)
     finally:
         store.metadata.close()
+    return Account(server, None).client(server.access_key, server.secret_key)

@@ -15,6 +15,7 @@ def test_the_schema_has_every_action(service: str) -> None:
 
 
 @pytest.mark.parametrize("service", schema.PATHS)
+@pytest.mark.full
 def test_the_schema_is_an_openapi_document(service: str) -> None:
     validator = require_python("openapi_spec_validator", "openapi-spec-validator")
     validator.validate(yaml.safe_load(schema.PATHS[service].read_text()))

@@ -169,9 +169,9 @@ def test_a_session_cannot_prolong_itself(account: Account) -> None:
 
 def test_the_duration_has_limits(account: Account) -> None:
     client = sts(account, account.user())
-    began_s = time.time()
+    began_s = int(time.time())
     until = client.get_session_token(DurationSeconds=900)["Credentials"]["Expiration"]
-    assert 898 <= until.timestamp() - began_s <= 930
+    assert began_s <= until.timestamp() - 900 <= time.time()
     assert code_of(client.get_session_token, DurationSeconds=129_601) == "ValidationError"
     root = account.client(account.server.access_key, account.server.secret_key, "sts")
     assert code_of(root.get_session_token, DurationSeconds=3_601) == "ValidationError"

@@ -12,7 +12,7 @@ import pytest
 from tests.iam.conftest import Account, code_of
 from tests.server.test_reload import Configured
 from tests.servers import ACCESS_KEY, SECRET_KEY, boto_client
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually
 
 OTHER = "another-secret-key-0123456789"
 
@@ -54,7 +54,7 @@ def refusal(server: Server) -> str:
     logged = len(server.log())
     server.start(wait=False)
     assert server.process is not None
-    assert server.process.wait(20) != 0
+    assert server.process.wait(PATIENCE_S) != 0
     return server.log()[logged:]
 
 
@@ -82,6 +82,7 @@ def test_a_changed_secret_key_needs_the_former_one_for_one_start(start: Start) -
     s3.list_buckets()
 
 
+@pytest.mark.full
 def test_without_stored_keys_nothing_is_needed(start: Start) -> None:
     server = start()
     session = server.account.client(ACCESS_KEY, SECRET_KEY, "sts").get_session_token()["Credentials"]
@@ -94,6 +95,7 @@ def test_without_stored_keys_nothing_is_needed(start: Start) -> None:
     server.account.user("AmazonS3FullAccess").s3.list_buckets()
 
 
+@pytest.mark.full
 def test_a_reload_takes_the_secrets_along(start: Start) -> None:
     server = start()
     user = server.account.user("AmazonS3FullAccess")
@@ -111,6 +113,7 @@ def test_a_reload_takes_the_secrets_along(start: Start) -> None:
     later.s3.list_buckets()
 
 
+@pytest.mark.full
 def test_users_that_are_created_at_once_at_the_beginning_all_keep_their_keys(start: Start) -> None:
     """The workers make the key when they first need it. One of them wins, and no secret is lost."""
     server = start()
@@ -129,6 +132,7 @@ def test_users_that_are_created_at_once_at_the_beginning_all_keep_their_keys(sta
         assert account.client(*pair, "sts").get_caller_identity()["Account"]
 
 
+@pytest.mark.full
 def test_the_key_is_ready_before_it_is_needed_and_only_where_it_is(start: Start) -> None:
     server = start()
     assert not any(has_cryptography(pid) for pid in server.worker_pids())

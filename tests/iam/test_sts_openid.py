@@ -12,9 +12,11 @@ import sys
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
+import boto3
 import joserfc
 import pytest
 from botocore import UNSIGNED
@@ -24,11 +26,17 @@ from joserfc.jwk import ECKey, RSAKey
 from minio import Minio
 from minio.credentials import WebIdentityProvider
 
+from bleepstore.core.identities.issuers import RETRY_S, SILENCE_MAX_S
+from tests.conftest import StartServer
 from tests.iam.conftest import Account, code_of, policy
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider, certificate
 from tests.iam.test_sts import ACCOUNT, NO_ROLE, s3_with, trust
 from tests.ports import free_port
+from tests.server.clocked import Clock
 from tests.servers import GUARD, ROOT, RunningServer
+from tests.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
+
+CALLERS = 12  # that wait for one provider at the same time
 
 
 @pytest.fixture(scope="module")
@@ -54,8 +62,17 @@ def stored(secured: Path) -> Iterator[OpenIdProvider]:
 
 
 @pytest.fixture(scope="module")
+def clock(tmp_path_factory: pytest.TempPathFactory) -> Clock:
+    return Clock(tmp_path_factory.mktemp("clock"))
+
+
+@pytest.fixture(scope="module")
 def account(
-    tmp_path_factory: pytest.TempPathFactory, configured: OpenIdProvider, stored: OpenIdProvider, secured: Path
+    tmp_path_factory: pytest.TempPathFactory,
+    configured: OpenIdProvider,
+    stored: OpenIdProvider,
+    secured: Path,
+    clock: Clock,
 ) -> Iterator[Account]:
     """A server with two workers that knows both providers."""
     environ = {
@@ -63,7 +80,7 @@ def account(
         "BLEEPSTORE_AUTH_OPENID_CLIENT_ID": CLIENT,
         "SSL_CERT_FILE": str(secured),
     }
-    server = RunningServer(tmp_path_factory.mktemp("openid") / "data", workers=2, environ=environ)
+    server = RunningServer(tmp_path_factory.mktemp("openid") / "data", workers=2, **clock.with_environ(environ))
     try:
         server.start()
         found = Account(server, Account(server, None).client(server.access_key, server.secret_key))
@@ -75,12 +92,14 @@ def account(
 
 @pytest.fixture(scope="module")
 def sts(account: Account) -> Any:
-    """A client of STS that signs nothing."""
-    import boto3
+    return unsigned_client(account.server)
 
+
+def unsigned_client(server: RunningServer) -> Any:
+    """Return a client of STS that signs nothing."""
     return boto3.client(
         "sts",
-        endpoint_url=account.server.endpoint,
+        endpoint_url=server.endpoint,
         region_name="us-east-1",
         config=Config(signature_version=UNSIGNED, retries={"total_max_attempts": 1}),
     )
@@ -247,7 +266,7 @@ def test_an_unknown_issuer_is_not_asked(account: Account, sts: Any, secured: Pat
         for name in ("rsa", "ec"):
             assert refusal(sts, stranger.token(key=name, policy="readonly")) == "InvalidIdentityToken"
         assert stranger.asked == []
-        assert "of an unknown issuer" in account.server.log()
+        assert eventually(lambda: "of an unknown issuer" in account.server.log())
     finally:
         stranger.close()
 
@@ -255,31 +274,27 @@ def test_an_unknown_issuer_is_not_asked(account: Account, sts: Any, secured: Pat
 # -- Keys that change, and providers that fail -------------------------------------------------------------------
 
 
-def test_a_new_key_is_fetched_but_not_for_every_token(account: Account, sts: Any, configured: OpenIdProvider) -> None:
+def test_a_new_key_is_fetched_but_not_for_every_token(
+    account: Account, sts: Any, configured: OpenIdProvider, clock: Clock
+) -> None:
     stranger = RSAKey.generate_key(2048)
     configured.keys["unknown"] = stranger
     token = configured.token(key="unknown", policy="readonly")
     del configured.keys["unknown"]
-    refusal(sts, token)
+    clock.advance(RETRY_S)
     configured.asked.clear()
     for _ in range(30):
         assert refusal(sts, token) == "InvalidIdentityToken"
-    assert configured.asked.count("/keys") <= 2 * account.server.workers
+    assert 1 <= configured.asked.count("/keys") <= account.server.workers
     configured.add_key("next", RSAKey.generate_key(2048, {"kid": "next"}))
-    until_s = time.monotonic() + 20
-    good = 0
-    while good < 10 and time.monotonic() < until_s:
-        try:
-            sts.assume_role_with_web_identity(
-                RoleArn=NO_ROLE, RoleSessionName="ann", WebIdentityToken=configured.token(key="next", policy="readonly")
-            )
-            good += 1
-        except sts.exceptions.InvalidIdentityTokenException:
-            good = 0
-            time.sleep(0.2)
-    assert good == 10
+    clock.advance(RETRY_S)
+    for _ in range(10):
+        sts.assume_role_with_web_identity(
+            RoleArn=NO_ROLE, RoleSessionName="ann", WebIdentityToken=configured.token(key="next", policy="readonly")
+        )
 
 
+@pytest.mark.full
 def test_a_provider_that_fails_is_said_to_fail(account: Account, sts: Any, secured: Path, tmp_path: Path) -> None:
     """Its answers lead elsewhere, have no end, or are none; and it is not there at all."""
     elsewhere = OpenIdProvider(secured)
@@ -315,21 +330,40 @@ def test_a_provider_that_fails_is_said_to_fail(account: Account, sts: Any, secur
 
 
 def test_a_provider_that_hangs_keeps_nobody_else_waiting(account: Account, sts: Any, secured: Path) -> None:
-    provider = OpenIdProvider(secured)
-    provider.delay_s = 8
-    account.root.create_open_id_connect_provider(Url=provider.url, ClientIDList=[CLIENT])
-    began_s = time.monotonic()
-    with ThreadPoolExecutor(12) as pool:
-        waiting = [pool.submit(refusal, sts, provider.token()) for _ in range(12)]
-        time.sleep(0.5)
-        for _ in range(20):
-            at_s = time.monotonic()
-            account.server.client().list_buckets()
-            assert time.monotonic() - at_s < 2
+    with hanging(account, secured) as provider, ThreadPoolExecutor(CALLERS) as pool:
+        waiting = [pool.submit(refusal, sts, provider.token()) for _ in range(CALLERS)]
+        try:
+            wait_until(lambda: provider.asked, "the request to the provider")
+            for _ in range(20):
+                account.server.client().list_buckets()
+            assert not any(each.done() for each in waiting)
+        finally:
+            provider.answers.clear()
+            provider.answering.set()
         assert {each.result() for each in waiting} == {"IDPCommunicationError"}
-    assert time.monotonic() - began_s < 15
     assert len(provider.asked) <= account.server.workers
-    provider.close()
+
+
+@pytest.mark.full
+def test_a_provider_that_hangs_is_given_up(impatient: Account, secured: Path) -> None:
+    with hanging(impatient, secured) as provider, takes_at_least(SILENCE_MAX_S):
+        assert refusal(unsigned_client(impatient.server), provider.token()) == "IDPCommunicationError"
+
+
+@pytest.fixture
+def impatient(start_server: StartServer, secured: Path) -> Account:
+    """A server with the real timeouts for providers."""
+    server = start_server(workers=2, environ={"SSL_CERT_FILE": str(secured)})
+    return Account(server, Account(server, None).client(server.access_key, server.secret_key))
+
+
+@contextmanager
+def hanging(account: Account, secured: Path) -> Iterator[OpenIdProvider]:
+    """A provider that the account knows, and that does not answer."""
+    with closing(OpenIdProvider(secured)) as provider:
+        provider.answering.clear()
+        account.root.create_open_id_connect_provider(Url=provider.url, ClientIDList=[CLIENT])
+        yield provider
 
 
 # -- The configuration -------------------------------------------------------------------------------------------
@@ -338,7 +372,7 @@ def test_a_provider_that_hangs_keeps_nobody_else_waiting(account: Account, sts: 
 def test_a_configured_provider_needs_an_audience(start_server: Any, configured: OpenIdProvider) -> None:
     url = f"{configured.url}{CONFIGURATION}"
     server = start_server(environ={"BLEEPSTORE_AUTH_OPENID_CONFIG_URL": url}, wait=False)
-    assert server.process.wait(20) != 0
+    assert server.process.wait(PATIENCE_S) != 0
     assert "auth.openid_client_id" in server.log()
 
 
@@ -364,6 +398,8 @@ def test_a_configured_provider_needs_its_package(configured: OpenIdProvider, tmp
         "--port",
         str(free_port()),
     ]
-    ended = subprocess.run(command, env=os.environ | environ, capture_output=True, text=True, timeout=60, check=False)
+    ended = subprocess.run(
+        command, env=os.environ | environ, capture_output=True, text=True, timeout=PATIENCE_S, check=False
+    )
     assert ended.returncode != 0
     assert "takes the package bleepstore[oidc]" in ended.stderr
