@@ -1,30 +1,72 @@
-"""Runs a contract class against a store outside pytest's own collection, to ask whether any of it fails."""
+"""Seeds a fault into an engine, and runs the contract's test that must find it, outside pytest's own collection."""
 
 from __future__ import annotations
 
 import inspect
+import traceback
 from collections.abc import Callable, Iterator
 from itertools import product
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
 from bleepstore.metadata.base import MetadataStore
 from tests.contract.metadata.scene import Scene
 
-Case = tuple[str, dict[str, Any]]
+
+class Finder(NamedTuple):
+    """The test that must find a fault: by one of its own checks, or by the `error` that the engine raises in it."""
+
+    test: str
+    error: type[Exception] | None = None
 
 
-def cases(contract: type) -> Iterator[Case]:
-    """Every test of the class with each set of its parameters; the property tests last, because they take longest."""
-    names = [name for name in dir(contract) if name.startswith("test_")]
-    for name in sorted(names, key=lambda name: "tried" in getattr(contract, name).__code__.co_names):
-        marks = [mark for mark in getattr(getattr(contract, name), "pytestmark", []) if mark.name == "parametrize"]
-        for values in product(*(mark.args[1] for mark in marks)):
-            yield (
-                name,
-                {name: each for mark, value in zip(marks, values, strict=True) for name, each in _named(mark, value)},
-            )
+class Patch:
+    """Replaces functions of the product until the test ends."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self._monkeypatch = monkeypatch
+
+    def setattr(self, owner: object, name: str, faulty: Callable[..., object]) -> None:
+        """Raises: TypeError if `faulty` does not take all the arguments of the function that it replaces."""
+        parameters = inspect.signature(getattr(owner, name)).parameters.values()
+        positional = [each for each in parameters if each.kind <= each.POSITIONAL_OR_KEYWORD]
+        named = {each.name: each for each in parameters if each.kind is each.KEYWORD_ONLY}
+        try:
+            inspect.signature(faulty).bind(*positional, **named)
+        except TypeError as error:
+            raise TypeError(f"the mutant of {name} has an outdated signature: {error}") from None
+        self._monkeypatch.setattr(owner, name, faulty)
+
+
+Seed = Callable[[Patch], None]
+
+
+def first_failure(contract: type, make_store: Callable[[], MetadataStore], finder: Finder) -> BaseException | None:
+    """Run each case of the finder's test on a store of its own. Return the first failure, or None if all pass.
+
+    Raises: every exception that the finder does not expect. It means that the mutant is broken, not that it was found.
+    """
+    test = getattr(contract(), finder.test)
+    for parameters in _cases(test):
+        store = make_store()
+        store.open()
+        try:
+            test(scene=Scene(store), **parameters)
+        except (Exception, pytest.fail.Exception) as error:
+            if isinstance(error, finder.error) if finder.error else _is_failed_check(error):
+                return error
+            raise
+        finally:
+            store.close()
+    return None
+
+
+def _cases(test: Callable[..., None]) -> Iterator[dict[str, Any]]:
+    """Yield each set of the test's parameters."""
+    marks = [mark for mark in getattr(test, "pytestmark", []) if mark.name == "parametrize"]
+    for values in product(*(mark.args[1] for mark in marks)):
+        yield {name: each for mark, value in zip(marks, values, strict=True) for name, each in _named(mark, value)}
 
 
 def _named(mark: pytest.Mark, value: Any) -> Iterator[tuple[str, Any]]:
@@ -33,19 +75,8 @@ def _named(mark: pytest.Mark, value: Any) -> Iterator[tuple[str, Any]]:
     return iter([(names, value)]) if isinstance(names, str) else zip(names, value, strict=True)
 
 
-def first_failure(contract: type, make_store: Callable[[], MetadataStore]) -> str | None:
-    """The name of the first test that fails, each run on a store of its own; None when all pass."""
-    for name, parameters in cases(contract):
-        store = make_store()
-        store.open()
-        test = getattr(contract(), name)
-        assert inspect.ismethod(test)
-        try:
-            test(scene=Scene(store), **parameters)
-        except pytest.skip.Exception:
-            continue  # the engine lacks an optional part
-        except (Exception, pytest.fail.Exception):
-            return name
-        finally:
-            store.close()
-    return None
+def _is_failed_check(error: BaseException) -> bool:
+    """Return whether `pytest.raises` or an `assert` of the contract has failed, and not one of the product or a mutant."""
+    *_, (frame, _) = traceback.walk_tb(error.__traceback__)
+    is_of_contract = frame.f_globals["__name__"].startswith("tests.contract.metadata.")
+    return isinstance(error, pytest.fail.Exception) or (isinstance(error, AssertionError) and is_of_contract)

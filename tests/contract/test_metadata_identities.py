@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 import pytest
 
@@ -11,12 +11,10 @@ from bleepstore.metadata.base_identities import Identities, IdentityEdit
 from bleepstore.metadata.kv.identities import KeyedIdentities
 from bleepstore.metadata.kv.memory import MemoryStore
 from tests.contract.metadata.identities import IdentityContract, add
-from tests.contract.runner import first_failure
-
-Seed = Callable[[pytest.MonkeyPatch], None]
+from tests.contract.runner import Finder, Patch, Seed, first_failure
 
 
-def changes_whatever_is_there(patch: pytest.MonkeyPatch) -> None:
+def changes_whatever_is_there(patch: Patch) -> None:
     change = KeyedIdentities.change_identities
 
     def blind(self: KeyedIdentities, edits: Sequence[IdentityEdit]) -> bool:
@@ -25,7 +23,7 @@ def changes_whatever_is_there(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(KeyedIdentities, "change_identities", blind)
 
 
-def changes_one_after_the_other(patch: pytest.MonkeyPatch) -> None:
+def changes_one_after_the_other(patch: Patch) -> None:
     change = KeyedIdentities.change_identities
 
     def one_by_one(self: KeyedIdentities, edits: Sequence[IdentityEdit]) -> bool:
@@ -34,11 +32,11 @@ def changes_one_after_the_other(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(KeyedIdentities, "change_identities", one_by_one)
 
 
-def tells_nobody(patch: pytest.MonkeyPatch) -> None:
+def tells_nobody(patch: Patch) -> None:
     patch.setattr(KeyedIdentities, "identities_generation", lambda _: 0)
 
 
-def lists_by_letters(patch: pytest.MonkeyPatch) -> None:
+def lists_by_letters(patch: Patch) -> None:
     identities = KeyedIdentities.identities
     patch.setattr(
         KeyedIdentities,
@@ -51,16 +49,19 @@ def lists_by_letters(patch: pytest.MonkeyPatch) -> None:
     )
 
 
-@pytest.mark.parametrize(
-    "seed", [changes_whatever_is_there, changes_one_after_the_other, tells_nobody, lists_by_letters]
-)
+MUTANTS: dict[Seed, Finder] = {
+    changes_whatever_is_there: Finder("test_an_identity_that_is_only_read_must_be_as_it_was"),
+    changes_one_after_the_other: Finder("test_identities_change_together_or_not_at_all"),
+    tells_nobody: Finder("test_a_change_of_identities_is_told"),
+    lists_by_letters: Finder("test_identities_are_listed_by_the_bytes_of_their_names"),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
 def test_a_seeded_fault_is_found(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
-    seed(monkeypatch)
-    assert first_failure(IdentityContract, MemoryStore) is not None
-
-
-def test_without_a_fault_nothing_is_found() -> None:
-    assert first_failure(IdentityContract, MemoryStore) is None
+    assert first_failure(IdentityContract, MemoryStore, MUTANTS[seed]) is None, "the test fails without the fault"
+    seed(Patch(monkeypatch))
+    assert first_failure(IdentityContract, MemoryStore, MUTANTS[seed]) is not None
 
 
 def test_an_engine_without_identities_says_so() -> None:

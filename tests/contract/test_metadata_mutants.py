@@ -1,12 +1,13 @@
-"""The contract can fail: each fault seeded into the memory engine is found by at least one of its tests."""
+"""The contract can fail: each fault seeded into the memory engine is found by the test that MUTANTS names."""
 
 from __future__ import annotations
 
 import dataclasses
 import math
-import time
+import threading
 from collections import Counter
 from collections.abc import Callable
+from itertools import count
 from typing import Any
 
 import pytest
@@ -14,10 +15,11 @@ import pytest
 from bleepstore.domain import quotas
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.appends import Append
+from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.renames import Rename
 from bleepstore.domain.types import BlobRef, Condition, ListQuery, NewVersion, Page, Published, Version, VersionQuery
-from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv import annotations as keyed_annotations, contents, layout, renaming
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
 from bleepstore.metadata.kv.appending import Appends
 from bleepstore.metadata.kv.buckets import Buckets
@@ -33,60 +35,73 @@ from bleepstore.metadata.kv.store import KeyValueStore
 from bleepstore.metadata.kv.sweeping import Sweeping
 from bleepstore.metadata.kv.uploads import Uploads
 from tests.contract.metadata_contract import MetadataContract
-from tests.contract.runner import cases, first_failure
+from tests.contract.runner import Finder, Patch, Seed, first_failure
+from tests.waiting import PATIENCE_S
 
-Seed = Callable[[pytest.MonkeyPatch], None]
 FAR_MS = 1 << 50
 
 
-def forgets_conditions(patch: pytest.MonkeyPatch) -> None:
+def meeting_point() -> Callable[[], None]:
+    """Return a call that holds the first racer until a second one arrives. The test's own thread passes at once."""
+    own, arrivals, met = threading.current_thread(), count(1), threading.Event()
+
+    def meet() -> None:
+        if threading.current_thread() is not own:
+            if next(arrivals) > 1:
+                met.set()
+            assert met.wait(PATIENCE_S), "no second racer came"
+
+    return meet
+
+
+def forgets_conditions(patch: Patch) -> None:
     publish = Objects.publish
     patch.setattr(Objects, "publish", lambda self, new, condition, op_id: publish(self, new, None, op_id))
 
 
-def checks_conditions_before_the_commit(patch: pytest.MonkeyPatch) -> None:
-    publish = Objects.publish
+def checks_conditions_before_the_commit(patch: Patch) -> None:
+    publish, meet = Objects.publish, meeting_point()
 
     def racy(self: Objects, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
         check_condition(condition, self.look_up(new.bucket, new.key).version)
-        time.sleep(0.001)
+        meet()
         return publish(self, new, None, op_id)
 
     patch.setattr(Objects, "publish", racy)
 
 
-def commits_without_its_checks(patch: pytest.MonkeyPatch) -> None:
-    commit = MemoryKeyspace.commit
+def commits_without_its_checks(patch: Patch) -> None:
+    commit, meet = MemoryKeyspace.commit, meeting_point()
 
     def blind(self: MemoryKeyspace, scope: bytes, batch: Batch) -> None:
-        time.sleep(0.0005)
+        meet()
         commit(self, scope, Batch({}, batch.writes))
 
     patch.setattr(MemoryKeyspace, "commit", blind)
 
 
-def forgets_who_has_written(patch: pytest.MonkeyPatch) -> None:
+def forgets_who_has_written(patch: Patch) -> None:
     patch.setattr(quotas, "counted", lambda writer, owner_id: None if owner_id == ROOT_ID else owner_id)
 
 
-def lets_writes_pass_a_limit_by_one(patch: pytest.MonkeyPatch) -> None:
+def lets_writes_pass_a_limit_by_one(patch: Patch) -> None:
     admits = quotas.admits
     patch.setattr(quotas, "admits", lambda limits, used, change: admits(limits, used, (change[0] - 1, change[1])))
 
 
-def loses_garbage(patch: pytest.MonkeyPatch) -> None:
+def loses_garbage(patch: Patch) -> None:
     patch.setattr(Sweeping, "garbage", lambda self, before_ms, limit: [])
 
 
-def gives_up_what_is_referred_to(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("bleepstore.metadata.kv.contents._is_used", lambda hold, age: False)
+def gives_up_what_is_referred_to(patch: Patch) -> None:
+    patch.setattr(contents, "_is_used", lambda hold, age: False)
 
 
-def counts_grace_from_the_first_reference(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("bleepstore.metadata.kv.contents._is_used", lambda hold, age: bool(hold.count) or age is None)
+def counts_grace_from_the_first_reference(patch: Patch) -> None:
+    patch.setattr(contents, "_is_used", lambda hold, age: bool(hold.count) or age is None)
 
 
-def forgets_what_it_condemned(patch: pytest.MonkeyPatch) -> None:
+def forgets_what_it_condemned(patch: Patch) -> None:
     forget = Sweeping.forget
 
     def amnesia(self: Sweeping, garbage_id: int, blobs: Any) -> None:
@@ -96,20 +111,20 @@ def forgets_what_it_condemned(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Sweeping, "forget", amnesia)
 
 
-def publishes_condemned_blobs(patch: pytest.MonkeyPatch) -> None:
+def publishes_condemned_blobs(patch: Patch) -> None:
     patch.setattr(Plumbing, "_register", lambda self, content, bucket_id, home=None: None)
 
 
-def sweeps_before_the_time(patch: pytest.MonkeyPatch) -> None:
+def sweeps_before_the_time(patch: Patch) -> None:
     garbage = Sweeping.garbage
     patch.setattr(Sweeping, "garbage", lambda self, before_ms, limit: garbage(self, FAR_MS, limit))
 
 
-def never_sweeps_unlisted_parts(patch: pytest.MonkeyPatch) -> None:
+def never_sweeps_unlisted_parts(patch: Patch) -> None:
     patch.setattr(Objects, "_has_unlisted", lambda self, tx, new: False)
 
 
-def completes_without_a_fence(patch: pytest.MonkeyPatch) -> None:
+def completes_without_a_fence(patch: Patch) -> None:
     fenced = Objects._fenced_upload
 
     def open_gate(self: Objects, tx: Transaction, new: NewVersion, completion: Any) -> Any:
@@ -121,11 +136,11 @@ def completes_without_a_fence(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Objects, "_fenced_upload", open_gate)
 
 
-def keeps_a_completed_upload_for_ever(patch: pytest.MonkeyPatch) -> None:
+def keeps_a_completed_upload_for_ever(patch: Patch) -> None:
     patch.setattr(Uploads, "_is_held", lambda self, content: True)
 
 
-def follows_the_clock_back(patch: pytest.MonkeyPatch) -> None:
+def follows_the_clock_back(patch: Patch) -> None:
     version = Objects._version
 
     def clocked(self: Objects, new: NewVersion, history: History, version_id: str) -> Version:
@@ -134,15 +149,15 @@ def follows_the_clock_back(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Objects, "_version", clocked)
 
 
-def makes_no_older_version_current(patch: pytest.MonkeyPatch) -> None:
+def makes_no_older_version_current(patch: Patch) -> None:
     patch.setattr(History, "_next", lambda self, sequence: None)
 
 
-def updates_the_head_only(patch: pytest.MonkeyPatch) -> None:
+def updates_the_head_only(patch: Patch) -> None:
     patch.setattr(History, "put", lambda self, version: self._set_head(version))
 
 
-def deletes_full_buckets(patch: pytest.MonkeyPatch) -> None:
+def deletes_full_buckets(patch: Patch) -> None:
     scan = Transaction.scan
 
     def blind(self: Transaction, start: bytes, end: bytes, limit: int) -> Any:
@@ -151,7 +166,7 @@ def deletes_full_buckets(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Transaction, "scan", blind)
 
 
-def reuses_bucket_ids(patch: pytest.MonkeyPatch) -> None:
+def reuses_bucket_ids(patch: Patch) -> None:
     delete = Buckets.delete_bucket
 
     def rewinding(self: Buckets, name: str, op_id: str, now_ms: int) -> None:
@@ -163,11 +178,11 @@ def reuses_bucket_ids(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Buckets, "delete_bucket", rewinding)
 
 
-def orders_keys_by_utf16(patch: pytest.MonkeyPatch) -> None:
+def orders_keys_by_utf16(patch: Patch) -> None:
     list_current = Listings.list_current
 
-    def reordered(self: Listings, query: ListQuery) -> Page[Version]:
-        page = list_current(self, query)
+    def reordered(self: Listings, query: ListQuery, **options: Any) -> Page[Version]:
+        page = list_current(self, query, **options)
         return dataclasses.replace(
             page, entries=tuple(sorted(page.entries, key=lambda row: row.key.encode("utf-16-be")))
         )
@@ -175,22 +190,22 @@ def orders_keys_by_utf16(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Listings, "list_current", reordered)
 
 
-def guesses_that_a_full_page_is_truncated(patch: pytest.MonkeyPatch) -> None:
+def guesses_that_a_full_page_is_truncated(patch: Patch) -> None:
     list_current = Listings.list_current
 
-    def guessing(self: Listings, query: ListQuery) -> Page[Version]:
-        page = list_current(self, query)
+    def guessing(self: Listings, query: ListQuery, **options: Any) -> Page[Version]:
+        page = list_current(self, query, **options)
         count = len(page.entries) + len(page.common_prefixes)
         return dataclasses.replace(page, is_truncated=0 < count == query.limit)
 
     patch.setattr(Listings, "list_current", guessing)
 
 
-def lists_a_common_prefix_twice(patch: pytest.MonkeyPatch) -> None:
+def lists_a_common_prefix_twice(patch: Patch) -> None:
     patch.setattr(Walk, "_first", lambda self, start: start)
 
 
-def ends_a_prefix_at_the_last_letter_of_two_bytes(patch: pytest.MonkeyPatch) -> None:
+def ends_a_prefix_at_the_last_letter_of_two_bytes(patch: Patch) -> None:
     """The classic `prefix + "\\uffff"`, behind which all astral letters lie."""
     init = Walk.__init__
 
@@ -201,44 +216,44 @@ def ends_a_prefix_at_the_last_letter_of_two_bytes(patch: pytest.MonkeyPatch) -> 
     patch.setattr(Walk, "__init__", short)
 
 
-def leaves_a_key_when_a_version_is_gone(patch: pytest.MonkeyPatch) -> None:
+def leaves_a_key_when_a_version_is_gone(patch: Patch) -> None:
     list_versions = Listings.list_versions
 
-    def leaving(self: Listings, query: VersionQuery) -> Page[Version]:
+    def leaving(self: Listings, query: VersionQuery, **options: Any) -> Page[Version]:
         if query.after_version_id and self.look_up(query.bucket, query.after, query.after_version_id).version is None:  # type: ignore[attr-defined]
             query = dataclasses.replace(query, after_version_id=None)
-        return list_versions(self, query)
+        return list_versions(self, query, **options)
 
     patch.setattr(Listings, "list_versions", leaving)
 
 
-def follows_the_clock_with_version_ids(patch: pytest.MonkeyPatch) -> None:
+def follows_the_clock_with_version_ids(patch: Patch) -> None:
     patch.setattr(History, "next_id", lambda self, version_id: version_id)
 
 
-def starts_a_key_again_when_a_version_is_gone(patch: pytest.MonkeyPatch) -> None:
+def starts_a_key_again_when_a_version_is_gone(patch: Patch) -> None:
     list_versions = Listings.list_versions
 
-    def restarting(self: Listings, query: VersionQuery) -> Page[Version]:
+    def restarting(self: Listings, query: VersionQuery, **options: Any) -> Page[Version]:
         if query.after_version_id and self.look_up(query.bucket, query.after, query.after_version_id).version is None:  # type: ignore[attr-defined]
             query = dataclasses.replace(query, after=query.after[:-1] + chr(ord(query.after[-1]) - 1))
-        return list_versions(self, query)
+        return list_versions(self, query, **options)
 
     patch.setattr(Listings, "list_versions", restarting)
 
 
-def logs_no_removal(patch: pytest.MonkeyPatch) -> None:
+def logs_no_removal(patch: Patch) -> None:
     log = Plumbing._log
     patch.setattr(
         Plumbing, "_log", lambda self, tx, row, op, kind, *rest: kind == "remove" or log(self, tx, row, op, kind, *rest)
     )
 
 
-def leases_to_everybody(patch: pytest.MonkeyPatch) -> None:
+def leases_to_everybody(patch: Patch) -> None:
     patch.setattr(KeyValueStore, "lease", lambda self, name, holder, now_ms, ttl_ms: True)
 
 
-def moves_without_a_look_at_the_row(patch: pytest.MonkeyPatch) -> None:
+def moves_without_a_look_at_the_row(patch: Patch) -> None:
     move = Moving._move_blob
 
     def blind(self: Moving, version: Version, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
@@ -248,7 +263,7 @@ def moves_without_a_look_at_the_row(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Moving, "_move_blob", blind)
 
 
-def leaves_what_was_moved(patch: pytest.MonkeyPatch) -> None:
+def leaves_what_was_moved(patch: Patch) -> None:
     exchange = Moving._exchange
 
     def hoarding(self: Moving, *args: Any) -> Counter[bytes]:
@@ -257,20 +272,20 @@ def leaves_what_was_moved(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Moving, "_exchange", hoarding)
 
 
-def trusts_in_any_copy(patch: pytest.MonkeyPatch) -> None:
+def trusts_in_any_copy(patch: Patch) -> None:
     exchange = Moving._exchange
     patch.setattr(Moving, "_exchange", lambda self, *args: exchange(self, *args[:-1], math.inf))
 
 
-def moves_parts_that_nobody_has(patch: pytest.MonkeyPatch) -> None:
+def moves_parts_that_nobody_has(patch: Patch) -> None:
     patch.setattr(Moving, "_has_parts", lambda self, tx, upload_id, *, is_deleted: True)
 
 
-def forgets_the_tokens_of_renames(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("bleepstore.metadata.kv.renaming._known", lambda tx, rename: None)
+def forgets_the_tokens_of_renames(patch: Patch) -> None:
+    patch.setattr(renaming, "_known", lambda tx, rename: None)
 
 
-def renames_whatever_is_there(patch: pytest.MonkeyPatch) -> None:
+def renames_whatever_is_there(patch: Patch) -> None:
     checked = Renames._checked
 
     def blind(self: Renames, rename: Rename, source: History, target: History) -> Version:
@@ -279,7 +294,7 @@ def renames_whatever_is_there(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Renames, "_checked", blind)
 
 
-def loses_small_objects_when_they_are_renamed(patch: pytest.MonkeyPatch) -> None:
+def loses_small_objects_when_they_are_renamed(patch: Patch) -> None:
     drop = History.drop
 
     def dropping_all(self: History, version: Version, *, keeps_bytes: bool = False) -> None:
@@ -288,7 +303,7 @@ def loses_small_objects_when_they_are_renamed(patch: pytest.MonkeyPatch) -> None
     patch.setattr(History, "drop", dropping_all)
 
 
-def appends_to_whatever_is_there(patch: pytest.MonkeyPatch) -> None:
+def appends_to_whatever_is_there(patch: Patch) -> None:
     append_part = Appends._append_part
 
     def blind(self: Appends, append: Append, op_id: str) -> Published:
@@ -298,14 +313,14 @@ def appends_to_whatever_is_there(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Appends, "_append_part", blind)
 
 
-def annotates_versions_that_are_gone(patch: pytest.MonkeyPatch) -> None:
+def annotates_versions_that_are_gone(patch: Patch) -> None:
     def put(self: KeyedAnnotations, version: Version, new: Annotation, payload: bytes, op_id: str) -> None:
         self._put_annotation(version, new, payload, op_id, staged_ms=1)
 
     patch.setattr(KeyedAnnotations, "put_annotation", put)
 
 
-def deletes_annotations_of_locked_versions(patch: pytest.MonkeyPatch) -> None:
+def deletes_annotations_of_locked_versions(patch: Patch) -> None:
     delete = KeyedAnnotations.delete_annotation
 
     def early(
@@ -322,36 +337,60 @@ def deletes_annotations_of_locked_versions(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(KeyedAnnotations, "delete_annotation", early)
 
 
-def counts_no_annotations(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("bleepstore.metadata.kv.annotations._count", lambda tx, sequence: 0)
+def counts_no_annotations(patch: Patch) -> None:
+    patch.setattr(keyed_annotations, "_count", lambda tx, sequence: 0)
 
 
-def keeps_annotations_of_deleted_versions(patch: pytest.MonkeyPatch) -> None:
+def keeps_annotations_of_deleted_versions(patch: Patch) -> None:
     patch.setattr(KeyedAnnotations, "drop_annotations", lambda self, now_ms: False)
 
 
-MUTANTS: list[Seed] = [
-    forgets_conditions, checks_conditions_before_the_commit, commits_without_its_checks, forgets_who_has_written, lets_writes_pass_a_limit_by_one, loses_garbage,
-    gives_up_what_is_referred_to, counts_grace_from_the_first_reference, forgets_what_it_condemned,
-    publishes_condemned_blobs, sweeps_before_the_time, never_sweeps_unlisted_parts, completes_without_a_fence,
-    keeps_a_completed_upload_for_ever, follows_the_clock_back, makes_no_older_version_current, updates_the_head_only,
-    deletes_full_buckets, reuses_bucket_ids, orders_keys_by_utf16, guesses_that_a_full_page_is_truncated,
-    lists_a_common_prefix_twice, ends_a_prefix_at_the_last_letter_of_two_bytes, starts_a_key_again_when_a_version_is_gone,
-    leaves_a_key_when_a_version_is_gone, follows_the_clock_with_version_ids, logs_no_removal, leases_to_everybody, moves_without_a_look_at_the_row, leaves_what_was_moved, moves_parts_that_nobody_has,
-    trusts_in_any_copy, forgets_the_tokens_of_renames, renames_whatever_is_there,
-    loses_small_objects_when_they_are_renamed, appends_to_whatever_is_there,
-    annotates_versions_that_are_gone, deletes_annotations_of_locked_versions, counts_no_annotations,
-    keeps_annotations_of_deleted_versions,
-]  # fmt: skip
+MUTANTS: dict[Seed, Finder] = {
+    forgets_conditions: Finder("test_if_match_refuses_another_etag"),
+    checks_conditions_before_the_commit: Finder("test_writers_who_all_replace_the_same_etag_have_one_winner"),
+    commits_without_its_checks: Finder("test_one_of_many_writers_wins"),
+    forgets_who_has_written: Finder("test_the_error_tells_whose_quota_it_is"),
+    lets_writes_pass_a_limit_by_one: Finder("test_a_write_that_would_pass_a_limit_changes_nothing"),
+    loses_garbage: Finder("test_garbage_says_what_was_given_up_and_when_oldest_first"),
+    gives_up_what_is_referred_to: Finder("test_a_copy_outlives_the_bucket_it_was_uploaded_to"),
+    counts_grace_from_the_first_reference: Finder("test_a_moved_row_is_what_it_was_but_for_its_blob"),
+    forgets_what_it_condemned: Finder("test_no_publish_accepts_a_condemned_blob"),
+    publishes_condemned_blobs: Finder("test_a_condemned_copy_is_refused"),
+    sweeps_before_the_time: Finder("test_grace_counts_from_the_last_reference"),
+    never_sweeps_unlisted_parts: Finder("test_parts_that_complete_leaves_out_are_garbage"),
+    completes_without_a_fence: Finder("test_a_stale_revision_is_refused_and_leaves_the_upload_open"),
+    keeps_a_completed_upload_for_ever: Finder("test_a_completed_upload_is_known_until_its_object_is_gone"),
+    follows_the_clock_back: Finder("test_a_clock_that_goes_back_does_not_take_a_key_back"),
+    makes_no_older_version_current: Finder("test_order_is_by_sequence_when_the_null_row_is_the_older_one"),
+    updates_the_head_only: Finder("test_a_named_version_is_changed_alone"),
+    deletes_full_buckets: Finder("test_a_bucket_with_an_object_is_not_deleted"),
+    reuses_bucket_ids: Finder("test_a_bucket_id_is_never_used_again"),
+    orders_keys_by_utf16: Finder("test_keys_come_in_the_order_of_their_utf8_bytes"),
+    guesses_that_a_full_page_is_truncated: Finder("test_a_page_filled_to_its_limit_is_not_truncated_when_nothing_follows"),
+    lists_a_common_prefix_twice: Finder("test_after_a_common_prefix_goes_on_behind_all_its_keys"),
+    ends_a_prefix_at_the_last_letter_of_two_bytes: Finder("test_keys_come_in_the_order_of_their_utf8_bytes"),
+    starts_a_key_again_when_a_version_is_gone: Finder("test_versions_go_on_behind_one_that_was_deleted"),
+    leaves_a_key_when_a_version_is_gone: Finder("test_versions_go_on_behind_one_that_was_deleted"),
+    follows_the_clock_with_version_ids: Finder("test_a_version_written_again_after_a_lost_answer_keeps_its_id"),
+    logs_no_removal: Finder("test_with_a_consumer_every_mutation_is_kept_in_order"),
+    leases_to_everybody: Finder("test_a_lease_has_one_holder_until_it_ends"),
+    moves_without_a_look_at_the_row: Finder("test_a_row_that_went_is_not_moved"),
+    leaves_what_was_moved: Finder("test_a_moved_row_is_what_it_was_but_for_its_blob"),
+    moves_parts_that_nobody_has: Finder("test_parts_that_nobody_has_are_not_moved"),
+    trusts_in_any_copy: Finder("test_a_copy_that_may_be_gone_is_taken_only_while_a_row_refers_to_it"),
+    forgets_the_tokens_of_renames: Finder("test_a_token_makes_a_repeated_rename_harmless"),
+    renames_whatever_is_there: Finder("test_only_the_object_that_the_caller_has_seen_is_renamed"),
+    loses_small_objects_when_they_are_renamed: Finder("test_everything_about_an_object_moves_to_its_new_key", SlowDown),
+    appends_to_whatever_is_there: Finder("test_what_does_not_fit_is_refused"),
+    annotates_versions_that_are_gone: Finder("test_a_new_object_has_none"),
+    deletes_annotations_of_locked_versions: Finder("test_a_lock_protects_annotations"),
+    counts_no_annotations: Finder("test_a_version_has_a_limit"),
+    keeps_annotations_of_deleted_versions: Finder("test_each_version_has_its_own"),
+}  # fmt: skip
 
 
 @pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
 def test_a_seeded_fault_is_found(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
-    seed(monkeypatch)
-    assert first_failure(MetadataContract, MemoryStore) is not None
-
-
-def test_without_a_fault_nothing_is_found() -> None:
-    """So that a mutant is not found by a runner that fails on everything."""
-    assert len(list(cases(MetadataContract))) > 100
-    assert first_failure(MetadataContract, MemoryStore) is None
+    assert first_failure(MetadataContract, MemoryStore, MUTANTS[seed]) is None, "the test fails without the fault"
+    seed(Patch(monkeypatch))
+    assert first_failure(MetadataContract, MemoryStore, MUTANTS[seed]) is not None

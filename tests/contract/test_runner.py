@@ -1,0 +1,53 @@
+"""The runner of the mutants takes nothing but a failed check of the named test for a found fault."""
+
+from __future__ import annotations
+
+import pytest
+
+from bleepstore.domain.errors import SlowDown
+from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch
+from bleepstore.metadata.kv.listing import Listings
+from bleepstore.metadata.kv.memory import MemoryKeyspace, MemoryStore
+from bleepstore.metadata.kv.store import KeyValueStore
+from tests.contract.metadata_contract import MetadataContract
+from tests.contract.runner import Finder, Patch, first_failure
+
+LEASES = Finder("test_a_lease_has_one_holder_until_it_ends")
+
+
+def test_a_mutant_with_an_outdated_signature_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also where its test never passes the missing argument, as with `brief`."""
+    with pytest.raises(TypeError, match="outdated signature"):
+        Patch(monkeypatch).setattr(KeyValueStore, "lease", lambda self, name, holder: True)
+    with pytest.raises(TypeError, match="outdated signature"):
+        Patch(monkeypatch).setattr(Listings, "list_current", lambda self, query: None)
+
+
+def test_a_mutant_that_calls_with_an_outdated_signature_is_not_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    lease = KeyValueStore.lease
+    Patch(monkeypatch).setattr(KeyValueStore, "lease", lambda *args: lease(*args[:-1]))
+    with pytest.raises(TypeError, match="ttl_ms"):
+        first_failure(MetadataContract, MemoryStore, LEASES)
+
+
+def test_an_error_counts_only_if_the_mutant_names_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> None:
+        raise SlowDown
+
+    Patch(monkeypatch).setattr(KeyValueStore, "lease", refuse)
+    with pytest.raises(SlowDown):
+        first_failure(MetadataContract, MemoryStore, LEASES)
+    assert isinstance(first_failure(MetadataContract, MemoryStore, LEASES._replace(error=SlowDown)), SlowDown)
+
+
+def test_an_assertion_in_the_product_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
+    too_large = Batch(writes={b"%d" % number: b"" for number in range(BATCH_MAX + 1)})
+    Patch(monkeypatch).setattr(KeyValueStore, "lease", lambda *_: MemoryKeyspace().commit(b"scope", too_large))
+    with pytest.raises(AssertionError):
+        first_failure(MetadataContract, MemoryStore, LEASES)
+
+
+def test_only_the_named_test_counts(monkeypatch: pytest.MonkeyPatch) -> None:
+    Patch(monkeypatch).setattr(KeyValueStore, "lease", lambda *_: True)
+    assert isinstance(first_failure(MetadataContract, MemoryStore, LEASES), AssertionError)
+    assert first_failure(MetadataContract, MemoryStore, Finder("test_a_bucket_id_is_never_used_again")) is None
