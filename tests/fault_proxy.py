@@ -20,9 +20,10 @@ from dataclasses import dataclass, field
 from typing import Self
 from urllib.parse import urlsplit
 
+from tests.waiting import PATIENCE_S
+
 ALWAYS = 1 << 30
 RECEIVE_BYTES = 1 << 16
-HANG_MAX_S = 60.0  # nothing waits for longer, so that no test leaves threads behind
 _RESET = struct.pack("ii", 1, 0)  # linger for no time: closing sends a reset
 
 
@@ -74,7 +75,7 @@ class Exchange:
             for line in self.head.rstrip(b"\r\n").split(b"\r\n")
             if line.partition(b":")[0].lower() not in (b"expect", b"connection")
         ]
-        upstream = socket.create_connection(self.proxy.upstream, 30)
+        upstream = socket.create_connection(self.proxy.upstream, PATIENCE_S)
         upstream.sendall(b"\r\n".join([*lines, b"Connection: close", b"", b""]))
         upstream.sendall(body)
         return upstream
@@ -131,9 +132,13 @@ class FaultProxy:
         self.seen: list[tuple[str, str]] = []  # method and target
         self._faults: list[Fault] = []
         self._lock = threading.Lock()
-        self.is_over = threading.Event()
-        self._listener = self._listen(0)
-        self.port: int = self._listener.getsockname()[1]
+        self.is_over = threading.Event()  # ends whatever hangs
+        # Bound but not listening: it keeps other processes from taking the port while the proxy is away.
+        self._holder = socket.socket()
+        self._holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self._holder.bind(("127.0.0.1", 0))
+        self.port: int = self._holder.getsockname()[1]
+        self._listener = self._listen(self.port)
 
     @property
     def url(self) -> str:
@@ -146,6 +151,7 @@ class FaultProxy:
     def __exit__(self, *_: object) -> None:
         self.is_over.set()
         self.go_away()
+        self._holder.close()
 
     def add(self, fault: Fault) -> Fault:
         with self._lock:
@@ -186,7 +192,7 @@ class FaultProxy:
 
     def _serve(self, client: socket.socket) -> None:
         with client, contextlib.suppress(OSError):
-            client.settimeout(HANG_MAX_S)
+            client.settimeout(PATIENCE_S)
             head, rest = receive_head(client)
             if head:
                 exchange = Exchange(client, self, head, rest)
@@ -259,12 +265,12 @@ def swallow(exchange: Exchange) -> None:
 def swallow_and_hang(exchange: Exchange) -> None:
     """The service does it, and its answer never comes."""
     _done(exchange)
-    exchange.proxy.is_over.wait(HANG_MAX_S)
+    exchange.proxy.is_over.wait()
 
 
 def hang(exchange: Exchange) -> None:
     """Nothing comes back and nothing happens."""
-    exchange.proxy.is_over.wait(HANG_MAX_S)
+    exchange.proxy.is_over.wait()
 
 
 def late(seconds: float) -> Action:

@@ -21,6 +21,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
+from tests.waiting import PATIENCE_S
+
 UNIT_BYTES = 1 << 18
 _RANGE = re.compile(r"bytes (?:(\d+)-(\d+)|\*)/(\d+|\*)")
 _HOP_BY_HOP = {"connection", "transfer-encoding", "keep-alive", "content-length", "date", "server"}
@@ -58,7 +60,7 @@ class ResumableProxy(ThreadingHTTPServer):
     def forward(
         self, method: str, target: str, headers: dict[str, str], body: bytes | tuple[bytes | bytearray, ...]
     ) -> tuple[int, dict[str, str], bytes]:
-        with contextlib.closing(http.client.HTTPConnection(self.upstream, timeout=30)) as connection:
+        with contextlib.closing(http.client.HTTPConnection(self.upstream, timeout=PATIENCE_S)) as connection:
             connection.request(method, target, body, headers)
             answer = connection.getresponse()
             return answer.status, dict(answer.getheaders()), answer.read()
