@@ -1,4 +1,4 @@
-"""How the contract's tests come by each engine: by its name in the registry."""
+"""What this project's runs of the contracts share: their suites, long timeouts, and engines by their names."""
 
 from __future__ import annotations
 
@@ -10,9 +10,22 @@ import pytest
 
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.registry import METADATA_STORES
+from tests.contract.patience import lift_common_timeouts
 from tests.nowhere import NO_WAY_OUT
 
 pytest.register_assert_rewrite("tests.contract.metadata")
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark a case as its class says (suites.py)."""
+    suite_of = getattr(getattr(item, "cls", None), "suite_of", None)
+    if suite_of and (mark := suite_of(item)):
+        item.add_marker(mark)
+
+
+@pytest.fixture(autouse=True)
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    lift_common_timeouts(monkeypatch)
 
 
 @pytest.fixture(autouse=True)

@@ -9,29 +9,32 @@ A back end of a third party proves itself by a class of its own (STORAGE.md besi
 
 from __future__ import annotations
 
-import os
-import threading
-import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import pytest
 
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage import remote_calls
+from bleepstore.storage import remote_calls, remote_probe
 from bleepstore.storage.base import CHUNK_MAX_BYTES, ObjectStorage
 from bleepstore.storage.remote import RemoteStorage
 from bleepstore.storage.remote_calls import ATTEMPTS_MAX
 from bleepstore.storage.remote_memory import PART_BYTES
+from bleepstore.storage.remote_probe import WAIT_MAX_S
 from tests import fault_proxy
+from tests.contract.patience import set_default
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put, read_all
 from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer
+from tests.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 
 WRITES = "PUT|POST"
-MIDDLE = os.urandom(3 * CHUNK_MAX_BYTES + 7)  # one request, several chunks
-LARGE = os.urandom(1 << 20) * 17 + b"odd"  # parts: 8 MiB twice, and a little more than a MiB
+MIDDLE = Random(2).randbytes(3 * CHUNK_MAX_BYTES + 7)  # one request, several chunks
+LARGE = Random(3).randbytes(1 << 20) * 17 + b"odd"  # parts: 8 MiB twice, and a little more than a MiB
 BOUND_S = 8.0  # for a call that fails for ever, pauses included
 SILENCE_S = 0.5
 
@@ -70,10 +73,13 @@ class RemoteContract:
         """Let what is made from now on give a silent service up after SILENCE_S instead of READ_TIMEOUT_S."""
         raise AssertionError("a contract test says where its time-out is")
 
+    def timed(self, what: str, bound_s: float) -> AbstractContextManager[None]:
+        """Mark a step that has a bound on its time. Only the benchmarks in tests/limits measure it."""
+        return nullcontext()
+
     @pytest.fixture(autouse=True)
     def in_a_hurry(self, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(remote_calls, "FIRST_PAUSE_S", 0.01)
-        self.make_impatient(monkeypatch)
 
     @pytest.fixture
     def proxy(self) -> Iterator[FaultProxy]:
@@ -87,6 +93,23 @@ class RemoteContract:
         storage.open()
         yield storage
         storage.close()
+
+    @pytest.fixture
+    def impatient(self, proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[RemoteStorage]:
+        """Like `storage`, but it gives a silent service up after SILENCE_S."""
+        self.make_impatient(monkeypatch)
+        storage = self.make_through(proxy.url, tmp_path)
+        storage.open()
+        yield storage
+        storage.close()
+
+    @pytest.fixture
+    def persistent(self, impatient: RemoteStorage, monkeypatch: pytest.MonkeyPatch) -> RemoteStorage:
+        """An impatient one with enough attempts to outlast a busy machine, on which any answer may come too late."""
+        monkeypatch.setattr(remote_calls, "PAUSE_FACTOR", 1)
+        for function in (remote_calls.Calls.run, remote_calls.Attempts.__init__):
+            set_default(monkeypatch, function, "attempts_max", int(PATIENCE_S / SILENCE_S))
+        return impatient
 
     @pytest.fixture
     def direct(self, tmp_path: Path) -> Iterator[RemoteStorage]:
@@ -104,49 +127,58 @@ class RemoteContract:
         ref = put(storage, SHORT)
         proxy.go_away()
         for call in every_call(storage, ref):
-            with within_bounds(), pytest.raises(ServiceUnavailable):
+            with self.timed("giving up on a service that is away", BOUND_S), pytest.raises(ServiceUnavailable):
                 call()
         self.assert_no_secrets(caplog)
-        with within(1):
+        with self.timed("health check while the service is away", 1):
             assert not storage.check().ok
         proxy.come_back()
         assert read_all(storage.read(ref)) == SHORT
         assert read_all(storage.read(put(storage, MIDDLE))) == MIDDLE
 
     def test_a_start_does_not_wait_for_the_service(self, proxy: FaultProxy, tmp_path: Path) -> None:
+        unused = self.make_through(proxy.url, tmp_path)
+        unused.open()
+        unused.close()
+        assert proxy.seen == []
         proxy.go_away()
         storage = self.make_through(proxy.url, tmp_path)
-        with within(2):
+        with self.timed("start while the service is away", 2):
             storage.open()
         proxy.come_back()
         assert read_all(storage.read(put(storage, SHORT))) == SHORT
         storage.close()
 
-    def test_a_service_that_hangs_is_given_up_and_nobody_else_waits(
-        self, storage: RemoteStorage, proxy: FaultProxy, direct: RemoteStorage
-    ) -> None:
-        ref = put(storage, SHORT)
+    def test_a_service_that_hangs_is_given_up(self, impatient: RemoteStorage, proxy: FaultProxy) -> None:
         proxy.add(Fault(fault_proxy.hang, times=ALWAYS))
-        refused: list[BaseException] = []
+        with (
+            self.timed("giving up on a service that hangs", BOUND_S),
+            takes_at_least(SILENCE_S),
+            ThreadPoolExecutor(4) as pool,
+        ):
+            readers = [pool.submit(impatient.read, BlobRef("0" * 32)) for _ in range(4)]
+        assert [type(reader.exception()) for reader in readers] == [ServiceUnavailable] * 4
 
-        def try_to_read() -> None:
+    def test_nobody_else_waits_for_a_service_that_hangs(
+        self, storage: RemoteStorage, proxy: FaultProxy, direct: RemoteStorage, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(remote_probe, "WAIT_MAX_S", WAIT_MAX_S)  # the product's own, which conftest.py has lifted
+        ref = put(storage, SHORT)
+        hanging = proxy.add(Fault(fault_proxy.hang, times=ALWAYS))
+        with ThreadPoolExecutor(4) as pool:
+            readers = [pool.submit(storage.read, ref) for _ in range(4)]
             try:
-                read_all(storage.read(ref))
-            except BaseException as error:
-                refused.append(error)
-
-        readers = [threading.Thread(target=try_to_read) for _ in range(4)]
-        for reader in readers:
-            reader.start()
-        with within(1):
-            health = storage.check()
-        assert not health.ok
-        with within(1):
-            assert read_all(direct.read(put(direct, SHORT))) == SHORT
-            assert direct.check().ok
-        for reader in readers:
-            reader.join(BOUND_S)
-        assert [type(error) for error in refused] == [ServiceUnavailable] * 4
+                wait_until(lambda: hanging.met >= len(readers), "the readers to hang")
+                with self.timed("health check while the service hangs", 1):
+                    assert not storage.check().ok
+                with self.timed("write, read and health check beside a service that hangs", 1):
+                    assert read_all(direct.read(put(direct, SHORT))) == SHORT
+                    assert eventually(lambda: direct.check().ok)
+                assert not any(reader.done() for reader in readers)
+            finally:
+                proxy.clear()
+                proxy.is_over.set()
+        assert [read_all(reader.result()) for reader in readers] == [SHORT] * 4
 
     # -- errors that pass, and errors that stay ------------------------------------------------------------------
 
@@ -175,13 +207,13 @@ class RemoteContract:
         proxy.clear()
         count = storage.calls.watch = Count()
         proxy.add(Fault(self.broken, times=ALWAYS))
-        with within_bounds(), pytest.raises(ServiceUnavailable):
+        with self.timed("giving up on a read that always fails", BOUND_S), pytest.raises(ServiceUnavailable):
             storage.read(ref)
         assert proxy.count() == ATTEMPTS_MAX
         assert [outcome for _, outcome in count.requests] == ["away"] * ATTEMPTS_MAX
         assert len(count.retries) == ATTEMPTS_MAX - 1
         for content in (SHORT, LARGE):
-            with within_bounds(), pytest.raises(ServiceUnavailable):
+            with self.timed("giving up on a write that always fails", BOUND_S), pytest.raises(ServiceUnavailable):
                 put(storage, content)
 
     def test_throttling_is_slow_down_when_it_stays(self, storage: RemoteStorage, proxy: FaultProxy) -> None:
@@ -189,7 +221,7 @@ class RemoteContract:
         ref = put(storage, SHORT)
         proxy.add(Fault(self.throttled, times=ALWAYS))
         for call in every_call(storage, ref):
-            with within_bounds(), pytest.raises(SlowDown):
+            with self.timed("giving up on a service that throttles", BOUND_S), pytest.raises(SlowDown):
                 call()
 
     def test_a_full_service_is_slow_down_at_once(self, storage: RemoteStorage, proxy: FaultProxy) -> None:
@@ -199,7 +231,7 @@ class RemoteContract:
         assert fault.met == 1
         with pytest.raises(SlowDown):
             put(storage, LARGE)
-        with within(1):
+        with self.timed("health check while the service is full", 1):
             assert not storage.check().ok
 
     # -- connections that break ----------------------------------------------------------------------------------
@@ -235,28 +267,31 @@ class RemoteContract:
         proxy.clear()
         proxy.add(Fault(fault_proxy.cut_download(1_000, is_reset=False), "GET"))
         proxy.add(Fault(fault_proxy.cut_download(0, is_reset=False), "GET", times=ALWAYS))
-        with within_bounds(), pytest.raises((InternalError, ServiceUnavailable)):
+        with (
+            self.timed("giving up on a download that always breaks", BOUND_S),
+            pytest.raises((InternalError, ServiceUnavailable)),
+        ):
             read_all(storage.read(ref))
         assert proxy.count() <= 1 + ATTEMPTS_MAX
 
-    def test_a_silent_download_is_gone_on_with(self, storage: RemoteStorage, proxy: FaultProxy) -> None:
-        ref = put(storage, SHORT)
+    def test_a_silent_download_is_gone_on_with(self, persistent: RemoteStorage, proxy: FaultProxy) -> None:
+        ref = put(persistent, SHORT)
         proxy.add(Fault(fault_proxy.hang, "GET"))
-        assert read_all(storage.read(ref)) == SHORT
+        assert read_all(persistent.read(ref)) == SHORT
 
     # -- answers that are lost -----------------------------------------------------------------------------------
 
     @pytest.mark.parametrize("swallow", [fault_proxy.swallow, fault_proxy.swallow_and_hang])
     def test_what_was_done_but_not_answered_is_done_once(
-        self, storage: RemoteStorage, proxy: FaultProxy, swallow: fault_proxy.Action
+        self, persistent: RemoteStorage, proxy: FaultProxy, swallow: fault_proxy.Action
     ) -> None:
         proxy.add(Fault(swallow, WRITES))
-        ref = put(storage, SHORT)
-        assert [blob.ref for blob in storage.scan(FAR_FUTURE_MS)] == [ref]
-        assert read_all(storage.read(ref)) == SHORT
+        ref = put(persistent, SHORT)
+        assert [blob.ref for blob in persistent.scan(FAR_FUTURE_MS)] == [ref]
+        assert read_all(persistent.read(ref)) == SHORT
         proxy.add(Fault(swallow, "DELETE"))
-        storage.delete(ref)
-        assert list(storage.scan(FAR_FUTURE_MS)) == []
+        persistent.delete(ref)
+        assert list(persistent.scan(FAR_FUTURE_MS)) == []
 
     def test_a_large_blob_bears_any_lost_answer(self, storage: RemoteStorage, proxy: FaultProxy) -> None:
         refs = put_with_a_fault_at_each_request(storage, proxy, fault_proxy.swallow)
@@ -275,7 +310,7 @@ class RemoteContract:
             assert read_all(storage.read(put(storage, content))) == content
         proxy.add(Fault(fault_proxy.spoil_upload, WRITES, least_bytes=1 << 20, times=ALWAYS))
         for content in (MIDDLE, LARGE):
-            with within_bounds(), pytest.raises(InternalError):
+            with self.timed("giving up on an upload that is always damaged", BOUND_S), pytest.raises(InternalError):
                 put(storage, content)
 
     # -- how things are called -----------------------------------------------------------------------------------
@@ -324,18 +359,3 @@ def put_with_a_fault_at_each_request(
             assert len(refs) > 2, "it goes up in parts"
             proxy.clear()
             return refs
-
-
-class within:  # noqa: N801 - it reads as a word
-    def __init__(self, seconds: float) -> None:
-        self._seconds = seconds
-
-    def __enter__(self) -> None:
-        self._began_s = time.monotonic()
-
-    def __exit__(self, *_: object) -> None:
-        assert time.monotonic() - self._began_s < self._seconds
-
-
-def within_bounds() -> within:
-    return within(BOUND_S)

@@ -13,16 +13,19 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from random import Random
 
 import pytest
 
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan
 from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, BlobInfo, BlobMissing, ObjectStorage
+from tests.waiting import PATIENCE_S
 
 FAR_FUTURE_MS = 1 << 50
+COARSE_MS = 2_000  # file systems and services round the time of a blob
 SHORT = b"twelve bytes"
-LONG = os.urandom(1 << 16) * 51 + b"and an odd end"  # 3 MiB and more: several chunks, no multiple of anything
+LONG = Random(1).randbytes(1 << 16) * 51 + b"and an odd end"  # over 3 MiB: several chunks, no multiple of anything
 
 
 class StorageContract:
@@ -237,12 +240,13 @@ class StorageContract:
         assert list(storage.scan(FAR_FUTURE_MS)) == []
 
     def test_scan_finds_every_blob_with_its_size_and_time(self, storage: ObjectStorage) -> None:
-        began_ms = time.time_ns() // 1_000_000 - 2_000  # file systems stamp with a coarser clock than ours
+        began_ms = time.time_ns() // 1_000_000
         refs = {put(storage, bytes(size)): size for size in range(0, 3_000, 10)}
+        ended_ms = time.time_ns() // 1_000_000
         found = list(storage.scan(FAR_FUTURE_MS))
         assert {each.ref: each.size_bytes for each in found} == refs
         assert len(found) == len(refs)
-        assert all(began_ms <= each.modified_ms <= began_ms + 60_000 for each in found)
+        assert all(began_ms - COARSE_MS <= each.modified_ms <= ended_ms + COARSE_MS for each in found)
 
     def test_scan_leaves_out_what_is_too_young(self, storage: ObjectStorage) -> None:
         put(storage, SHORT)
@@ -273,17 +277,15 @@ class StorageContract:
 
     # -- health, room and recovery -------------------------------------------------------------------------------
 
-    def test_a_working_back_end_is_healthy_within_a_second(self, storage: ObjectStorage) -> None:
-        began = time.monotonic()
+    def test_a_working_back_end_is_healthy(self, storage: ObjectStorage) -> None:
         health = storage.check()
         assert health.ok, health.detail
-        assert time.monotonic() - began < 1
         assert list(storage.scan(FAR_FUTURE_MS)) == []
 
     def test_it_says_what_the_server_asks_of_it(self, storage: ObjectStorage) -> None:
         assert storage.name
         assert isinstance(storage.shared, bool)
-        assert storage.garbage_grace_s >= 0
+        assert storage.garbage_grace_s > 0, "a reader needs time between looking up a version and opening its blobs"
 
     def test_opening_twice_and_closing_twice_is_fine(self, storage: ObjectStorage) -> None:
         ref = put(storage, SHORT)
@@ -539,5 +541,5 @@ def run_all(threads: list[threading.Thread]) -> None:
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(timeout=60)
+        thread.join(PATIENCE_S)
         assert not thread.is_alive()

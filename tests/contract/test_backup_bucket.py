@@ -7,26 +7,24 @@ import pytest
 from bleepstore import backup_bucket
 from bleepstore.core import backup_format
 from bleepstore.domain.types import BlobRef
-from tests.conftest import StartServer
+from tests.servers import RunningServer
 
 
 def test_uploads_of_killed_backups_are_aborted_and_no_others(
-    start_server: StartServer, monkeypatch: pytest.MonkeyPatch
+    server: RunningServer, bucket: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    server = start_server()
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", server.access_key)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", server.secret_key)
     s3 = server.client()
-    s3.create_bucket(Bucket="backups")
     blob = backup_format.name_of_object(BlobRef("0123456789abcdef0123456789abcdef"))
     listed = backup_format.in_snapshot("2026-12-18T163000Z-1a2b", backup_format.OBJECT_LIST)
     others = ["of/another/upload", "of/a/store/objects/mine", "of/a/store/snapshots/mine"]
     for key in (f"of/a/store/{blob}", f"of/a/store/{listed}", *others):
-        s3.create_multipart_upload(Bucket="backups", Key=key)
-    target = backup_bucket.BucketTarget("backups", "of/a/store", server.endpoint, "us-east-1")
+        s3.create_multipart_upload(Bucket=bucket, Key=key)
+    target = backup_bucket.BucketTarget(bucket, "of/a/store", server.endpoint, "us-east-1")
     target.clean_up()
-    assert len(s3.list_multipart_uploads(Bucket="backups")["Uploads"]) == 5, "they may be of a backup that runs"
+    assert len(s3.list_multipart_uploads(Bucket=bucket)["Uploads"]) == 5, "they may be of a backup that runs"
     monkeypatch.setattr(backup_bucket, "ABANDONED_AFTER_S", -1)
     target.clean_up()
-    assert [each["Key"] for each in s3.list_multipart_uploads(Bucket="backups")["Uploads"]] == sorted(others)
+    assert [each["Key"] for each in s3.list_multipart_uploads(Bucket=bucket)["Uploads"]] == sorted(others)
     target.close()

@@ -8,9 +8,10 @@ import pytest
 
 from tests.components import require_python
 from tests.contract.keyed import KeyedContract, Make, copies
+from tests.contract.suites import CheapCasesInMakeTest
 
 
-class TestRocksdb(KeyedContract):
+class TestRocksdb(CheapCasesInMakeTest, KeyedContract):
     @pytest.fixture
     def make(self, tmp_path: Path) -> Make:
         require_python("rocksdict", "rocksdict")
@@ -19,7 +20,7 @@ class TestRocksdb(KeyedContract):
         return copies(tmp_path / "rocks", RocksStore.from_path)
 
 
-class TestLocal(KeyedContract):
+class TestLocal(CheapCasesInMakeTest, KeyedContract):
     @pytest.fixture
     def make(self, tmp_path: Path) -> Make:
         from bleepstore.metadata.kv.local import LocalStore

@@ -18,9 +18,14 @@ from tests.contract.conftest import Engine
 from tests.contract.metadata.quotas import KEPT, quota_of, write
 from tests.contract.metadata.scene import Scene
 from tests.contract.metadata_contract import MetadataContract
+from tests.contract.suites import PROPERTIES
 
 
 class TestMemory(MetadataContract):
+    @staticmethod
+    def suite_of(case: pytest.Function) -> str | None:
+        return "full" if case.originalname in PROPERTIES else None
+
     @pytest.fixture
     def engine(self, tmp_path: Path) -> Iterator[Engine]:
         engine = Engine("memory", tmp_path)

@@ -8,6 +8,9 @@ import pytest
 
 from tests import databases
 from tests.contract.keyed import KeyedContract, Make
+from tests.contract.patience import lift, set_default
+from tests.contract.suites import CheapCasesInCi
+from tests.waiting import NEVER_S
 
 
 @pytest.fixture(scope="session")
@@ -16,13 +19,20 @@ def postgres(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield server.url
 
 
-class TestPostgres(KeyedContract):
+class TestPostgres(CheapCasesInCi, KeyedContract):
     @pytest.fixture
-    def make(self, postgres: str) -> Make:
+    def make(self, postgres: str, monkeypatch: pytest.MonkeyPatch) -> Make:
         import psycopg
 
+        from bleepstore.metadata.kv import postgres as engine, postgres_connections
         from bleepstore.metadata.kv.postgres import INLINE_MAX_BYTES, PostgresKeyspace, PostgresStore
 
+        lift(monkeypatch, engine, "FREE_MAX_S", "CHECK_MAX_S")
+        lift(monkeypatch, postgres_connections, "CONNECT_MAX_S")
+        set_default(monkeypatch, postgres_connections.Pool.__init__, "answer_max_s", NEVER_S)
+        monkeypatch.setattr(
+            postgres_connections, "_SETTINGS", f"{postgres_connections._SETTINGS} SET lock_timeout = 0;"
+        )
         with psycopg.connect(postgres) as connection:
             connection.execute("DROP SCHEMA IF EXISTS contract CASCADE")
         return lambda: PostgresStore(PostgresKeyspace(postgres, "contract"), inline_max_bytes=INLINE_MAX_BYTES)

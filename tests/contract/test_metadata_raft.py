@@ -7,11 +7,15 @@ from collections.abc import Iterator
 import pytest
 
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.sql import rqlite_client
 from bleepstore.metadata.sql.rqlite import RqliteStore
 from bleepstore.metadata.sql.rqlite_client import RqliteClient
 from tests import databases
 from tests.contract.metadata.durable import Reopen
 from tests.contract.metadata_contract import DurableMetadataContract
+from tests.contract.patience import lift, set_default
+from tests.contract.suites import CheapCasesInCi
+from tests.waiting import NEVER_S
 
 
 @pytest.fixture(scope="module")
@@ -26,11 +30,13 @@ def empty(client: RqliteClient) -> None:
         client.execute([(f"DROP TABLE {name}", {}) for (name,) in tables if not name.startswith("sqlite_")])
 
 
-class TestRaft(DurableMetadataContract):
+class TestRaft(CheapCasesInCi, DurableMetadataContract):
     remembers_ops = True
 
     @pytest.fixture
-    def url(self, node: str) -> str:
+    def url(self, node: str, monkeypatch: pytest.MonkeyPatch) -> str:
+        lift(monkeypatch, rqlite_client, "CHECK_MAX_S", "NEARBY_MAX_S", "DEADLINE_S")
+        set_default(monkeypatch, RqliteClient._send, "wait_max_s", NEVER_S)
         client = RqliteClient([node])
         empty(client)
         client.close()

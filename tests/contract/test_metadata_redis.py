@@ -8,6 +8,9 @@ import pytest
 
 from tests import databases
 from tests.contract.keyed import KeyedContract, Make
+from tests.contract.patience import lift
+
+pytestmark = pytest.mark.full
 
 
 @pytest.fixture(scope="session")
@@ -18,10 +21,12 @@ def redis_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 class TestRedis(KeyedContract):
     @pytest.fixture
-    def make(self, redis_server: str) -> Make:
+    def make(self, redis_server: str, monkeypatch: pytest.MonkeyPatch) -> Make:
         import redis
 
+        from bleepstore.metadata.kv import redis as engine
         from bleepstore.metadata.kv.redis import INLINE_MAX_BYTES, RedisKeyspace, RedisStore
 
+        lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
         redis.Redis.from_url(redis_server).flushdb()
         return lambda: RedisStore(RedisKeyspace(redis_server), inline_max_bytes=INLINE_MAX_BYTES)

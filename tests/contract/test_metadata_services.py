@@ -24,7 +24,11 @@ from tests.contract.metadata.exchange import RoundTripContract, export, load
 from tests.contract.metadata.identities import IdentityContract
 from tests.contract.metadata.notes import NotesContract
 from tests.contract.metadata.scene import Scene
+from tests.contract.patience import lift, set_default
 from tests.fault_proxy import FaultProxy
+from tests.waiting import NEVER_S
+
+pytestmark = pytest.mark.full
 
 
 @pytest.fixture(scope="session")
@@ -36,8 +40,10 @@ def dynamodb() -> Iterator[str]:
 class OnDynamodb(Contract):
     @pytest.fixture
     def make(self, dynamodb: str, monkeypatch: Any, request: Any) -> Make:
+        from bleepstore.metadata.kv import dynamodb as engine
         from bleepstore.metadata.kv.dynamodb import INLINE_MAX_BYTES, DynamoKeyspace, DynamoStore
 
+        lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", "any")
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "any")
         table = f"t{abs(hash(request.node.nodeid))}"
@@ -75,10 +81,13 @@ def firestore() -> Iterator[str]:
 
 class OnFirestore(Contract):
     @pytest.fixture
-    def make(self, firestore: str, request: Any) -> Make:
+    def make(self, firestore: str, monkeypatch: Any, request: Any) -> Make:
         require_python("google.auth", "google-auth")
+        from bleepstore.metadata.kv import firestore as engine
         from bleepstore.metadata.kv.firestore import INLINE_MAX_BYTES, FirestoreKeyspace, FirestoreStore
 
+        lift(monkeypatch, engine, "CHECK_MAX_S")
+        set_default(monkeypatch, FirestoreKeyspace._call, "wait_max_s", NEVER_S)
         name = f"c{abs(hash(request.node.nodeid))}"
         return lambda: FirestoreStore(
             FirestoreKeyspace(name, "project", endpoint_url=firestore), inline_max_bytes=INLINE_MAX_BYTES
@@ -96,9 +105,15 @@ def cosmos() -> Iterator[str]:
 
 
 class OnCosmos(Contract):
+    @pytest.fixture(autouse=True)
+    def patient_client(self, monkeypatch: Any) -> None:
+        require_python("azure.cosmos", "azure-cosmos")
+        from bleepstore.metadata.kv import cosmos as engine
+
+        lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
+
     @pytest.fixture
     def make(self, cosmos: str, request: Any) -> Make:
-        require_python("azure.cosmos", "azure-cosmos")
         from bleepstore.metadata.kv.cosmos import INLINE_MAX_BYTES, CosmosKeyspace, CosmosStore
 
         name = f"c{abs(hash(request.node.nodeid))}"

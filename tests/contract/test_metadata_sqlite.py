@@ -9,13 +9,21 @@ import pytest
 
 from bleepstore.metadata.base import MetadataStore
 from tests.contract.conftest import Engine
+from tests.contract.metadata.buckets import BucketContract
 from tests.contract.metadata.durable import Reopen
+from tests.contract.metadata.publishing import PublishContract
+from tests.contract.metadata.removing import RemoveContract
 from tests.contract.metadata_contract import DurableMetadataContract
+from tests.contract.suites import MANY_ROWS, is_cheap, is_first_order
 
 pytest.importorskip("bleepstore.metadata.sql.sqlite")
 
 
 class TestSqlite(DurableMetadataContract):
+    @staticmethod
+    def suite_of(case: pytest.Function) -> str | None:
+        return None if is_cheap(case) or is_first_order(case) or case.originalname in MANY_ROWS else "full"
+
     @pytest.fixture
     def engine(self, tmp_path: Path) -> Iterator[Engine]:
         engine = Engine("sqlite", tmp_path)
@@ -33,6 +41,12 @@ class TestSqlite(DurableMetadataContract):
 
 class TestSqliteWithCache(TestSqlite):
     """What is remembered must not be told from what is read."""
+
+    @staticmethod
+    def suite_of(case: pytest.Function) -> str | None:
+        """`make test` has the parts that mostly look up what the cache holds: buckets and objects."""
+        looks_up = any(case.originalname in vars(part) for part in (BucketContract, PublishContract, RemoveContract))
+        return None if (looks_up and is_cheap(case)) or is_first_order(case) else "full"
 
     @pytest.fixture
     def engine(self, tmp_path: Path) -> Iterator[Engine]:

@@ -12,8 +12,10 @@ import pytest
 
 from bleepstore.config import Config, load_config
 from bleepstore.registry import object_storage
+from bleepstore.storage import aws
 from bleepstore.storage.aws import AwsStorage
 from tests.components import require_python
+from tests.contract.patience import lift
 from tests.contract.remote_contract import SILENCE_S, RemoteContract
 from tests.contract.storage_contract import LastingStorageContract
 from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer
@@ -21,6 +23,11 @@ from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 
 BUCKET = "blobs-of-the-contract"
 FULL = b"<Error><Code>XMinioStorageFull</Code><Message>full</Message></Error>"
+
+
+@pytest.fixture(autouse=True)
+def patient_client(monkeypatch: pytest.MonkeyPatch) -> None:
+    lift(monkeypatch, aws, "CONNECT_TIMEOUT_S", "READ_TIMEOUT_S")
 
 
 def config_of(endpoint: str, place: Path, **settings: str) -> Config:
@@ -77,12 +84,14 @@ class AwsContract(LastingStorageContract):
         return storage
 
 
+@pytest.mark.full
 class TestAwsStorageOverMoto(AwsContract):
     @pytest.fixture
     def url(self, moto: str) -> str:
         return moto
 
 
+@pytest.mark.ci
 class TestAwsStorageOverBleepStore(AwsContract):
     @pytest.fixture
     def url(self, server: RunningServer) -> str:
@@ -105,15 +114,17 @@ class AwsThroughFaults(RemoteContract):
         return make_storage(url, place)
 
     def make_impatient(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr("bleepstore.storage.aws.READ_TIMEOUT_S", SILENCE_S)
+        monkeypatch.setattr(aws, "READ_TIMEOUT_S", SILENCE_S)
 
 
+@pytest.mark.full
 class TestAwsThroughFaultsToMoto(AwsThroughFaults):
     @pytest.fixture
     def endpoint(self, moto: str) -> str:
         return moto
 
 
+@pytest.mark.ci
 class TestAwsThroughFaultsToBleepStore(AwsThroughFaults):
     @pytest.fixture
     def endpoint(self, server: RunningServer) -> str:

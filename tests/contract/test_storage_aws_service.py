@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
+from email.utils import formatdate
 from pathlib import Path
 from typing import Any
 
@@ -16,11 +16,12 @@ from bleepstore.storage import remote_calls
 from bleepstore.storage.aws import ABANDONED_AFTER_S, AwsStorage
 from bleepstore.storage.remote_memory import PART_BYTES
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put, read_all
-from tests.contract.test_storage_aws import BUCKET, client_of, config_of, make_storage
+from tests.contract.test_storage_aws import BUCKET, client_of, config_of, make_storage, patient_client  # noqa: F401 - the last is an autouse fixture
 from tests.servers import RunningServer
+from tests.waiting import let_pass, wait_until
 
 LARGE = b"seventeen bytes.\n" * (1 << 20)
-ABANDONED_S = 3.0
+ABANDONED_S = 3_600
 
 
 def opened(endpoint: str, place: Path, **settings: str) -> AwsStorage:
@@ -43,7 +44,21 @@ def uploads(endpoint: str, storage: AwsStorage) -> list[Any]:
     return list(page.get("Uploads", ()))
 
 
-@pytest.fixture(params=["moto", "bleepstore"])
+def wait_for_parts(endpoint: str, storage: AwsStorage, count: int) -> float:
+    """Wait until the uploads of this back end have so many parts, and return the time of the newest."""
+
+    def times_s() -> list[float]:
+        list_parts = client_of(endpoint).list_parts
+        pages = [
+            list_parts(Bucket=BUCKET, Key=each["Key"], UploadId=each["UploadId"]) for each in uploads(endpoint, storage)
+        ]
+        return [part["LastModified"].timestamp() for page in pages for part in page.get("Parts", ())]
+
+    wait_until(lambda: len(times_s()) >= count, f"{count} parts")
+    return max(times_s())
+
+
+@pytest.fixture(params=[pytest.param("moto", marks=pytest.mark.full), pytest.param("bleepstore", marks=pytest.mark.ci)])
 def endpoint(request: pytest.FixtureRequest) -> str:
     if request.param == "moto":
         return str(request.getfixturevalue("moto"))
@@ -60,6 +75,7 @@ def test_leaving_aborts_an_upload_in_parts(endpoint: str, tmp_path: Path) -> Non
     storage.close()
 
 
+@pytest.mark.ci
 def test_only_uploads_that_nobody_goes_on_with_are_cleaned_up(server: RunningServer, tmp_path: Path) -> None:
     storage = hasty(server.endpoint, tmp_path)
     dead, living = storage.create(), storage.create()
@@ -68,9 +84,16 @@ def test_only_uploads_that_nobody_goes_on_with_are_cleaned_up(server: RunningSer
     patient = opened(server.endpoint, tmp_path)
     assert patient.clean_up() == 0
     patient.close()
-    time.sleep(ABANDONED_S + 1.1)  # by the clock of the service, which tells whole seconds
+    newest_s = wait_for_parts(server.endpoint, storage, 4)
+    let_pass(1.1)  # the service tells whole seconds
     living.write(LARGE)
-    living.write(LARGE)  # its next part has arrived before this one leaves
+    living.write(LARGE)
+    wait_for_parts(server.endpoint, storage, 5)
+
+    def an_hour_later(parsed: dict[str, Any], **_: object) -> None:
+        parsed["ResponseMetadata"]["HTTPHeaders"]["date"] = formatdate(int(newest_s) + ABANDONED_S + 1, usegmt=True)
+
+    storage._client().meta.events.register("after-call.s3", an_hour_later)
     assert storage.clean_up() == 1
     assert storage.clean_up() == 0
     assert read_all(storage.read(living.commit())) == LARGE * 3
@@ -161,6 +184,7 @@ def test_settings_that_cannot_be_right_are_refused(tmp_path: Path, settings: dic
         ({"secret_access_key": "wrong-and-long-enough"}, "SignatureDoesNotMatch: check storage.aws.access_key_id"),
     ],
 )
+@pytest.mark.ci
 def test_what_the_service_refuses_is_told_with_what_to_do(
     server: RunningServer, tmp_path: Path, settings: dict[str, str], advice: str, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -179,6 +203,7 @@ def test_what_the_service_refuses_is_told_with_what_to_do(
 
 
 @pytest.mark.parametrize("region", ["", "eu-central-9"])
+@pytest.mark.ci
 def test_a_region_that_is_missing_or_wrong_is_what_the_service_says(
     server: RunningServer, tmp_path: Path, region: str
 ) -> None:
@@ -188,6 +213,7 @@ def test_a_region_that_is_missing_or_wrong_is_what_the_service_says(
     storage.close()
 
 
+@pytest.mark.ci
 def test_a_bucket_in_the_host_name_is_asked_for_by_path_where_there_is_no_host_name(
     server: RunningServer, tmp_path: Path
 ) -> None:
@@ -196,6 +222,7 @@ def test_a_bucket_in_the_host_name_is_asked_for_by_path_where_there_is_no_host_n
     storage.close()
 
 
+@pytest.mark.ci
 def test_credentials_that_nobody_gave_are_asked_for(
     server: RunningServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -5,22 +5,38 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import ModuleType
 
 import pytest
-from azure.storage.blob import ContainerClient, generate_container_sas
 
 from bleepstore import registry
 from bleepstore.config import Config, Storage
 from bleepstore.config.storage import Azure
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.storage import azure
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.remote import RemoteStorage
 from tests import emulators
+from tests.components import require_python
+from tests.contract.patience import lift
 from tests.contract.remote_contract import LARGE, SILENCE_S, RemoteContract
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, LastingStorageContract, put, read_all
 from tests.emulators import AZURITE_ACCOUNT, AZURITE_KEY, azure_connection
 from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer, late
+
+pytestmark = pytest.mark.full
+
+
+def sdk() -> ModuleType:
+    return require_python("azure.storage.blob", "azure-storage-blob")
+
+
+@pytest.fixture(autouse=True)
+def patient_client(monkeypatch: pytest.MonkeyPatch) -> None:
+    sdk()
+    from bleepstore.storage import azure, azure_identity
+
+    for module in (azure, azure_identity):
+        lift(monkeypatch, module, "CONNECT_TIMEOUT_S", "READ_TIMEOUT_S")
 
 
 def make(endpoint: str, place: Path, service: str | None = None) -> ObjectStorage:
@@ -70,11 +86,13 @@ class TestAzureThroughFaults(RemoteContract):
         return made
 
     def make_impatient(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(azure, "READ_TIMEOUT_S", 2 * SILENCE_S)  # an emulator takes its time on a busy machine
+        monkeypatch.setattr("bleepstore.storage.azure.READ_TIMEOUT_S", 2 * SILENCE_S)  # the emulator is slow
 
-    def test_the_service_may_take_long_over_a_list_of_blocks(self, storage: RemoteStorage, proxy: FaultProxy) -> None:
+    def test_the_service_may_take_long_over_a_list_of_blocks(
+        self, persistent: RemoteStorage, proxy: FaultProxy
+    ) -> None:
         proxy.add(Fault(late(4 * SILENCE_S), "PUT", ("comp=blocklist",), times=ALWAYS))
-        assert read_all(storage.read(put(storage, LARGE))) == LARGE
+        assert read_all(persistent.read(put(persistent, LARGE))) == LARGE
         assert proxy.count("PUT", "comp=blocklist") == 1
 
 
@@ -82,8 +100,8 @@ def test_a_connection_string_may_hold_a_shared_access_signature(
     azurite: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     emulators.create_azure_container(azurite, "blobs")
-    signature = generate_container_sas(
-        AZURITE_ACCOUNT, "blobs", AZURITE_KEY, permission="rcwdl", expiry=datetime.now(UTC) + timedelta(minutes=5)
+    signature = sdk().generate_container_sas(
+        AZURITE_ACCOUNT, "blobs", AZURITE_KEY, permission="rcwdl", expiry=datetime.now(UTC) + timedelta(days=1)
     )
     with FaultProxy(azurite) as proxy:
         connection = f"BlobEndpoint={proxy.url};SharedAccessSignature={signature}"
@@ -113,7 +131,7 @@ def test_blocks_of_a_writer_that_gives_up_are_dropped(azurite: str, tmp_path: Pa
             writer.write(LARGE)
         storage.close()
         assert proxy.count("PUT", "comp=block") >= 1
-    with ContainerClient.from_connection_string(azure_connection(azurite), "blobs") as client:
+    with sdk().ContainerClient.from_connection_string(azure_connection(azurite), "blobs") as client:
         left = client.list_blobs(name_starts_with=f"{tmp_path.name}/", include=["uncommittedblobs"])
         assert [blob.name for blob in left] == []
 
@@ -122,7 +140,7 @@ def test_a_blob_that_has_snapshots_is_deleted(azurite: str, tmp_path: Path) -> N
     storage = make(azurite, tmp_path)
     storage.open()
     ref = put(storage, SHORT)
-    with ContainerClient.from_connection_string(azure_connection(azurite), "blobs") as client:
+    with sdk().ContainerClient.from_connection_string(azure_connection(azurite), "blobs") as client:
         (blob,) = client.list_blobs(name_starts_with=f"{tmp_path.name}/")
         client.get_blob_client(blob).create_snapshot()
         storage.delete(ref)

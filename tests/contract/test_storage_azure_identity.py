@@ -16,8 +16,11 @@ from bleepstore.storage import remote_calls
 from bleepstore.storage.base import ObjectStorage
 from tests import emulators
 from tests.contract.storage_contract import SHORT, put, read_all
+from tests.contract.test_storage_azure import patient_client  # noqa: F401 - an autouse fixture
 from tests.credential_service import SECRET, AzureTokens
 from tests.server.certificates import self_signed
+
+pytestmark = pytest.mark.full
 
 
 @pytest.fixture

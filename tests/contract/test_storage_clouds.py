@@ -14,6 +14,8 @@ from bleepstore.settings import ConfigError
 from tests.emulators import azure_connection
 from tests.servers import ROOT
 
+pytestmark = pytest.mark.full
+
 # Nobody listens on this port: whatever connects fails.
 OPENS = """
 import os, socket, sys, threading

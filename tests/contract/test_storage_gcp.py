@@ -13,17 +13,28 @@ from bleepstore import registry
 from bleepstore.config import Config, Storage
 from bleepstore.config.storage import Gcp
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
-from bleepstore.storage import gcp_session, remote_calls
+from bleepstore.storage import remote_calls
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.remote import RemoteStorage
 from bleepstore.storage.remote_calls import CONNECT_TIMEOUT_S
 from bleepstore.storage.remote_memory import PART_BYTES
 from tests import emulators
-from tests.contract.remote_contract import LARGE, MIDDLE, SILENCE_S, WRITES, RemoteContract
+from tests.components import require_python
+from tests.contract.remote_contract import BOUND_S, LARGE, MIDDLE, SILENCE_S, WRITES, RemoteContract
 from tests.contract.storage_contract import FAR_FUTURE_MS, LastingStorageContract, put, read_all
 from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer, spoil_upload
 from tests.resumable import UNIT_BYTES, ResumableProxy, resumable_proxy
-from tests.waiting import eventually
+from tests.waiting import NEVER_S, wait_until
+
+pytestmark = pytest.mark.full
+
+TIMEOUTS = "bleepstore.storage.gcp_session._TIMEOUTS_S"
+
+
+@pytest.fixture(autouse=True)
+def patient_client(monkeypatch: pytest.MonkeyPatch) -> None:
+    require_python("google.auth", "google-auth")
+    monkeypatch.setattr(TIMEOUTS, (NEVER_S, NEVER_S))
 
 
 def make(endpoint: str, place: Path, service: str | None = None) -> ObjectStorage:
@@ -88,7 +99,7 @@ class TestGcpThroughFaults(RemoteContract):
         return made
 
     def make_impatient(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr(gcp_session, "_TIMEOUTS_S", (CONNECT_TIMEOUT_S, 2 * SILENCE_S))
+        monkeypatch.setattr(TIMEOUTS, (CONNECT_TIMEOUT_S, 2 * SILENCE_S))
 
     def test_bytes_that_change_on_their_way_up_are_noticed(self, storage: RemoteStorage, proxy: FaultProxy) -> None:
         """In chunks only at the end, for the service compares nothing before. Then they cannot be sent again."""
@@ -99,7 +110,7 @@ class TestGcpThroughFaults(RemoteContract):
         with pytest.raises(InternalError):
             put(storage, LARGE)
         proxy.add(Fault(spoil_upload, WRITES, least_bytes=1 << 20, times=ALWAYS))
-        with pytest.raises(InternalError):
+        with self.timed("giving up on an upload that is always damaged", BOUND_S), pytest.raises(InternalError):
             put(storage, MIDDLE)
         assert [blob.ref for blob in storage.scan(FAR_FUTURE_MS)] == kept
 
@@ -170,8 +181,7 @@ class TestGcpResumable:
     ) -> None:
         with storage.create() as writer:
             writer.write(bytes(2 * PART_BYTES))
-            assert eventually(lambda: proxy.chunks == 1)
-            (session,) = proxy.sessions.values()
+            (session,) = wait_until(lambda: [each for each in proxy.sessions.values() if each.content], "a chunk")
             session.content[1_000] ^= 1
             with pytest.raises(InternalError):
                 writer.commit()

@@ -24,7 +24,10 @@ from bleepstore.storage.base import ObjectStorage
 from tests import emulators
 from tests.components import require
 from tests.contract.storage_contract import SHORT, put, read_all
+from tests.contract.test_storage_gcp import patient_client  # noqa: F401 - an autouse fixture
 from tests.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, passing
+
+pytestmark = pytest.mark.full
 
 TOKEN = "a-token-for-an-hour"
 

@@ -29,7 +29,7 @@ from tests.process_tree import open_files
 
 # A writer that never ends by itself: it says where it is, and waits to be killed.
 WRITER = """
-import sys, time
+import signal, sys
 from bleepstore.storage.local import LocalStorage
 storage = LocalStorage(sys.argv[1])
 storage.open()
@@ -39,7 +39,7 @@ print(kept.commit(), flush=True)
 storage.create(8 << 20).write(b"x" * 1_000_000)
 storage.create().write(b"y")
 print("ready", flush=True)
-time.sleep(600)
+signal.pause()
 """
 
 
@@ -56,6 +56,10 @@ class TestLocalStorage(LastingStorageContract):
 
     def take_away(self, place: Path) -> Callable[[], object]:
         return move_away(place / "objects", leaves_mount_point=True)
+
+    @pytest.mark.full  # only root may mount
+    def test_a_full_back_end_refuses_and_recovers(self, tmp_path: Path) -> None:
+        super().test_a_full_back_end_refuses_and_recovers(tmp_path)
 
     def make_full(self, place: Path) -> ObjectStorage:
         mount_tmpfs(place, "4m")
@@ -159,6 +163,7 @@ def test_bytes_go_past_the_page_cache_where_the_file_system_can_do_that(local: L
 
 
 @pytest.mark.parametrize("size", SIZES)
+@pytest.mark.full
 def test_a_file_system_that_only_writes_through_its_cache_will_do(tmp_path: Path, size: int) -> None:
     require_root()
     if subprocess.run([require("mount"), "-t", "ramfs", "ramfs", str(tmp_path)], check=False).returncode:
@@ -333,18 +338,18 @@ def test_a_start_that_meets_somebody_cleaning_up_takes_another_directory(
 def test_a_lock_is_not_inherited_by_a_child_process(root: Path) -> None:
     storage = LocalStorage(str(root))
     storage.open()
-    child = subprocess.Popen(["sleep", "600"], close_fds=False)
-    try:
-        own = os.listdir(root / "tmp")
-        assert len(own) == 1
+    waits = [sys.executable, "-c", "print(flush=True); input()"]
+    with subprocess.Popen(waits, stdin=subprocess.PIPE, stdout=subprocess.PIPE, close_fds=False) as child:
+        assert child.stdout is not None
+        child.stdout.readline()  # from now on it opens and closes no file
         links = [os.readlink(f"/proc/{child.pid}/fd/{fd}") for fd in os.listdir(f"/proc/{child.pid}/fd")]
-        assert not [link for link in links if str(root) in link]
-    finally:
         child.kill()
-        child.wait()
-        storage.close()
+    assert len(os.listdir(root / "tmp")) == 1
+    assert not [link for link in links if str(root) in link]
+    storage.close()
 
 
+@pytest.mark.full
 def test_writes_stop_at_the_reserve_and_deletes_go_on(small_mount: Path) -> None:
     clock = [0.0]
     storage = LocalStorage(str(small_mount / "objects"), reserve_bytes=4 * MIB, monotonic=lambda: clock[0])
@@ -365,6 +370,7 @@ def test_writes_stop_at_the_reserve_and_deletes_go_on(small_mount: Path) -> None
     storage.close()
 
 
+@pytest.mark.full
 def test_a_full_disk_at_the_start_can_still_be_read_and_freed(small_mount: Path) -> None:
     clock = [0.0]
     storage = LocalStorage(str(small_mount / "objects"), reserve_bytes=0, monotonic=lambda: clock[0])
@@ -382,6 +388,7 @@ def test_a_full_disk_at_the_start_can_still_be_read_and_freed(small_mount: Path)
     storage.close()
 
 
+@pytest.mark.full
 def test_a_read_only_file_system_serves_reads_and_says_that_it_takes_no_writes(small_mount: Path) -> None:
     """R-14, after a restart: no exit loop."""
     clock = [0.0]

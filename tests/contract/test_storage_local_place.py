@@ -8,8 +8,8 @@ import os
 import shutil
 import stat
 import subprocess
-import threading
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -19,8 +19,9 @@ from bleepstore.storage.base import BlobMissing, PlaceGone
 from bleepstore.storage.local import LocalStorage
 from bleepstore.storage.own_directory import HeldDirectory
 from tests.components import require, require_root
-from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all, run_all
-from tests.contract.test_storage_local import unmount
+from tests.contract.metadata.scene import race, task
+from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
+from tests.disks import unmount
 
 
 @pytest.fixture
@@ -44,6 +45,7 @@ def make(root: Path, clock: list[float] | None = None) -> LocalStorage:
 # -- a disk that goes away ---------------------------------------------------------------------------------------
 
 
+@pytest.mark.full
 def test_a_disk_that_is_unmounted_while_serving(tmp_path: Path) -> None:
     require_root()
     disk, mount = tmp_path / "disk", tmp_path / "mount"
@@ -112,27 +114,37 @@ def test_empty_directories_that_were_removed_are_made_again(local: LocalStorage,
 
 
 def test_writers_bear_somebody_who_tidies_up_all_the_time(local: LocalStorage, root: Path) -> None:
-    done = threading.Event()
+    """A writer gives up after ten attempts, so each race has fewer rounds of tidying than would use them up."""
     kept: list[str] = []
 
-    def write() -> None:
-        try:
-            for number in range(60):
-                ref = put(local, SHORT)
-                if number % 10:
-                    local.delete(ref)
-                else:
-                    kept.append(ref)
-        finally:
-            done.set()
+    def write(keeps: bool) -> None:
+        ref = put(local, SHORT)
+        if keeps:
+            kept.append(ref)
+        else:
+            local.delete(ref)
 
-    def tidy() -> None:
-        while not done.is_set():
-            tidy_up(root / "blobs")
-
-    run_all([threading.Thread(target=write), threading.Thread(target=write), threading.Thread(target=tidy)])
+    for number in range(60):
+        writer = task(write, number % 10 == 0)
+        assert race([writer, writer, *[task(tidy_up, root / "blobs")] * 3]) == [None] * 5
     assert len(kept) == 12
     assert {blob.ref for blob in local.scan(FAR_FUTURE_MS)} == set(kept)
+
+
+def test_a_directory_that_is_removed_just_before_a_blob_moves_in_is_made_again(
+    local: LocalStorage, root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rename, targets = os.rename, list[str]()
+
+    def late(old: str, new: str) -> None:
+        targets.append(new)
+        if len(targets) <= 3:
+            tidy_up(root / "blobs")
+        rename(old, new)
+
+    monkeypatch.setattr(os, "rename", late)
+    assert read_all(local.read(put(local, SHORT))) == SHORT
+    assert len(targets) == 4
 
 
 def test_a_temporary_directory_that_was_removed_is_made_again(local: LocalStorage, root: Path) -> None:
@@ -148,11 +160,11 @@ def test_a_temporary_directory_that_was_removed_is_made_again(local: LocalStorag
 
 
 def tidy_up(directory: Path) -> None:
-    subprocess.run(
-        ["find", str(directory), "-mindepth", "1", "-type", "d", "-empty", "-delete"],
-        stderr=subprocess.DEVNULL,
-        check=False,
-    )
+    """Remove the empty directories below it, as `find -type d -empty -delete` does."""
+    for parent, names, _ in os.walk(directory, topdown=False):
+        for name in names:
+            with suppress(OSError):
+                os.rmdir(os.path.join(parent, name))
 
 
 # -- names that are not ours -------------------------------------------------------------------------------------
@@ -271,27 +283,18 @@ def test_a_stale_handle_means_that_the_place_is_gone(
 
 
 def test_a_start_that_meets_somebody_cleaning_up_gets_its_directory(root: Path, local: LocalStorage) -> None:
-    """Many at once, each with its own."""
+    """Many at once, each with its own. A start gives up after ten attempts, so each races with fewer clean-ups."""
     held: list[HeldDirectory] = []
-    done = threading.Event()
-
-    def hold() -> None:
-        try:
-            held.extend(HeldDirectory(str(root / "tmp")) for _ in range(30))
-        finally:
-            done.set()
-
-    def clean() -> None:
-        while not done.is_set():
-            local.clean_up()
-
-    run_all([threading.Thread(target=hold), threading.Thread(target=clean), threading.Thread(target=clean)])
+    for _ in range(30):
+        outcomes = race([lambda: held.append(HeldDirectory(str(root / "tmp"))), *[local.clean_up] * 4])
+        assert outcomes == [None, 0, 0, 0, 0]
     assert all(Path(each.path, "lock").exists() for each in held)
     for each in held:
         each.close()
     assert len(list((root / "tmp").iterdir())) == 1
 
 
+@pytest.mark.full
 def test_what_root_makes_below_a_directory_that_is_still_roots_is_the_servers(root: Path, local: LocalStorage) -> None:
     """Another thread has created the directory, and will give it away in a moment."""
     require_root()

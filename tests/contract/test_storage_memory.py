@@ -225,36 +225,45 @@ def test_a_flipped_bit_is_noticed(tmp_path: Path, at: int) -> None:
 
 
 KILLED_WHILE_SAVING = """
-import os, signal, sys, threading, time
+import itertools, os, signal, sys
+from bleepstore.storage import memory_snapshot
 from bleepstore.storage.memory import MemoryStorage
-storage = MemoryStorage(snapshot_path=sys.argv[1], snapshot_interval_s=3600)
+path, step, fatal_call = sys.argv[1:]
+storage = MemoryStorage(snapshot_path=path, snapshot_interval_s=3600)
 storage.open()
 with storage.create() as writer:
     writer.write(b"the first")
     print(writer.commit(), flush=True)
 storage.save()
-with storage.create() as writer:
-    writer.write(bytes(100 << 20))
-    writer.commit()
-threading.Timer(float(sys.argv[2]), os.kill, (os.getpid(), signal.SIGKILL)).start()
-while True:
+for _ in range(2):
     with storage.create() as writer:
-        writer.write(b"another")
+        writer.write(bytes(1 << 20))
         writer.commit()
-    storage.save()
+owner = os if hasattr(os, step) else memory_snapshot
+do, calls = getattr(owner, step), itertools.count(1)
+setattr(owner, step, lambda *args: os.kill(os.getpid(), signal.SIGKILL) if next(calls) == int(fatal_call) else do(*args))
+storage.save()
 """
 
 
-@pytest.mark.parametrize("seconds", ["0.02", "0.06", "0.15"])
-def test_killed_while_saving_leaves_a_whole_snapshot(tmp_path: Path, seconds: str) -> None:
+@pytest.mark.parametrize(
+    ("step", "fatal_call", "blobs"),
+    [("_crc", 3, 1), ("rename", 1, 1), ("sync_directory", 1, 3)],
+    ids=["while it writes", "before the rename", "after the rename"],
+)
+def test_killed_while_saving_leaves_a_whole_snapshot(tmp_path: Path, step: str, fatal_call: int, blobs: int) -> None:
     path = tmp_path / "snapshot"
     died = subprocess.run(
-        [sys.executable, "-c", KILLED_WHILE_SAVING, str(path), seconds], cwd=ROOT, capture_output=True, text=True
+        [sys.executable, "-c", KILLED_WHILE_SAVING, str(path), step, str(fatal_call)],
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
     )
     assert died.returncode == -signal.SIGKILL, died.stderr
     storage = MemoryStorage(snapshot_path=str(path))
     storage.open()
     assert read_all(storage.read(BlobRef(died.stdout.strip()))) == b"the first"
+    assert len(list(storage.scan(FAR_FUTURE_MS))) == blobs
     assert os.listdir(tmp_path) == ["snapshot"]
     storage.close()
 

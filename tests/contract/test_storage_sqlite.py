@@ -29,6 +29,7 @@ from tests.contract.storage_contract import (
 )
 from tests.disks import mount_tmpfs, unmount
 from tests.servers import ROOT
+from tests.waiting import PATIENCE_S
 
 
 class TestSqliteStorage(LastingStorageContract):
@@ -46,6 +47,10 @@ class TestSqliteStorage(LastingStorageContract):
 
     def take_away(self, place: Path) -> Callable[[], object]:
         return move_away(place / "objects.db")
+
+    @pytest.mark.full  # only root may mount
+    def test_a_full_back_end_refuses_and_recovers(self, tmp_path: Path) -> None:
+        super().test_a_full_back_end_refuses_and_recovers(tmp_path)
 
     def make_full(self, place: Path) -> ObjectStorage:
         mount_tmpfs(place, "5m")
@@ -86,24 +91,20 @@ def test_sizes_around_a_chunk(storage: SqliteStorage, path: str, size: int) -> N
     assert chunks_in(path) == -(-size // CHUNK_BYTES)
 
 
-def test_a_long_blob_is_never_in_memory_as_a_whole(storage: SqliteStorage) -> None:
-    """By the peak of what this thread's work allocates, traced."""
-    import tracemalloc
-
+def write_and_read_a_long_blob(storage: ObjectStorage, chunks: int) -> None:
+    """Holds one chunk at a time. tests/limits measures the memory that the back end takes for it."""
     block = os.urandom(CHUNK_BYTES)
-    tracemalloc.start()
-    try:
-        with storage.create() as writer:
-            for _ in range(64):
-                writer.write(block)
-            ref = writer.commit()
-        body = storage.read(ref)
-        assert not isinstance(body, bytes)
-        assert sum(piece == block for piece in body) == 64  # type: ignore[union-attr]
-        _, peak = tracemalloc.get_traced_memory()
-    finally:
-        tracemalloc.stop()
-    assert peak < 6 * CHUNK_BYTES
+    with storage.create() as writer:
+        for _ in range(chunks):
+            writer.write(block)
+        ref = writer.commit()
+    body = storage.read(ref)
+    assert not isinstance(body, bytes)
+    assert sum(piece == block for piece in body) == chunks  # type: ignore[union-attr]
+
+
+def test_a_long_blob_is_read_chunk_by_chunk(storage: SqliteStorage) -> None:
+    write_and_read_a_long_blob(storage, 4)
 
 
 def test_what_is_deleted_goes_when_nobody_can_read_it_any_more(path: str) -> None:
@@ -188,22 +189,26 @@ def test_a_writer_that_was_taken_for_dead_cannot_commit(storage: SqliteStorage, 
     assert list(storage.scan(FAR_FUTURE_MS)) == []
 
 
-def test_writers_of_several_processes_take_turns(path: str) -> None:
+@pytest.mark.parametrize("count", [20, pytest.param(40, marks=pytest.mark.full)])
+def test_writers_of_several_processes_take_turns(path: str, count: int) -> None:
     program = """
-import os, sys
+import sys
+from bleepstore.storage import sqlite_file
 from bleepstore.storage.sqlite import SqliteStorage
-from tests.contract.storage_contract import put
+sqlite_file.BUSY_WAIT_MS = 3_600_000
 storage = SqliteStorage(sys.argv[1], reserve_bytes=0)
 storage.open()
-for number in range(40):
-    put(storage, bytes([number]) * (number * 60_000))
+for number in range(int(sys.argv[2])):
+    with storage.create() as writer:
+        writer.write(bytes([number]) * (number * 60_000))
+        writer.commit()
 """
-    processes = [subprocess.Popen([sys.executable, "-c", program, path], cwd=ROOT) for _ in range(3)]
-    assert [each.wait(60) for each in processes] == [0, 0, 0]
+    processes = [subprocess.Popen([sys.executable, "-c", program, path, str(count)], cwd=ROOT) for _ in range(3)]
+    assert [each.wait(PATIENCE_S) for each in processes] == [0, 0, 0]
     storage = SqliteStorage(path, reserve_bytes=0)
     storage.open()
     found = sorted(blob.size_bytes for blob in storage.scan(FAR_FUTURE_MS))
-    assert found == sorted([number * 60_000 for number in range(40)] * 3)
+    assert found == sorted([number * 60_000 for number in range(count)] * 3)
     storage.close()
 
 

@@ -21,6 +21,14 @@ from tests.components import require_root
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
 from tests.servers import ROOT
 
+# For the programs below. Importing the contract's `put` would import pytest, which takes longer than all they do.
+PUT = """
+def put(storage, content):
+    with storage.create() as writer:
+        writer.write(content)
+        return writer.commit()
+"""
+
 
 @pytest.fixture
 def path(tmp_path: Path) -> Path:
@@ -49,11 +57,12 @@ def test_nothing_is_lost_with_the_files_that_sqlite_makes(path: Path, ends: tupl
     assert marked.read_mark() == b"mine"
 
 
-DELETED_LOG = """
+DELETED_LOG = (
+    PUT
+    + """
 import os, signal, sys
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.sqlite import SqliteStorage
-from tests.contract.storage_contract import put
 path, is_killed, ends = sys.argv[1], sys.argv[2] == "True", sys.argv[3:]
 storages = [SqliteStorage(path, reserve_bytes=0) for _ in range(2)]
 for storage in storages:
@@ -78,6 +87,7 @@ for storage in storages:
     storage.close()
 print(*refs)
 """
+)
 
 
 def test_nothing_is_acknowledged_into_a_file_that_was_removed(storage: SqliteStorage, path: Path) -> None:
@@ -111,15 +121,17 @@ def test_a_name_that_changes_late_is_noticed_too(
 
 # -- a backup that is put in place of the file of a killed server -------------------------------------------------
 
-KILLED = """
+KILLED = (
+    PUT
+    + """
 import os, signal, sys
 from bleepstore.storage.sqlite import SqliteStorage
-from tests.contract.storage_contract import put
 storage = SqliteStorage(sys.argv[1], reserve_bytes=0)
 storage.open()
 print(*[put(storage, os.urandom(100_000)) for _ in range(int(sys.argv[2]))], flush=True)
 os.kill(os.getpid(), signal.SIGKILL)
 """
+)
 
 
 def write_and_die(path: Path, count: int) -> set[str]:
@@ -176,7 +188,7 @@ def test_after_an_end_in_good_order_the_file_alone_has_everything(path: Path) ->
     assert not path.with_name("none.db").exists()
 
 
-@pytest.mark.parametrize("count", [1, 40, 400])
+@pytest.mark.parametrize("count", [1, 40, pytest.param(400, marks=pytest.mark.full)])
 def test_a_killed_servers_own_log_is_replayed(path: Path, count: int) -> None:
     refs: set[str] = set()
     for _ in range(3):
@@ -333,6 +345,7 @@ def rows_in(path: Path) -> tuple[int, int]:
     return counts  # type: ignore[return-value]  # two numbers
 
 
+@pytest.mark.full
 def test_what_root_notes_the_owner_of_the_directory_can_read(path: Path) -> None:
     require_root()
     path.parent.mkdir()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-import time
+import math
 
 import pytest
 
@@ -157,7 +157,7 @@ class MoveContract(Contract):
             scene.store.move_blob(a, copy, scene.now_ms, sure_until_s=0.0)
         with pytest.raises(BlobCondemned):
             scene.store.move_part(upload_id, part, copy, scene.now_ms, sure_until_s=0.0)
-        assert scene.store.move_blob(a, copy, scene.now_ms, sure_until_s=time.monotonic() + 1_000)
+        assert scene.store.move_blob(a, copy, scene.now_ms, sure_until_s=math.inf)
         for _ in range(2):
             assert scene.store.move_blob(b, copy, scene.now_ms, sure_until_s=0.0)
         for key in ("a", "b"):

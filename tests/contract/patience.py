@@ -1,0 +1,43 @@
+"""Lengthens the product's own timeouts, so that a stalled machine fails no test that is not about them."""
+
+from __future__ import annotations
+
+import inspect
+from typing import Any
+
+import pytest
+
+from bleepstore import runtime
+from bleepstore.metadata.sql import connections, sqlite
+from bleepstore.storage import credentials, remote_calls, remote_memory, remote_probe, sqlite_file
+from tests.waiting import NEVER_S
+
+
+def lift_common_timeouts(patch: pytest.MonkeyPatch) -> None:
+    """Lift those of the modules that need no vendor's package."""
+    lift(patch, sqlite, "CHECK_WAIT_MAX_S")
+    lift(patch, connections, "OPEN_WAIT_MS")
+    lift(patch, sqlite_file, "BUSY_WAIT_MS")
+    lift(patch, remote_probe, "WAIT_MAX_S")
+    lift(patch, credentials, "AGAIN_S")
+    for function in (sqlite.SqliteStore.__init__, runtime.SerialThread.submit, remote_memory.PartMemory.__init__):
+        set_default(patch, function, "wait_max_s", NEVER_S)
+    for function in (remote_calls.Calls.run, remote_calls.Attempts.__init__):
+        set_default(patch, function, "deadline_s", NEVER_S)
+
+
+def lift(patch: pytest.MonkeyPatch, module: object, *names: str) -> None:
+    """Set these constants of a module to NEVER_S, each in the unit that ends its name."""
+    for name in names:
+        patch.setattr(module, name, NEVER_S * 1_000 if name.endswith("_MS") else NEVER_S)
+
+
+def set_default(patch: pytest.MonkeyPatch, function: Any, name: str, value: object) -> None:
+    """Change a parameter's default. It was fixed at import, so changing the constant would have no effect."""
+    if name in (function.__kwdefaults__ or {}):
+        patch.setitem(function.__kwdefaults__, name, value)
+        return
+    names = inspect.getfullargspec(function).args
+    defaults = list(function.__defaults__)
+    defaults[names.index(name) - len(names)] = value
+    patch.setattr(function, "__defaults__", tuple(defaults))

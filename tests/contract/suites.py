@@ -1,0 +1,43 @@
+"""Which cases of the metadata contract run in which suite.
+
+The contract's classes carry no marks, because other projects run them. A test class of ours has a method `suite_of`
+instead, and conftest.py gives each case the mark that it returns. None means `make test`.
+"""
+
+from __future__ import annotations
+
+import pytest
+
+# test_metadata_properties.py runs these in `make test`, with fewer examples.
+PROPERTIES = (
+    "test_listings_equal_the_oracle_for_every_page_size",
+    "test_upload_listings_equal_the_oracle_for_every_page_size",
+    "test_exactly_the_writes_that_would_pass_a_limit_are_refused",
+)
+MANY_ORDERS = "test_no_order_of_changes_loses_bytes_or_keeps_them_for_ever"
+MANY_ROWS = (
+    "test_many_parts_go_in_slices_and_all_of_them",
+    "test_sizes_of_50_tb_are_kept_and_added_up",
+    "test_a_version_has_a_limit",
+    "test_many_annotations_go_in_slices",
+)
+
+
+def is_cheap(case: pytest.Function) -> bool:
+    return case.originalname not in (*PROPERTIES, MANY_ORDERS, *MANY_ROWS)
+
+
+def is_first_order(case: pytest.Function) -> bool:
+    return case.originalname == MANY_ORDERS and case.callspec.params["seed"] == 0
+
+
+class CheapCasesInMakeTest:
+    @staticmethod
+    def suite_of(case: pytest.Function) -> str | None:
+        return None if is_cheap(case) else "full"
+
+
+class CheapCasesInCi:
+    @staticmethod
+    def suite_of(case: pytest.Function) -> str | None:
+        return "ci" if is_cheap(case) else "full"

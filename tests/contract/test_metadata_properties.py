@@ -1,0 +1,25 @@
+"""The contract's property tests with few examples. `make test-full` runs them with all, on every engine."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from hypothesis import settings
+
+from tests.contract.conftest import Engine
+from tests.contract.metadata import listing
+from tests.contract.metadata.scene import Scene
+from tests.contract.metadata_contract import MetadataContract
+from tests.contract.suites import PROPERTIES
+
+EXAMPLES = 15
+
+
+@pytest.mark.parametrize("test", PROPERTIES)
+@pytest.mark.parametrize("name", ["memory", "sqlite"])
+def test_a_property_holds(name: str, test: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(listing, "SHARED_STORE", settings(listing.SHARED_STORE, max_examples=EXAMPLES))
+    with closing(Engine(name, tmp_path)) as engine:
+        getattr(MetadataContract(), test)(Scene(engine.open()))
