@@ -6,6 +6,7 @@ Run as a program it is served: `python -m tests.server.application '{"port": 912
 from __future__ import annotations
 
 import hashlib
+import importlib
 import json
 import os
 import sys
@@ -25,6 +26,8 @@ from bleepstore.s3.request import S3Response
 from bleepstore.s3.sending import SentBody
 
 Start = Callable[..., Any]
+
+READY = "the worker is ready"  # logged once by each worker, when it handles signals
 
 noted: ContextVar[str | None] = ContextVar("noted", default=None)
 
@@ -156,14 +159,23 @@ def twice(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Itera
 
 
 def slow(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    gevent.sleep(float(query["seconds"]))
+    """Waits, and lets other requests go on."""
+    _wait(environ, query, gevent.sleep)
     return answer(start, "slept")
 
 
 def stuck(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
     """Holds the hub, as nothing should."""
-    time.sleep(float(query["seconds"]))
+    _wait(environ, query, time.sleep)  # noqa: TID251 - the fault that this view provokes
     return answer(start, "awake")
+
+
+def _wait(environ: dict[str, Any], query: dict[str, str], sleep: Callable[[float], object]) -> None:
+    """Wait for `seconds`, and then until the file `until` exists. A client can ask for 100 Continue to see it begin."""
+    environ["bleepstore.body"].receive(1)
+    sleep(float(query.get("seconds", 0)))
+    while "until" in query and not os.path.exists(query["until"]):
+        sleep(0.01)
 
 
 def boom(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
@@ -218,6 +230,12 @@ def main(options: dict[str, Any]) -> None:
         metadata=Metadata(engine="memory"), storage=Storage(backend="memory"),
     )  # fmt: skip
     settings = gunicorn_settings(config, limits=replace(WireLimits(), **options["limits"]), shared=options["shared"])
+    settings["post_worker_init"] = lambda _: os.write(2, f"{READY}\n".encode())
+    for path, value in options["constants"].items():
+        module_name, name = path.split(".")
+        module = importlib.import_module(f"bleepstore.server.{module_name}")
+        assert hasattr(module, name), path
+        setattr(module, name, value)
     run_gunicorn(settings | options["settings"], lambda: application)
 
 

@@ -1,15 +1,17 @@
-"""Servers that run the tests' own WSGI application under our worker, each with the limits a test asks for."""
+"""Servers that run the tests' own WSGI application under our worker, each with the limits a test asks for.
+
+No deadline of these servers ever passes, unless a test shortens it.
+"""
 
 from __future__ import annotations
 
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -17,29 +19,39 @@ from typing import Any
 import pytest
 
 from tests.ports import free_port
+from tests.server.application import READY
 from tests.server.wire import Wire, get
 from tests.servers import ROOT
+from tests.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
 
-START_TIMEOUT_S = 15.0
+DEADLINES = (
+    "head_timeout_ms", "idle_timeout_ms", "body_stall_ms", "body_window_ms", "send_stall_ms", "linger_timeout_ms",
+    "fresh_grace_ms", "evictable_after_ms",
+)  # fmt: skip
+SHORT_MS = 200  # for the one deadline that a test waits for
+SHORT_S = SHORT_MS / 1_000
 
-# Short enough to be waited for, long enough for a busy machine.
-SHORT_LIMITS = {
-    "head_timeout_ms": 700, "idle_timeout_ms": 1_500, "body_stall_ms": 700, "body_window_ms": 1_000,
-    "send_stall_ms": 1_000, "linger_timeout_ms": 500, "fresh_grace_ms": 300, "evictable_after_ms": 200,
-}  # fmt: skip
+# A scenario wraps a step in this, so that a benchmark in tests/limits can pass a stopwatch.
+Timed = AbstractContextManager[object]
+UNTIMED: Timed = nullcontext()
 
 
 @dataclass
 class AppServer:
-    """Master and workers with the application of tests/server/application.py."""
+    """Master and workers with the application of tests/server/application.py.
+
+    `limits` are fields of WireLimits, and `settings` are gunicorn's. `constants` replace those of modules in
+    bleepstore.server: {"worker.HEARTBEAT_S": 5}.
+    """
 
     log_path: Path
     workers: int = 1
-    shutdown_timeout_s: int = 10
+    shutdown_timeout_s: int = NEVER_S
     certificate: str = ""
     shared: bool = True
     limits: dict[str, int] = field(default_factory=dict)
     settings: dict[str, Any] = field(default_factory=dict)
+    constants: dict[str, float] = field(default_factory=dict)
     descriptors: int = 0
     port: int = field(default_factory=free_port)
     process: subprocess.Popen[bytes] | None = None
@@ -47,24 +59,21 @@ class AppServer:
     def start(self) -> AppServer:
         options = {
             "port": self.port, "workers": self.workers, "shutdown_timeout_s": self.shutdown_timeout_s,
-            "certificate": self.certificate, "shared": self.shared, "limits": self.limits, "settings": self.settings,
+            "certificate": self.certificate, "shared": self.shared, "constants": self.constants,
+            "limits": dict.fromkeys(DEADLINES, NEVER_S * 1_000) | self.limits, "settings": {"timeout": NEVER_S} | self.settings,
         }  # fmt: skip
         command = [sys.executable, "-m", "tests.server.application", json.dumps(options)]
         if self.descriptors:
             command = ["sh", "-c", f'ulimit -n {self.descriptors}; exec "$@"', "sh", *command]
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(command, cwd=ROOT, stdout=log, stderr=log, start_new_session=True)
-        self.wait_until_listening()
-        return self
-
-    def wait_until_listening(self) -> None:
-        deadline = time.monotonic() + START_TIMEOUT_S
-        expected = self.workers if self.shared else 1
-        while time.monotonic() < deadline and self.process is not None and self.process.poll() is None:
-            with socket.socket() as probe:
-                if probe.connect_ex(("127.0.0.1", self.port)) == 0 and len(self.worker_pids()) == expected:
-                    return
-            time.sleep(0.02)
+            self.process = subprocess.Popen(
+                command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+            )
+        for _ in attempts():
+            if self.log().count(READY) >= (self.workers if self.shared else 1):
+                return self
+            if self.process.poll() is not None:
+                break
         raise AssertionError(f"the server did not start:\n{self.log()}")
 
     @property
@@ -86,10 +95,26 @@ class AppServer:
     def wire(self) -> Wire:
         return Wire(self.port)
 
-    def terminate(self, timeout_s: float = 15.0) -> int:
+    def catch_up(self) -> None:
+        """Return when the only worker has seen what was sent to it so far. Two answers take two turns of its loop."""
+        with self.wire() as wire:
+            for _ in range(2):
+                wire.send(get("/turn"))
+                wire.answer()
+
+    def paused(self) -> AbstractContextManager[None]:
+        """Stop the only worker for the block. It then finds all that was sent in the meantime at once."""
+        (pid,) = self.worker_pids()
+        return paused(pid)
+
+    def terminate(self) -> int:
+        os.kill(self.pid, signal.SIGTERM)
+        return self.wait()
+
+    def wait(self) -> int:
+        """Wait for the master to end, and return its exit code."""
         assert self.process is not None
-        self.process.send_signal(signal.SIGTERM)
-        return self.process.wait(timeout_s)
+        return self.process.wait(PATIENCE_S)
 
     def kill(self) -> None:
         """Everybody in the server's process group."""
@@ -108,13 +133,43 @@ class AppServer:
 StartApp = Callable[..., AppServer]
 
 
+def state_of(pid: int) -> str:
+    """Return the kernel's letter for a process: "T" if it is stopped, "Z" for a zombie, "" if it is gone."""
+    try:
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
+    except OSError:
+        return ""
+
+
+@contextmanager
+def paused(pid: int) -> Iterator[None]:
+    """Stop a process for the block."""
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        wait_until(lambda: state_of(pid) == "T", "the process to stop")
+        yield
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
+def announced(target: str, length: int = 0) -> bytes:
+    """Return the head of a request that gets 100 Continue as soon as the application has begun it."""
+    return get(target, "Expect: 100-continue", f"Content-Length: {length}", method="PUT")
+
+
+def begin(wire: Wire, target: str, length: int = 0) -> Wire:
+    """Send the head of a request, and return the connection when the application has begun the request."""
+    wire.send(announced(target, length))
+    assert wire.answer().status == 100
+    return wire
+
+
 @pytest.fixture
 def start_app(tmp_path: Path) -> Iterator[StartApp]:
     """Start servers of one's own; all are killed when the test ends."""
     running: list[AppServer] = []
 
     def start(**fields: Any) -> AppServer:
-        fields["limits"] = SHORT_LIMITS | fields.get("limits", {})
         running.append(AppServer(tmp_path / f"server{len(running)}.log", **fields))
         return running[-1].start()
 
@@ -124,10 +179,30 @@ def start_app(tmp_path: Path) -> Iterator[StartApp]:
 
 
 @pytest.fixture(scope="session")
-def app_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[AppServer]:
-    """One worker with short limits that the session's tests share."""
-    server = AppServer(tmp_path_factory.mktemp("app") / "server.log", limits=dict(SHORT_LIMITS))
-    try:
-        yield server.start()
-    finally:
-        server.kill()
+def shared_app(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StartApp]:
+    """Like `start_app`, but all tests that give the same arguments get the same server. Leave it running."""
+    running: dict[str, AppServer] = {}
+
+    def share(**fields: Any) -> AppServer:
+        configuration = json.dumps(fields, sort_keys=True)
+        if configuration not in running:
+            server = AppServer(tmp_path_factory.mktemp("app") / "server.log", **fields)
+            stack.callback(server.kill)
+            running[configuration] = server.start()
+        return running[configuration]
+
+    with ExitStack() as stack:
+        yield share
+
+
+@pytest.fixture(scope="session")
+def app_server(shared_app: StartApp) -> AppServer:
+    """The shared server with one worker."""
+    return shared_app()
+
+
+@pytest.fixture
+def opened() -> Iterator[ExitStack]:
+    """Closes connections when the test ends: `opened.enter_context(server.wire())`."""
+    with ExitStack() as stack:
+        yield stack

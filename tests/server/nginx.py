@@ -5,15 +5,13 @@ from __future__ import annotations
 import contextlib
 import socket
 import subprocess
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from tests.components import require_nginx
 from tests.ports import free_port
-
-START_TIMEOUT_S = 10.0
+from tests.waiting import attempts
 
 # {site} is what stands in a file of sites-enabled/.
 _CONFIG = """
@@ -37,7 +35,7 @@ _SHARING = """
     server {{
         listen 127.0.0.1:{port};
         ignore_invalid_headers off; underscores_in_headers on; merge_slashes off;
-        large_client_header_buffers 8 32k; client_max_body_size 0; client_body_timeout 2s; lingering_close off;
+        large_client_header_buffers 8 32k; client_max_body_size 0; lingering_close off;
         location / {{
             proxy_pass http://server;
             proxy_http_version 1.1;
@@ -87,10 +85,10 @@ def serving_site(home: Path, site: str, port: int) -> Iterator[Nginx]:
 
 
 def _wait_until_listening(process: subprocess.Popen[bytes], port: int) -> None:
-    deadline = time.monotonic() + START_TIMEOUT_S
-    while time.monotonic() < deadline and process.poll() is None:
+    for _ in attempts():
+        if process.poll() is not None:
+            break
         with socket.socket() as probe:
             if probe.connect_ex(("127.0.0.1", port)) == 0:
                 return
-        time.sleep(0.02)  # the other side of a process boundary: there is no clock to pass
     raise AssertionError("nginx did not start")

@@ -21,6 +21,8 @@ from tests.server.wire import ask, get
 from tests.servers import RunningServer
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.full
+
 WAYS = {"short": "true", "long": "false"}
 
 

@@ -7,15 +7,17 @@ import hashlib
 import random
 import socket
 import struct
-import time
 
 import pytest
 
-from tests.server.conftest import AppServer, StartApp
+from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin
 from tests.server.wire import Wire, get
-from tests.waiting import eventually
+from tests.waiting import attempts, eventually, takes_at_least
 
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
+# A client that was held up for longer than the stall time can still send the rest, and then read its answer.
+SHORT_STALL = {"body_stall_ms": SHORT_MS, "linger_max_bytes": 1 << 30}
+SILENT_BODIES = ["Content-Length: 100", "Transfer-Encoding: chunked"]
 
 
 @pytest.mark.parametrize("size", [0, 1, 65_535, 65_536, 65_537, 1 << 20, 5_000_001])
@@ -57,8 +59,12 @@ def test_a_put_without_length_or_coding_has_no_body(app_server: AppServer) -> No
 
 
 def test_large_bodies_come_in_large_pieces(app_server: AppServer) -> None:
-    answer = app_server.get("/x", method="PUT", body=bytes(32 << 20)).json
-    assert max(answer["pieces"]) > 65_536
+    with app_server.wire() as wire:
+        begin(wire, "/x", 200_000 + (32 << 20))
+        with app_server.paused():
+            wire.send(bytes(200_000))
+        wire.send(bytes(32 << 20))
+        assert max(wire.answer().json["pieces"]) > 65_536
 
 
 def test_an_application_may_read_wsgi_input(app_server: AppServer) -> None:
@@ -95,7 +101,7 @@ def test_a_client_that_does_not_wait_gets_no_100_continue(app_server: AppServer)
 def test_other_expectations_are_ignored(app_server: AppServer, value: str) -> None:
     with app_server.wire() as wire:
         wire.send(get("/x", f"Expect: {value}", "Content-Length: 5", method="PUT"))
-        time.sleep(0.02)
+        app_server.catch_up()
         wire.send(b"hello")
         assert wire.answer().status == 200
 
@@ -105,7 +111,7 @@ def test_expectation_of_http_1_0_is_ignored(app_server: AppServer) -> None:
         wire.send(
             get("/x", "Expect: 100-continue", "Content-Length: 5", method="PUT").replace(b"HTTP/1.1", b"HTTP/1.0")
         )
-        time.sleep(0.02)
+        app_server.catch_up()
         wire.send(b"hello")
         assert wire.answer().status == 200
 
@@ -156,7 +162,7 @@ def test_a_client_that_writes_all_before_reading_still_gets_the_answer(app_serve
         wire.send(get("/deny", "Content-Length: 200000", method="PUT"))
         for _ in range(10):
             wire.send(bytes(20_000))
-            time.sleep(0.005)
+            app_server.catch_up()
         assert wire.answer().status == 403
 
 
@@ -179,27 +185,28 @@ def framings(body: bytes) -> dict[str, bytes]:
 
 @pytest.mark.parametrize("framing", ["sized", "chunked"])
 def test_a_body_cut_anywhere_is_incomplete(app_server: AppServer, framing: str) -> None:
-    """R-09: the application is told, in time, at every byte; never a short body taken for a whole one (I10)."""
+    """R-09: the application is told without a timeout, at every byte; a short body never passes as whole (I10)."""
+    cut_anywhere(app_server, framing)
+
+
+def cut_anywhere(server: AppServer, framing: str, timed: Timed = UNTIMED) -> None:
     request = framings(b"hello, world")[framing]
     for cut in range(request.index(b"\r\n\r\n") + 4, len(request)):
-        with app_server.wire() as wire:
-            began = time.monotonic()
+        with server.wire() as wire, timed:
             wire.send(request[:cut])
             wire.sock.shutdown(socket.SHUT_WR)
             answer = wire.answer()
             assert (answer.status, answer.code) == (400, "IncompleteBody")
-            assert time.monotonic() - began < 2.0
 
 
-def test_aborting_clients_leave_nothing_behind(start_app: StartApp) -> None:
+def test_aborting_clients_leave_nothing_behind(app_server: AppServer) -> None:
     """R-08: 200 resets at random bytes, of uploads and downloads: no descriptor stays open."""
-    server = start_app()
-    before = server.get("/x").json["fds"]
+    before, errors = app_server.get("/x").json["fds"], app_server.log().count("Traceback")
     dice = random.Random(8)
     upload = get("/x", method="PUT", body=bytes(300_000))
     download = get("/pieces?count=40&size=100000")
     for number in range(200):
-        wire = server.wire()
+        wire = app_server.wire()
         wire.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # close by reset
         if number % 2:
             wire.send(upload[: dice.randrange(1, len(upload))])
@@ -207,79 +214,98 @@ def test_aborting_clients_leave_nothing_behind(start_app: StartApp) -> None:
             wire.send(download)
             wire.sock.recv(dice.randrange(1, 100_000))
         wire.close()
-    assert eventually(lambda: server.get("/x").json["fds"] <= before + 5, 5)
-    assert server.log().count("Traceback") == 0
+    assert eventually(lambda: app_server.get("/x").json["fds"] <= before + 5)
+    assert app_server.log().count("Traceback") == errors
 
 
-@pytest.mark.parametrize("framing", ["Content-Length: 100", "Transfer-Encoding: chunked"])
-def test_a_silent_body_times_out(app_server: AppServer, framing: str) -> None:
-    with app_server.wire() as wire:
-        began = time.monotonic()
-        wire.send(get("/x", framing, method="PUT") + b"5\r\nhe")
+@pytest.mark.parametrize("framing", SILENT_BODIES)
+def test_a_silent_body_times_out(shared_app: StartApp, framing: str) -> None:
+    server = shared_app(limits=SHORT_STALL)
+    with takes_at_least(SHORT_S):
+        fall_silent(server, get("/x", framing, method="PUT") + b"5\r\nhe")
+
+
+def fall_silent(server: AppServer, sent: bytes) -> None:
+    """Send the beginning of a request, and wait for its timeout."""
+    with server.wire() as wire:
+        wire.send(sent)
         answer = wire.answer()
         assert (answer.status, answer.code) == (400, "RequestTimeout")
         assert wire.is_closed()
-        assert 0.6 < time.monotonic() - began < 3.0
 
 
-def test_200_dripping_bodies_are_cut_while_others_are_served(start_app: StartApp) -> None:
-    """R-19, with a window of a second in place of half a minute: each sends in time, but too little."""
-    server = start_app()
-    wires = [server.wire() for _ in range(200)]
-    began = time.monotonic()
-    for wire in wires:
-        wire.send(get("/x", "Content-Length: 1000000", method="PUT"))
-        wire.sock.settimeout(0.0)
-    left, took_s = set(range(200)), []
-    while left and time.monotonic() - began < 8.0:
-        for number in list(left):
-            try:
-                wires[number].sock.send(b"x")
-                if b"RequestTimeout" in wires[number].sock.recv(4_096):
-                    left.discard(number)
-            except BlockingIOError:
-                continue
-            except OSError:
-                left.discard(number)
-        asked = time.monotonic()
-        assert server.get("/healthy").status == 200
-        took_s.append(time.monotonic() - asked)
-        time.sleep(0.2)
-    for wire in wires:
-        wire.close()
-    assert not left
-    assert sorted(took_s)[-2] < 0.3, "one pause of the machine is not ours"
+def test_200_unfinished_bodies_keep_nobody_waiting(app_server: AppServer, opened: contextlib.ExitStack) -> None:
+    """R-19."""
+    for _ in range(200):
+        begin(opened.enter_context(app_server.wire()), "/x", 1_000_000).send(b"x")
+    assert app_server.get("/healthy").status == 200
 
 
-def test_a_steady_body_outlives_every_window(app_server: AppServer) -> None:
-    """What is asked is a rate, not an end: this one takes two windows and a half."""
-    with app_server.wire() as wire:
-        wire.send(get("/x", "Content-Length: 50000", method="PUT"))
-        for _ in range(25):
-            wire.send(bytes(2_000))
-            time.sleep(0.1)
-        assert sum(wire.answer().json["pieces"]) == 50_000
+def test_200_dripping_bodies_are_cut_while_others_are_served(shared_app: StartApp) -> None:
+    """R-19, with a short window in place of half a minute: each sends in time, but too little."""
+    server = shared_app(limits={"body_window_ms": SHORT_MS})
+    with takes_at_least(SHORT_S):
+        drip_bodies(server, "/x", 200)
 
 
-def test_a_head_that_is_never_finished_times_out(app_server: AppServer) -> None:
+def drip_bodies(server: AppServer, path: str, count: int, timed: Timed = UNTIMED) -> None:
+    """Send bodies byte by byte until all have timed out. Another client makes a request after each round."""
+    with contextlib.ExitStack() as opened:
+        left = [begin(opened.enter_context(server.wire()), path, 1_000_000) for _ in range(count)]
+        for _ in attempts(pause_s=0.05):
+            for wire in list(left):
+                if wire.has_input():
+                    assert wire.answer().code == "RequestTimeout"
+                    left.remove(wire)
+                else:
+                    wire.send(b"x")
+            with timed:
+                assert server.get("/healthy").status == 200
+            if not left:
+                break
+        assert not left
+
+
+def test_a_head_that_is_never_finished_times_out(shared_app: StartApp) -> None:
     """Slow loris: a byte now and then does not prolong the deadline."""
-    with app_server.wire() as wire:
-        began = time.monotonic()
-        wire.send(b"GET / HTTP/1.1\r\n")
-        for _ in range(4):
-            wire.send(b"X: y\r\n")
-            time.sleep(0.15)
+    server = shared_app(limits={"head_timeout_ms": SHORT_MS})
+    with takes_at_least(SHORT_S):
+        drip_head(server)
+
+
+def drip_head(server: AppServer) -> None:
+    with connect_with(server, b"GET / HTTP/1.1\r\nX: ") as wire:
+        for _ in attempts():
+            if wire.has_input():
+                break
+            wire.send(b"y")
+        assert wire.has_input(), "each byte prolonged the deadline"
         answer = wire.answer()
         assert (answer.status, answer.code) == (400, "RequestTimeout")
-        assert time.monotonic() - began < 2.0
 
 
-def test_idle_connections_are_closed_without_a_word(app_server: AppServer) -> None:
-    with Wire(app_server.port) as fresh, Wire(app_server.port) as kept:
+def connect_with(server: AppServer, sent: bytes) -> Wire:
+    """Open a connection whose first bytes are there before the worker accepts it, so it cannot time out as silent."""
+    with server.paused():
+        wire = server.wire()
+        wire.send(sent)
+    return wire
+
+
+def test_a_new_connection_that_stays_silent_is_closed_without_a_word(shared_app: StartApp) -> None:
+    """The deadline of a first request does not apply to further ones."""
+    server = shared_app(limits={"head_timeout_ms": SHORT_MS})
+    with connect_with(server, get("/x")) as kept:
+        assert kept.answer().status == 200
+        with takes_at_least(SHORT_S), server.wire() as fresh:
+            assert fresh.is_closed()
         kept.send(get("/x"))
         assert kept.answer().status == 200
-        began = time.monotonic()
-        assert fresh.is_closed()
-        assert time.monotonic() - began < 1.4, "a first request has less time than a further one"
+
+
+def test_an_idle_connection_is_closed_without_a_word(start_app: StartApp) -> None:
+    server = start_app(limits={"idle_timeout_ms": SHORT_MS})
+    with server.wire() as kept, takes_at_least(SHORT_S):
+        kept.send(get("/x"))
+        assert kept.answer().status == 200
         assert kept.is_closed()
-        assert 1.2 < time.monotonic() - began < 3.0

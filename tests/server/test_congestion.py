@@ -29,6 +29,7 @@ def listener(request: pytest.FixtureRequest) -> Iterator[socket.socket]:
         yield sock
 
 
+@pytest.mark.full
 def test_a_client_on_this_machine_is_not_paced(listener: socket.socket) -> None:
     assert is_paced(listener)
     with socket.create_connection(listener.getsockname()[:2]):
@@ -39,6 +40,7 @@ def test_a_client_on_this_machine_is_not_paced(listener: socket.socket) -> None:
             assert control(accepted) == "reno"
 
 
+@pytest.mark.full
 def test_a_client_elsewhere_keeps_what_the_system_chose(listener: socket.socket) -> None:
     with socket.create_connection(listener.getsockname()[:2]):
         accepted, _ = listener.accept()

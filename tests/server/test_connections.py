@@ -2,40 +2,36 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import signal
-import time
 import weakref
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
+from contextlib import ExitStack, closing
 from functools import partial
 from typing import Any
 
 import gevent
 import gevent.event
+import gevent.socket
 import pytest
 
+from bleepstore.server.connection import Connection
+from bleepstore.server.limits import WireLimits
 from bleepstore.server.runners import RUNNERS_KEPT_MAX, Runners
+from bleepstore.server.service import Service
 from bleepstore.server.shares import SLOTS_MAX, Shares
-from tests.server.conftest import AppServer, StartApp
+from tests.server.application import application
+from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp, paused
 from tests.server.wire import Wire, get
-from tests.waiting import eventually
+from tests.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
 
-WiresTo = Callable[[AppServer, int], list[Wire]]
-
-LONG = {"head_timeout_ms": 60_000, "idle_timeout_ms": 60_000}
 CONNECTIONS = 16
-STUCK_S = 3.0
-ROUNDS = 5
 UNEVEN_MAX = 4  # a worker that the kernel lets wait for longer than the others do gets less than its share
 
 
-@pytest.fixture
-def wires_to() -> Iterator[WiresTo]:
-    """Open so many connections; all end with the test."""
-    with contextlib.ExitStack() as opened:
-        yield lambda server, count: [opened.enter_context(server.wire()) for _ in range(count)]
+def wires_to(server: AppServer, count: int, opened: ExitStack) -> list[Wire]:
+    return [opened.enter_context(server.wire()) for _ in range(count)]
 
 
 def pid_of(wire: Wire) -> int:
@@ -83,98 +79,98 @@ def test_there_are_so_many_slots() -> None:
         Shares().take(range(SLOTS_MAX))
 
 
-def test_connections_are_spread_evenly(start_app: StartApp, wires_to: WiresTo) -> None:
-    """One listener wakes every worker; without shares the first one took all. Seen to fail without."""
-    server = start_app(workers=2, limits=LONG)
+def test_connections_are_spread_evenly_and_a_new_worker_catches_up(start_app: StartApp, opened: ExitStack) -> None:
+    """One listener wakes every worker; without shares the first one takes all.
 
-    def differ_by() -> int:
-        wires = wires_to(server, CONNECTIONS)
-        held = Counter(pid_of(wire) for wire in wires)
-        for wire in wires:
-            wire.close()
-        assert set(held) <= set(server.worker_pids())
-        return max(held.values()) - (min(held.values()) if len(held) == 2 else 0)
-
-    assert sorted(differ_by() for _ in range(ROUNDS))[ROUNDS // 2] <= UNEVEN_MAX
+    Here a worker that is ahead waits for the other without limit, so that the scheduler has no say.
+    """
+    server = start_app(workers=2, constants={"accept.YIELDS_MAX": NEVER_S * 1_000})
+    held = spread(server, opened)
+    assert difference(held) <= UNEVEN_MAX
+    kept = replace_the_fullest(server, held)
+    assert difference(kept + spread(server, opened)) <= UNEVEN_MAX
 
 
-def test_the_worker_that_replaces_a_dead_one_catches_up(start_app: StartApp, wires_to: WiresTo) -> None:
-    server = start_app(workers=2, limits=LONG)
-    wires = wires_to(server, CONNECTIONS)
-    held = Counter(pid_of(wire) for wire in wires)
-    dead, (kept,) = held.most_common(1)[0][0], [pid for pid in held if pid != held.most_common(1)[0][0]]
+def spread(server: AppServer, opened: ExitStack) -> Counter[int]:
+    """Open connections, and return how many of them each worker has accepted."""
+    held = Counter(pid_of(wire) for wire in wires_to(server, CONNECTIONS, opened))
+    assert set(held) <= set(server.worker_pids())
+    return held
+
+
+def difference(held: Counter[int]) -> int:
+    """Return how many more connections one of two workers holds."""
+    return max(held.values()) - (min(held.values()) if len(held) == 2 else 0)
+
+
+def replace_the_fullest(server: AppServer, held: Counter[int]) -> Counter[int]:
+    """Kill the worker that holds most, wait until its successor accepts, and return what the other one holds."""
+    before = server.worker_pids()
+    dead = held.most_common(1)[0][0]
     os.kill(dead, signal.SIGKILL)
-    assert eventually(lambda: len(set(server.worker_pids()) - {dead}) == 2)
-    (fresh,) = set(server.worker_pids()) - {dead, kept}
-    # The new one must be listening before it can be waited for.
-    assert eventually(lambda: _pid_of_new_connection(server) == fresh)
-    more = wires_to(server, CONNECTIONS)
-    now = Counter({kept: held[kept]}) + Counter(pid_of(wire) for wire in more)
-    assert abs(now[kept] - now[fresh]) <= UNEVEN_MAX
+    wait_until(lambda: len(set(server.worker_pids()) - {dead}) == 2, "a new worker")
+    wait_until(lambda: server.get("/process").json["pid"] not in before, "the new worker to answer")
+    return Counter({pid: count for pid, count in held.items() if pid != dead})
 
 
-def _pid_of_new_connection(server: AppServer) -> int:
-    with server.wire() as wire:
-        return pid_of(wire)
-
-
-def test_a_worker_that_stands_still_is_not_waited_for_long(start_app: StartApp, wires_to: WiresTo) -> None:
+def test_a_worker_that_stands_still_is_not_waited_for(shared_app: StartApp) -> None:
     """It holds fewer than the other, and takes none."""
-    server = start_app(workers=2, limits=LONG)
-    wires = wires_to(server, 4)
-    pids = [pid_of(wire) for wire in wires]
-    stuck = next(wire for wire, pid in zip(wires, pids, strict=True) if pid == pids[0])
-    stuck.send(get(f"/stuck?seconds={STUCK_S}"))
-    time.sleep(0.1)  # until it stands still
-    began_s = time.monotonic()
-    more = wires_to(server, 4)
-    assert pids[0] not in {pid_of(wire) for wire in more}
-    assert time.monotonic() - began_s < STUCK_S / 2
+    connect_beside_a_paused_worker(shared_app(workers=2))
+
+
+def connect_beside_a_paused_worker(server: AppServer) -> None:
+    still, other = server.worker_pids()
+    with paused(still), ExitStack() as opened:
+        assert spread(server, opened) == {other: CONNECTIONS}
 
 
 # -- Giving up ---------------------------------------------------------------------------------------------------
 
 
-def test_a_full_worker_gives_up_those_that_are_idle_for_longest(start_app: StartApp, wires_to: WiresTo) -> None:
-    server = start_app(limits=LONG | {"connections_max": 40, "evictable_after_ms": 200})
-    wires = wires_to(server, 40)
+def test_a_full_worker_gives_up_those_that_are_idle_for_longest(start_app: StartApp, opened: ExitStack) -> None:
+    server = start_app(limits={"connections_max": 40, "evictable_after_ms": SHORT_MS})
+    wires = wires_to(server, 39, opened)  # with the fortieth, the worker may begin to make room
     for wire in wires:
         pid_of(wire)
-    time.sleep(0.3)
+    let_pass(SHORT_S)
+    wires += wires_to(server, 1, opened)
     assert server.get("/x").status == 200
     assert all(wire.is_closed() for wire in wires[:32])
     for wire in wires[32:]:
         pid_of(wire)
 
 
-def test_a_full_worker_keeps_those_that_were_served_just_now(start_app: StartApp, wires_to: WiresTo) -> None:
-    server = start_app(limits=LONG | {"connections_max": 4, "evictable_after_ms": 600})
-    wires = wires_to(server, 4)
+def test_a_full_worker_keeps_those_that_were_served_just_now(start_app: StartApp, opened: ExitStack) -> None:
+    *wires, late = wires_to(start_app(limits={"connections_max": 4}), 5, opened)
+    late.send(get("/x"))
+    for _ in range(10):
+        assert [pid_of(wire) for wire in wires], "who asks again and again is served"
+    assert not late.has_input()
     for wire in wires:
-        pid_of(wire)
-    with server.wire() as late:
-        late.send(get("/x"))
-        for _ in range(10):
-            time.sleep(0.02)
-            assert [pid_of(wire) for wire in wires], "who asks again and again is served"
-        for wire in wires:
-            wire.close()
-        assert late.answer().status == 200
+        wire.close()
+    assert late.answer().status == 200
 
 
-def test_a_request_that_has_just_come_is_served_and_not_given_up(start_app: StartApp, wires_to: WiresTo) -> None:
-    """While the worker stands still, requests come on connections whose time is over by then."""
-    server = start_app(limits={"idle_timeout_ms": 300, "head_timeout_ms": 300})
-    wires = wires_to(server, 8)
-    for wire in wires:
-        pid_of(wire)
-    with server.wire() as holder:
-        holder.send(get("/stuck?seconds=0.6"))
-        time.sleep(0.1)
-        for wire in wires:
-            wire.send(get("/x"))
-        for wire in wires:
-            assert wire.answer().status == 200
+@pytest.mark.parametrize("requests_served", [0, 1])
+def test_a_request_that_has_just_come_is_served_and_not_given_up(opened: ExitStack, requests_served: int) -> None:
+    """The time of two connections is over. On one of them a request has come that the loop has not seen yet."""
+    service = Service(application, WireLimits())
+    opened.enter_context(closing(service._idle_watch))
+    service._idle_watch.stop()  # the test says when the service looks at the time
+    clients = []
+    for _ in range(2):
+        ours, theirs = map(opened.enter_context, gevent.socket.socketpair())
+        theirs.settimeout(PATIENCE_S)
+        connection = Connection(ours, "", {}, service)
+        connection.start()
+        connection.idle_since, connection.requests_served = -NEVER_S, requests_served
+        clients.append(theirs)
+    asking, silent = clients
+    asking.sendall(get("/turn", "Connection: close"))
+    service._end_overdue()
+    assert silent.recv(1) == b""
+    assert asking.recv(4_096).startswith(b"HTTP/1.1 200 ")
+    assert service.is_empty.wait(PATIENCE_S)
 
 
 # -- Runners -----------------------------------------------------------------------------------------------------
@@ -195,7 +191,7 @@ def in_the_hub(*functions: Callable[[], object]) -> None:
         done.set()
 
     gevent.get_hub().loop.run_callback(call)
-    assert done.wait(5)
+    assert done.wait(PATIENCE_S)
 
 
 def test_a_runner_serves_again(runners: Runners) -> None:
@@ -207,14 +203,17 @@ def test_a_runner_serves_again(runners: Runners) -> None:
 
 def test_one_that_waits_leaves_the_callback_and_comes_back(runners: Runners) -> None:
     order: list[str] = []
+    free, woken = gevent.event.Event(), gevent.event.Event()
 
     def waiting() -> None:
         order.append("begun")
-        gevent.sleep(0.001)
+        free.wait()
         order.append("woken")
+        woken.set()
 
     in_the_hub(partial(runners.run, waiting), partial(order.append, "returned"))
-    gevent.sleep(0.01)
+    free.set()
+    assert woken.wait(PATIENCE_S)
     assert order == ["begun", "returned", "woken"]
 
 
@@ -247,19 +246,19 @@ def test_a_runner_on_the_shelf_keeps_nothing(runners: Runners) -> None:
 
 def test_no_more_runners_are_kept_than_the_bound(runners: Runners) -> None:
     free = gevent.event.Event()
-    in_the_hub(*[partial(runners.run, partial(free.wait, 5))] * (RUNNERS_KEPT_MAX + 10))
+    in_the_hub(*[partial(runners.run, free.wait)] * (RUNNERS_KEPT_MAX + 10))
     free.set()
-    assert eventually(lambda: gevent.sleep(0.01) or len(runners._shelf) == RUNNERS_KEPT_MAX)
+    in_the_hub()  # the loop wakes all runners first
+    assert len(runners._shelf) == RUNNERS_KEPT_MAX
 
 
-@pytest.mark.parametrize("seconds", [0, 0.01])
+@pytest.mark.parametrize("seconds", [0, 0.001])
 @pytest.mark.parametrize("fails", ["", "&fails"])
-def test_no_request_finds_what_another_has_left(start_app: StartApp, seconds: float, fails: str) -> None:
+def test_no_request_finds_what_another_has_left(app_server: AppServer, seconds: float, fails: str) -> None:
     """Neither on its connection nor on others, whether the one before waited, ended well or failed."""
-    server = start_app()
     for number in range(20):
-        server.get(f"/own?note=first-{number}&seconds={seconds}{fails}")
-    with server.wire() as wire:
+        app_server.get(f"/own?note=first-{number}&seconds={seconds}{fails}")
+    with app_server.wire() as wire:
         wire.send(b"".join(get(f"/own?note=n{number}&seconds={seconds}") for number in range(20)))
         answers = [wire.answer().json for _ in range(20)]
     assert [each["left"] for each in answers] == [f"n{number}" for number in range(20)]

@@ -1,4 +1,4 @@
-"""The parser of request heads as a pure function: whatever comes, an S3 error or a head, and fast (S-23, S-24, S-29)."""
+"""The parser of request heads as a pure function: whatever comes, an S3 error or a head (S-23, S-24, S-29)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from hypothesis import given, strategies as st
 from bleepstore.domain.errors import S3Error
 from bleepstore.server.head import RequestHead, check_arriving, parse_head, refused_request
 from bleepstore.server.limits import WireLimits
-from tests.limits.cost import cost_s
 
 LIMITS = WireLimits()
 HEAD = (
@@ -69,18 +68,19 @@ def test_a_good_head_is_read() -> None:
     assert head.headers[3] == ("x-amz-meta-my_key", "\xff")
 
 
-@pytest.mark.parametrize(
-    "section",
-    [
-        b"X:" + b" " * 8_000 + b"\x01",
-        (b"X: " + b"a\t" * 4_000 + b"\r\n") * 4 + b"\x01",
-        b"X: y\r\n" * 190 + b"a" * 30_000,
-        b"".join(b"h%d:\r\n" % n for n in range(4_000)),
-        b"Connection: " + b"," * 8_000,
-        b"Host: " + b"a" * 8_000 + b"/",
-        b"Content-Length: " + b"9" * 8_000,
-    ],
-)
-def test_no_section_is_expensive_to_refuse(section: bytes) -> None:
-    """S-23: at most 50 ms of CPU; the possessive patterns cannot backtrack."""
-    assert cost_s(lambda: outcome(b"GET / HTTP/1.1\r\n" + section)) < 0.05
+# Patterns that could backtrack would take very long for these. tests/limits measures what they cost.
+HOSTILE_SECTIONS = [
+    b"X:" + b" " * 8_000 + b"\x01",
+    (b"X: " + b"a\t" * 4_000 + b"\r\n") * 4 + b"\x01",
+    b"X: y\r\n" * 190 + b"a" * 30_000,
+    b"".join(b"h%d:\r\n" % n for n in range(4_000)),
+    b"Connection: " + b"," * 8_000,
+    b"Host: " + b"a" * 8_000 + b"/",
+    b"Content-Length: " + b"9" * 8_000,
+]
+
+
+@pytest.mark.parametrize("section", HOSTILE_SECTIONS, ids=range(len(HOSTILE_SECTIONS)))
+def test_a_hostile_section_is_refused(section: bytes) -> None:
+    """S-23."""
+    assert outcome(b"GET / HTTP/1.1\r\n" + section) is None

@@ -4,28 +4,33 @@ from __future__ import annotations
 
 import gc
 import hashlib
+import itertools
 import random
 import socket
-import time
 import weakref
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import gevent
 import pytest
 
-from bleepstore.domain.errors import BadRequest, IncompleteBody
+from bleepstore.domain.errors import BadRequest, IncompleteBody, RequestTimeout
+from bleepstore.server import receiver
 from bleepstore.server.body import Wire as BodyWire
 from bleepstore.server.head import parse_head
 from bleepstore.server.limits import WireLimits
 from bleepstore.server.transport import Transport
 from bleepstore.server.turns import Turns
-from tests.server.conftest import AppServer, StartApp
-from tests.server.wire import Wire, get
-from tests.waiting import eventually
+from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin
+from tests.server.test_bodies import SHORT_STALL, drip_bodies, fall_silent
+from tests.server.wire import get
+from tests.waiting import NEVER_S, eventually, takes_at_least
 
 MIB = 1 << 20
 DISK_THREADS = 16  # bleepstore.runtime.DISK_THREADS
 BODY = random.Random(3).randbytes(3 * MIB + 17)
+SENT_BEFORE_SILENCE = [0, 10, 100_000, 2 * MIB]
 
 
 def sha256(data: bytes) -> str:
@@ -62,12 +67,13 @@ def test_requests_behind_a_large_body_are_answered(app_server: AppServer) -> Non
 
 def test_a_request_behind_a_body_that_was_not_read_to_its_end_is_answered(app_server: AppServer) -> None:
     """The rest is here and dropped, and what rouses the server is one byte again."""
-    body = BODY[:300_000]
-    head = get("/take?enough=1&room=262144", f"Content-Length: {len(body)}", method="PUT")
+    body = BODY[:100_000]
     with app_server.wire() as wire:
-        wire.send(head)
-        time.sleep(0.1)  # the body is waited for by itself
-        wire.send(body)
+        begin(wire, "/take?enough=1&room=65536", len(body))
+        app_server.catch_up()  # the worker now waits for the whole body
+        with app_server.paused():
+            wire.send(body)
+            wire.wait_until_delivered()
         assert sum(wire.answer().json["pieces"]) < len(body)
         wire.send(get("/y"))
         assert wire.answer().json["target"] == "/y"
@@ -79,7 +85,7 @@ def test_pieces_with_pauses_between_them_arrive(app_server: AppServer) -> None:
         wire.send(get("/take", "Content-Length: 400100", method="PUT"))
         for count in (1, 99_999, 300_000, 99, 1):
             wire.send(BODY[:count])
-            time.sleep(0.15)
+            app_server.catch_up()
         sent = b"".join(BODY[:count] for count in (1, 99_999, 300_000, 99, 1))
         assert wire.answer().json["sha256"] == sha256(sent)
 
@@ -101,98 +107,106 @@ def test_a_body_that_stops_early_is_incomplete(app_server: AppServer, sent: int)
         assert (answer.status, answer.code) == (400, "IncompleteBody")
 
 
-@pytest.mark.parametrize("sent", [0, 10, 100_000, 2 * MIB])
-def test_a_silent_body_times_out(app_server: AppServer, sent: int) -> None:
-    with app_server.wire() as wire:
-        began = time.monotonic()
-        wire.send(get("/take", f"Content-Length: {len(BODY)}", method="PUT") + BODY[:sent])
-        answer = wire.answer()
-        assert (answer.status, answer.code) == (400, "RequestTimeout")
-        assert wire.is_closed()
-        assert 0.6 < time.monotonic() - began < 4.0
+@pytest.mark.parametrize("sent", SENT_BEFORE_SILENCE)
+def test_a_silent_body_times_out(shared_app: StartApp, sent: int) -> None:
+    server = shared_app(limits=SHORT_STALL)
+    with takes_at_least(SHORT_S):
+        fall_silent(server, get("/take", f"Content-Length: {len(BODY)}", method="PUT") + BODY[:sent])
 
 
-def test_a_dripping_body_is_cut(app_server: AppServer) -> None:
+def test_a_dripping_body_is_cut(shared_app: StartApp) -> None:
     """Never silent for long, and far below the rate that is asked."""
-    with app_server.wire() as wire:
-        wire.send(get("/take", f"Content-Length: {len(BODY)}", method="PUT"))
-        began = time.monotonic()
-        wire.sock.settimeout(0.0)
-        while time.monotonic() - began < 6.0:
-            try:
-                wire.sock.send(b"x")
-                assert b"RequestTimeout" in wire.sock.recv(4_096)
-                break
-            except BlockingIOError:
-                time.sleep(0.1)
-        else:
-            raise AssertionError("it was never cut")
+    drip_bodies(shared_app(limits={"body_window_ms": SHORT_MS}), "/take", 1)
 
 
-def test_a_steady_body_outlives_every_window(app_server: AppServer) -> None:
-    with app_server.wire() as wire:
-        wire.send(get("/take", "Content-Length: 750000", method="PUT"))
-        for _ in range(25):
-            wire.send(bytes(30_000))
-            time.sleep(0.1)
-        assert sum(wire.answer().json["pieces"]) == 750_000
+@contextmanager
+def body_in_process(framing: bytes) -> Iterator[tuple[BodyWire, socket.socket]]:
+    """Yield the server's view of a request's body, with the default limits, and the client's socket."""
+    limits, (ours, theirs) = WireLimits(), socket.socketpair()
+    with ours, theirs:
+        ours.setblocking(False)
+        head = parse_head(b"PUT /x HTTP/1.1\r\nHost: localhost\r\n" + framing, limits)
+        yield BodyWire(Transport(ours, Turns(gevent.get_hub()), is_secure=False), head, limits), theirs
 
 
-def test_clients_that_pause_hold_no_thread(start_app: StartApp) -> None:
+@pytest.mark.parametrize("reader", ["hub", "thread"])
+def test_a_steady_body_outlives_every_window(monkeypatch: pytest.MonkeyPatch, reader: str) -> None:
+    """The server asks for a rate and not for an end. Each wait takes a tenth of a window on this clock."""
+    monkeypatch.setattr(receiver, "monotonic", itertools.count(0, WireLimits().body_window_ms / 10_000).__next__)
+    with body_in_process(b"Content-Length: 1000000") as (wire, client):
+
+        def pass_on(pieces: int, size: int) -> None:
+            for _ in range(pieces):
+                client.sendall(BODY[:size])
+                assert (wire.receive(MIB) if reader == "hub" else wire.wait() and wire.read(MIB)) == BODY[:size]
+
+        pass_on(25, 4_000)
+        with pytest.raises(RequestTimeout):
+            pass_on(25, 2_000)  # below the rate
+
+
+def test_clients_that_pause_hold_no_thread(app_server: AppServer) -> None:
     """Three times as many as there are threads, each in the middle of a body that it began fast."""
-    server = start_app(limits={"body_stall_ms": 20_000, "body_window_ms": 20_000})
+    upload_beside_paused_clients(app_server)
+
+
+def upload_beside_paused_clients(server: AppServer, timed: Timed = UNTIMED) -> None:
     put = get("/take", method="PUT", body=BODY)
-    paused: list[Wire] = []
-    try:
-        for _ in range(3 * DISK_THREADS):
-            paused.append(server.wire())
-            paused[-1].send(put[: 2 * MIB])
+    with ExitStack() as opened:
+        paused = [opened.enter_context(server.wire()) for _ in range(3 * DISK_THREADS)]
+        for wire in paused:
+            wire.send(put[: 2 * MIB])
         for _ in range(5):
-            began = time.monotonic()
-            assert server.ask(put, "PUT").json["sha256"] == sha256(BODY)
-            assert time.monotonic() - began < 2.0
+            with timed:
+                assert server.ask(put, "PUT").json["sha256"] == sha256(BODY)
         for wire in paused:
             wire.send(put[2 * MIB :])
         assert {wire.answer().json["sha256"] for wire in paused} == {sha256(BODY)}
-    finally:
-        for wire in paused:
-            wire.close()
 
 
 def test_a_fast_body_leaves_turns_to_others(app_server: AppServer) -> None:
     """The hub answers while a thread takes in a body as fast as it comes."""
-    with app_server.wire() as wire:
+    ask_during_a_fast_body(app_server)
+
+
+def ask_during_a_fast_body(server: AppServer, timed: Timed = UNTIMED) -> None:
+    with server.wire() as wire:
         wire.send(get("/take", f"Content-Length: {64 * MIB}", method="PUT"))
-        slowest_s = 0.0
         for _ in range(64):
             wire.send(BODY[:MIB])
-            asked = time.monotonic()
-            assert app_server.get("/y").status == 200
-            slowest_s = max(slowest_s, time.monotonic() - asked)
+            with timed:
+                assert server.get("/y").status == 200
         assert sum(wire.answer().json["pieces"]) == 64 * MIB
-        assert slowest_s < 0.5
 
 
-def test_what_a_slow_client_sent_does_not_stay_in_the_kernel(start_app: StartApp) -> None:
-    server = start_app(limits={"body_stall_ms": 20_000, "body_window_ms": 20_000})
+def test_what_a_slow_client_sent_does_not_stay_in_the_kernel(app_server: AppServer) -> None:
+    assert_left_in_the_kernel(app_server, sent=100_000, left=0)
+
+
+@pytest.mark.full
+def test_what_a_fast_client_sent_gathers_in_the_kernel(start_app: StartApp) -> None:
+    assert_left_in_the_kernel(start_app(constants={"receiver.FAST_S": NEVER_S}), sent=100_000, left=100_000)
+
+
+def assert_left_in_the_kernel(server: AppServer, sent: int, left: int) -> None:
     with server.wire() as wire:
-        wire.send(get("/take", f"Content-Length: {len(BODY)}", method="PUT"))
-        time.sleep(0.1)
-        wire.send(BODY[:100_000])
-        port = wire.sock.getsockname()[1]
-        assert waiting_bytes(server.port, port) == 100_000
-        assert eventually(lambda: waiting_bytes(server.port, port) == 0, 5)
-        wire.send(BODY[100_000:])
+        begin(wire, "/take", len(BODY))
+        server.catch_up()  # the worker now waits for more than will be sent
+        wire.send(BODY[:sent])
+        wire.wait_until_delivered()
+        server.catch_up()
+        assert eventually(lambda: waiting_bytes(server.port, wire.sock.getsockname()[1]) == left)
+        wire.send(BODY[sent:])
         assert wire.answer().json["sha256"] == sha256(BODY)
 
 
-def waiting_bytes(port: int, peer_port: int) -> int:
-    """What the kernel holds for the server's end of a connection."""
+def waiting_bytes(port: int, peer_port: int) -> int | None:
+    """What the kernel holds for the server's end of a connection; None if the table changed and the line was missed."""
     for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
         _, local, remote, _, queues, *_ = line.split()
         if (int(local[-4:], 16), int(remote[-4:], 16)) == (port, peer_port):
             return int(queues.split(":")[1], 16)
-    raise AssertionError("there is no such connection")
+    return None
 
 
 class Memory(bytearray):
@@ -202,11 +216,7 @@ class Memory(bytearray):
 @pytest.mark.parametrize("length", [b"Content-Length: 10", b"Transfer-Encoding: chunked"])
 def test_the_memory_of_a_body_that_failed_is_free_at_once(length: bytes) -> None:
     """A megabyte each: what only the collector of cycles finds adds up."""
-    limits, (ours, theirs) = WireLimits(), socket.socketpair()
-    with ours, theirs:
-        ours.setblocking(False)
-        head = parse_head(b"PUT /x HTTP/1.1\r\nHost: localhost\r\n" + length, limits)
-        wire = BodyWire(Transport(ours, Turns(gevent.get_hub()), is_secure=False), head, limits)
+    with body_in_process(length) as (wire, theirs):
         theirs.sendall(b"bad\r\n")
         theirs.shutdown(socket.SHUT_WR)
         memory = Memory(10)
@@ -235,5 +245,5 @@ def test_clients_that_reset_leave_nothing_behind(app_server: AppServer) -> None:
         wire.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
         wire.send(get("/take", f"Content-Length: {len(BODY)}", method="PUT") + BODY[: number * 40_000])
         wire.close()
-    assert eventually(lambda: app_server.get("/x").json["fds"] <= before + 2, 5)
+    assert eventually(lambda: app_server.get("/x").json["fds"] <= before + 2)
     assert app_server.log().count("Traceback") == errors

@@ -7,7 +7,6 @@ import os
 import signal
 import socket
 import ssl
-import time
 from collections.abc import Mapping
 from contextlib import ExitStack
 from pathlib import Path
@@ -17,9 +16,10 @@ import pytest
 from tests.conftest import StartServer
 from tests.ports import free_port
 from tests.server.certificates import self_signed
+from tests.server.conftest import UNTIMED, Timed, paused
 from tests.server.test_settings import PlainGunicorn
 from tests.servers import RunningServer, ServerDied
-from tests.waiting import eventually
+from tests.waiting import NEVER_S, PATIENCE_S, eventually
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
 METRICS = ("/metrics", "/minio/v2/metrics/cluster", "/minio/v2/metrics/node", "/minio/v2/metrics/bucket")
@@ -29,7 +29,7 @@ Answer = tuple[int, http.client.HTTPMessage, bytes]
 
 
 def ask(port: int, path: str, method: str = "GET", headers: Mapping[str, str] | None = None) -> Answer:
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)
     try:
         connection.request(method, path, headers=dict(headers or {}))
         answer = connection.getresponse()
@@ -51,14 +51,26 @@ def port() -> int:
     return free_port()
 
 
+@pytest.fixture(scope="module")
+def shared_port() -> int:
+    """The metrics port of the shared server without a token."""
+    return free_port()
+
+
+@pytest.fixture(scope="module")
+def guarded_port() -> int:
+    """The metrics port of the shared server with a token. That server gets no S3 request."""
+    return free_port()
+
+
 def start(start_server: StartServer, port: int, *args: str, workers: int = 1) -> RunningServer:
     engines = IN_MEMORY if workers == 1 else ()
     bind = ("--observability.metrics_bind", f"127.0.0.1:{port}")
     return start_server(*engines, *bind, *args, workers=workers)
 
 
-def test_the_metrics_port_has_metrics_and_health_and_nothing_else(start_server: StartServer, port: int) -> None:
-    server = start(start_server, port)
+def test_the_metrics_port_has_metrics_and_health_and_nothing_else(shared_server: StartServer, shared_port: int) -> None:
+    server, port = start(shared_server, shared_port), shared_port
     client = server.client()
     for name in ("metrics", "minio", "photos"):
         client.create_bucket(Bucket=name, ACL="public-read-write")
@@ -102,17 +114,17 @@ def test_the_s3_port_has_no_metrics_then_but_its_buckets(start_server: StartServ
     assert status(server.port, "/metrics", "PUT") == 403
 
 
-def test_a_connection_remembers_nothing_of_the_other_port(start_server: StartServer, port: int) -> None:
+def test_a_connection_remembers_nothing_of_the_other_port(shared_server: StartServer, shared_port: int) -> None:
     """The short way answers a head that it has seen before without another look: never here."""
-    server = start(start_server, port)
-    server.client().create_bucket(Bucket="photos")
-    server.client().put_object(Bucket="photos", Key="k", Body=b"secret", ACL="public-read")
-    head = b"GET /photos/k HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
+    server = start(shared_server, shared_port)
+    server.client().create_bucket(Bucket="albums")
+    server.client().put_object(Bucket="albums", Key="k", Body=b"secret", ACL="public-read")
+    head = b"GET /albums/k HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
     with socket.create_connection(("127.0.0.1", server.port)) as known:
         for _ in range(3):
             known.sendall(head)
             assert b"secret" in received(known)
-    with socket.create_connection(("127.0.0.1", port)) as other:
+    with socket.create_connection(("127.0.0.1", shared_port)) as other:
         for _ in range(3):
             other.sendall(head)
             assert received(other).startswith(b"HTTP/1.1 404 ")
@@ -120,7 +132,7 @@ def test_a_connection_remembers_nothing_of_the_other_port(start_server: StartSer
 
 def received(sock: socket.socket) -> bytes:
     """One small answer."""
-    sock.settimeout(5)
+    sock.settimeout(PATIENCE_S)
     found = b""
     while b"\r\n\r\n" not in found:
         found += sock.recv(65_536)
@@ -131,7 +143,12 @@ def received(sock: socket.socket) -> bytes:
     return head + body
 
 
+@pytest.mark.full
 def test_both_ports_end_with_the_server_and_come_back_with_new_workers(start_server: StartServer, port: int) -> None:
+    replace_workers_and_stop(start_server, port)
+
+
+def replace_workers_and_stop(start_server: StartServer, port: int, timed: Timed = UNTIMED) -> None:
     server = start(start_server, port, workers=2)
     before = server.worker_pids()
     for pid in before:
@@ -143,22 +160,30 @@ def test_both_ports_end_with_the_server_and_come_back_with_new_workers(start_ser
     with socket.create_connection(("127.0.0.1", port)) as idle:
         idle.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
         assert b" 200 " in received(idle)
-        began = time.monotonic()
-        assert server.terminate() == 0
-        assert time.monotonic() - began < 5, "an idle connection of the metrics port held the stop up"
+        with timed:
+            assert server.terminate() == 0
+        assert "worker.stopped_unfinished" not in server.log(), (
+            "an idle connection of the metrics port held the stop up"
+        )
     for each in (port, server.port):
         with pytest.raises(ConnectionRefusedError):
             socket.create_connection(("127.0.0.1", each)).close()
 
 
-def test_full_of_s3_clients_a_worker_still_answers_the_metrics_port(start_server: StartServer, port: int) -> None:
-    server = start(start_server, port, "--server.limits.worker_connections", "4")
-    with ExitStack() as held:
-        for _ in range(4):
-            client = held.enter_context(socket.create_connection(("127.0.0.1", server.port)))
-            client.sendall(b"GET /x HTTP/1.1\r\n")  # begun and not ended, so nobody may give it up
-        time.sleep(0.2)
-        assert status(port, "/metrics") == 200
+@pytest.mark.full
+def test_full_of_s3_clients_a_worker_still_answers_the_metrics_port(
+    start_server: StartServer, port: int, opened: ExitStack
+) -> None:
+    limits = ("--server.limits.worker_connections", "4", "--server.limits.header_timeout_s", str(NEVER_S))
+    server = start(start_server, port, *limits)
+    with paused(*server.worker_pids()):
+        clients = [opened.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(4)]
+        for client in clients:
+            # The first request shows that the connection is accepted. The second never ends, so it is never idle.
+            client.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\nGET /x HTTP/1.1\r\n")
+    for client in clients:
+        assert b" 200 " in received(client)
+    assert status(port, "/metrics") == 200
 
 
 def test_with_tls_both_ports_speak_tls(start_server: StartServer, port: int, tmp_path: Path) -> None:
@@ -168,26 +193,25 @@ def test_with_tls_both_ports_speak_tls(start_server: StartServer, port: int, tmp
     start_server(*IN_MEMORY, *bind, *files, scheme="https")
     context = ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=10, context=context)
+    connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=PATIENCE_S, context=context)
     connection.request("GET", "/metrics")
     assert connection.getresponse().status == 200
     connection.close()
 
 
 def test_a_port_that_is_taken_ends_the_start(start_server: StartServer, port: int) -> None:
-    server = start_server(*IN_MEMORY)
     with pytest.raises(ServerDied, match="port .* is already S3's"):
-        start_server(*IN_MEMORY, "--observability.metrics_bind", f":{server.port + 1}", port=server.port + 1)
+        start_server(*IN_MEMORY, "--observability.metrics_bind", f":{port}", port=port)
 
 
 # -- The token ---------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("apart", [False, True])
-def test_metrics_need_the_token_and_health_does_not(start_server: StartServer, port: int, apart: bool) -> None:
+def test_metrics_need_the_token_and_health_does_not(shared_server: StartServer, guarded_port: int, apart: bool) -> None:
     token = ("--observability.metrics_token", TOKEN)
-    server = start(start_server, port, *token) if apart else start_server(*IN_MEMORY, *token)
-    asked = port if apart else server.port
+    server = start(shared_server, guarded_port, *token) if apart else shared_server(*IN_MEMORY, *token)
+    asked = guarded_port if apart else server.port
     for headers in (
         {},
         bearer("x"),
@@ -211,8 +235,8 @@ def test_metrics_need_the_token_and_health_does_not(start_server: StartServer, p
     assert TOKEN not in server.log()
 
 
-def test_a_refused_scrape_is_no_s3_request(start_server: StartServer, port: int) -> None:
-    server = start(start_server, port, "--observability.metrics_token", TOKEN)
+def test_a_refused_scrape_is_no_s3_request(shared_server: StartServer, guarded_port: int) -> None:
+    server, port = start(shared_server, guarded_port, "--observability.metrics_token", TOKEN), guarded_port
     for _ in range(3):
         assert status(port, "/metrics", headers=bearer("wrong")) == 401
     text = ask(port, "/metrics", headers=bearer(TOKEN))[2].decode()
@@ -251,6 +275,7 @@ class Configured(PlainGunicorn):
         assert eventually(lambda: len(self.worker_pids()) == 2 and not before & set(self.worker_pids()))
 
 
+@pytest.mark.full
 def test_a_reload_that_would_move_some_ports_keeps_all(tmp_path: Path) -> None:
     """gunicorn would bind S3's port anew beside its own workers, fail, and end."""
     server, ports = Configured(tmp_path / "data", workers=2), [free_port(), free_port()]

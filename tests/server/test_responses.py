@@ -6,14 +6,16 @@ import contextlib
 import os
 import random
 import socket
-import time
 from pathlib import Path
 
 import pytest
 
-from tests.server.conftest import AppServer
+from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp
 from tests.server.test_framing import check_refusal
 from tests.server.wire import Truncated, Wire, get
+from tests.waiting import eventually, let_pass, takes_at_least, wait_until
+
+LARGE_ANSWERS = ["/span?path={file}&length=50000000", "/pieces?count=500&size=100000"]
 
 
 def test_a_response_has_the_applications_headers_and_one_date_and_server(app_server: AppServer) -> None:
@@ -170,22 +172,42 @@ def test_descriptors_of_sent_files_are_closed(app_server: AppServer, tmp_path: P
     for method in ("GET", "HEAD"):
         for _ in range(20):
             app_server.get(f"/span?path={file}&length=100000", method=method)
-    assert app_server.get("/x").json["fds"] <= before + 1
+    assert eventually(lambda: app_server.get("/x").json["fds"] <= before + 1)
 
 
-@pytest.mark.parametrize("target", ["/span?path={file}&length=50000000", "/pieces?count=500&size=100000"])
-def test_a_reader_that_stops_is_cut(app_server: AppServer, tmp_path: Path, target: str) -> None:
-    """R-19: no progress for the stall time, a second here, ends the response; others are served meanwhile."""
-    file = tmp_path / "large"
+def large_answer(target: str, directory: Path) -> bytes:
+    """Return the request for one of LARGE_ANSWERS."""
+    file = directory / "large"
     with open(file, "wb") as sparse:
         sparse.truncate(50_000_000)
-    before = app_server.get("/x").json["fds"]
+    return get(target.format(file=file))
+
+
+@pytest.mark.parametrize("target", LARGE_ANSWERS)
+def test_a_reader_that_stops_keeps_nobody_waiting(app_server: AppServer, tmp_path: Path, target: str) -> None:
+    """R-19."""
     with app_server.wire() as wire:
-        wire.send(get(target.format(file=file)))
-        time.sleep(0.3)
-        assert app_server.get("/x").status == 200
-        time.sleep(2.2)
-        assert app_server.get("/x").json["fds"] <= before
+        wire.send(large_answer(target, tmp_path))
+        wait_until(wire.has_input, "the answer to begin")
+        for _ in range(10):  # more turns than it takes to fill the socket
+            assert app_server.get("/x").status == 200
+
+
+@pytest.mark.parametrize("target", LARGE_ANSWERS)
+def test_a_reader_that_stops_is_cut(shared_app: StartApp, tmp_path: Path, target: str) -> None:
+    """R-19: no progress for the stall time ends the response."""
+    server = shared_app(limits={"send_stall_ms": SHORT_MS})
+    with takes_at_least(SHORT_S):
+        stop_reading(server, large_answer(target, tmp_path))
+
+
+def stop_reading(server: AppServer, request: bytes) -> None:
+    """Read nothing until the server has given up the answer and closed its descriptors."""
+    before, cuts = server.get("/x").json["fds"], server.log().count("TooSlow")
+    with server.wire() as wire:
+        wire.send(request)
+        assert eventually(lambda: server.log().count("TooSlow") > cuts)
+        assert eventually(lambda: server.get("/x").json["fds"] <= before)
         received = 0
         with contextlib.suppress(ConnectionResetError):
             while piece := wire.sock.recv(1 << 20):
@@ -198,17 +220,23 @@ def test_answers_that_are_here_as_a_whole_arrive_whole(app_server: AppServer, si
     """Also where the socket is full in the middle of one: more are asked for than it holds before any is read."""
     count = min(150, 1 + 12_000_000 // (size + 200))
     expected = b"".join(b"%08d" % number for number in range(size // 8 + 1))[:size]
-    with Wire(app_server.port, receive_buffer=8_192) as wire:
+    with Wire(app_server.port, receive_buffer=8_192) as wire, app_server.wire() as other:
         wire.send(get(f"/whole?size={size}") * count)
-        time.sleep(0.3)
+        for _ in range(count):  # the worker serves one in each turn, until the socket is full
+            other.send(get("/turn"))
+            other.answer()
         for _ in range(count):
             assert wire.answer().body == expected
 
 
 def test_a_slow_reader_that_goes_on_gets_everything(app_server: AppServer, tmp_path: Path) -> None:
-    file = tmp_path / "large"
+    read_slowly(app_server, tmp_path, pause_s=0.001)
+
+
+def read_slowly(server: AppServer, directory: Path, pause_s: float) -> None:
+    file = directory / "large"
     file.write_bytes(bytes(8_000_000))
-    with app_server.wire() as wire:
+    with server.wire() as wire:
         wire.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65_536)
         wire.send(get(f"/span?path={file}&length=8000000"))
         received = 0
@@ -216,4 +244,4 @@ def test_a_slow_reader_that_goes_on_gets_everything(app_server: AppServer, tmp_p
             piece = wire.sock.recv(1_000_000)
             assert piece
             received += len(piece)
-            time.sleep(0.01)
+            let_pass(pause_s)

@@ -2,34 +2,44 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import random
 import ssl
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.server.certificates import self_signed
-from tests.server.conftest import SHORT_LIMITS, AppServer
+from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp, begin
 from tests.server.wire import Truncated, Wire, get
+from tests.waiting import attempts, takes_at_least
 
 
 @pytest.fixture(scope="module")
-def secure_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[AppServer]:
-    directory = tmp_path_factory.mktemp("tls")
-    certificate = str(self_signed(directory))
-    server = AppServer(directory / "server.log", certificate=certificate, limits=dict(SHORT_LIMITS))
-    try:
-        yield server.start()
-    finally:
-        server.kill()
+def certificate(tmp_path_factory: pytest.TempPathFactory) -> str:
+    return str(self_signed(tmp_path_factory.mktemp("tls")))
+
+
+@pytest.fixture
+def secure_server(shared_app: StartApp, certificate: str) -> AppServer:
+    return shared_app(certificate=certificate)
+
+
+@pytest.fixture
+def impatient_server(shared_app: StartApp, certificate: str) -> AppServer:
+    """A server that leaves little time for a handshake."""
+    return shared_app(certificate=certificate, limits={"head_timeout_ms": SHORT_MS})
+
+
+def connect(server: AppServer) -> Wire:
+    return Wire(server.port, ssl.create_default_context(cafile=server.certificate))
 
 
 @pytest.fixture
 def secure_wire(secure_server: AppServer) -> Iterator[Wire]:
-    with Wire(secure_server.port, ssl.create_default_context(cafile=secure_server.certificate)) as wire:
+    with connect(secure_server) as wire:
         yield wire
 
 
@@ -42,10 +52,13 @@ def test_requests_bodies_and_pipelines(secure_wire: Wire) -> None:
     assert secure_wire.answer().json["target"] == "/y"
 
 
-def test_threads_take_in_a_body(secure_wire: Wire) -> None:
+def test_threads_take_in_a_body(secure_server: AppServer, secure_wire: Wire) -> None:
     """Of records that are here already, many come at a time."""
     body = random.Random(3).randbytes(3_000_017)
-    secure_wire.send(get("/take", method="PUT", body=body) + get("/y"))
+    begin(secure_wire, "/take", len(body))
+    with secure_server.paused():
+        secure_wire.send(body[:200_000])
+    secure_wire.send(body[200_000:] + get("/y"))
     answer = secure_wire.answer().json
     assert answer["sha256"] == hashlib.sha256(body).hexdigest()
     assert max(answer["pieces"]) > 1 << 16
@@ -71,9 +84,11 @@ def test_expect_and_early_answers(secure_wire: Wire) -> None:
     assert secure_wire.answer().header("connection") == "close"
 
 
-def test_a_silent_body_times_out(secure_wire: Wire) -> None:
-    secure_wire.send(get("/x", "Content-Length: 5", method="PUT") + b"he")
-    assert secure_wire.answer().code == "RequestTimeout"
+def test_a_silent_body_times_out(start_app: StartApp, certificate: str) -> None:
+    server = start_app(certificate=certificate, limits={"body_stall_ms": SHORT_MS})
+    with connect(server) as wire, takes_at_least(SHORT_S):
+        wire.send(get("/x", "Content-Length: 5", method="PUT") + b"he")
+        assert wire.answer().code == "RequestTimeout"
 
 
 def test_plain_http_on_the_tls_port_is_told_so(secure_server: AppServer) -> None:
@@ -82,21 +97,28 @@ def test_plain_http_on_the_tls_port_is_told_so(secure_server: AppServer) -> None
     assert b"HTTPS" in answer.body
 
 
-def test_a_handshake_in_single_bytes_times_out(secure_server: AppServer) -> None:
+def test_a_handshake_in_single_bytes_times_out(impatient_server: AppServer) -> None:
     """Each byte is in time, and all of them are not."""
-    with secure_server.wire() as wire, pytest.raises(OSError, match="reset|pipe"):
-        _drip(wire, b"\x16\x03\x01\x02\x00" + bytes(500))
+    with impatient_server.wire() as wire, pytest.raises(ConnectionError):
+        _drip(wire, b"\x16\x03\x01\x40\x00" + bytes(1 << 14))
 
 
 def _drip(wire: Wire, data: bytes) -> None:
-    for byte in data:
+    for byte, _ in zip(data, attempts(), strict=False):
         wire.send(bytes([byte]))
-        time.sleep(0.02)
 
 
-def test_a_broken_or_missing_handshake_ends_the_connection(secure_server: AppServer) -> None:
-    for opening in (b"\x16\x03\x01\x00\x05hello", b"\x16", b""):
-        with secure_server.wire() as wire:
-            wire.send(opening)
-            while wire.sock.recv(4_096):
-                pass  # an alert may come
+def test_a_broken_handshake_ends_the_connection(secure_server: AppServer) -> None:
+    _wait_for_the_end(secure_server, b"\x16\x03\x01\x00\x05hello")
+
+
+@pytest.mark.parametrize("opening", [b"\x16", b""])
+def test_a_missing_handshake_ends_the_connection(impatient_server: AppServer, opening: bytes) -> None:
+    _wait_for_the_end(impatient_server, opening)
+
+
+def _wait_for_the_end(server: AppServer, opening: bytes) -> None:
+    with server.wire() as wire, contextlib.suppress(ConnectionResetError):
+        wire.send(opening)
+        while wire.sock.recv(4_096):
+            pass  # an alert may come

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import threading
-import time
 from collections.abc import Iterator
+from contextlib import ExitStack
 from itertools import pairwise
+from pathlib import Path
 from typing import Any
 
 import gevent
@@ -13,50 +15,35 @@ import pytest
 
 from bleepstore.server.turns import Turns
 from tests.conftest import StartServer
-from tests.server.conftest import AppServer
-from tests.server.ways import stream_of
+from tests.server.conftest import AppServer, announced, begin, paused
 from tests.server.wire import Wire, get
+from tests.servers import RunningServer
 from tests.signing import Draft, Keys, presign
+from tests.waiting import eventually
 
-BUSY_S = 0.02
-REQUESTS = 75
-TURN_MAX_S = 20 * BUSY_S
 AHEAD = 300
 LANES = 4
-GREED = 1_000
 TURNS = 100
-TURN_COST_MAX_S = 3e-5  # a timer's is 50 µs on the quickest of machines, and milliseconds on others
 
 
 def test_a_client_whose_next_request_is_always_there_already_does_not_keep_others_waiting(
-    app_server: AppServer,
+    app_server: AppServer, tmp_path: Path, opened: ExitStack
 ) -> None:
-    """It is one request ahead, so the worker never finds it idle: without turns, nobody else is heard for 1.5 s."""
-    with app_server.wire() as patient, app_server.wire() as hasty:
-        patient.send(get("/process"))
-        patient.answer()
-        ahead = threading.Thread(target=_keep_ahead, args=(hasty,))
-        ahead.start()
-        try:
-            time.sleep(5 * BUSY_S)  # until the hasty client has got going
-            began_s = time.monotonic()
-            patient.send(get("/process"))
-            patient.answer()
-            waited_s = time.monotonic() - began_s
-            assert ahead.is_alive()
-        finally:
-            ahead.join()
-    assert waited_s < TURN_MAX_S
-
-
-def _keep_ahead(wire: Wire) -> None:
-    request = get(f"/stuck?seconds={BUSY_S}")
-    wire.send(request)
-    time.sleep(BUSY_S / 4)  # while the first is being answered
-    for _ in range(REQUESTS - 2):
-        wire.send(request)
-        wire.answer()
-    wire.answer()
+    """It is one request ahead, so the worker never finds it idle. Each request holds the hub until its file exists."""
+    patient, hasty = (opened.enter_context(app_server.wire()) for _ in range(2))
+    files = [tmp_path / str(number) for number in range(3)]
+    for file in files:
+        opened.callback(file.touch)
+    begin(hasty, f"/stuck?until={files[0]}")
+    patient.send(get("/process"))
+    patient.wait_until_delivered()
+    for current, following in pairwise(files):
+        hasty.send(announced(f"/stuck?until={following}"))
+        current.touch()
+        assert [hasty.answer().status, hasty.answer().status] == [200, 100]
+    assert patient.answer().status == 200
+    files[-1].touch()
+    assert hasty.answer().status == 200
 
 
 def test_one_request_of_a_connection_is_served_in_each_turn(app_server: AppServer) -> None:
@@ -70,45 +57,53 @@ def test_one_request_of_a_connection_is_served_in_each_turn(app_server: AppServe
     assert all(later > earlier for earlier, later in pairwise(turns))
 
 
-def test_clients_that_are_ahead_get_a_turn_each(app_server: AppServer) -> None:
+def test_clients_that_are_ahead_get_a_turn_each(app_server: AppServer, opened: ExitStack) -> None:
     """All of them are served side by side: nobody is a request behind."""
-    request = get("/turn")
-    with app_server.wire() as holder:
-        lanes = [app_server.wire() for _ in range(LANES)]
+    lanes = [opened.enter_context(app_server.wire()) for _ in range(LANES)]
+    app_server.catch_up()
+    with app_server.paused():
         for lane in lanes:
-            lane.send(request)
-            lane.answer()
-        holder.send(get(f"/stuck?seconds={10 * BUSY_S}"))
-        time.sleep(2 * BUSY_S)  # until the worker stands still
-        for lane in lanes:
-            lane.send(request * TURNS)
-        holder.answer()
-        turns = [[lane.answer().json for _ in range(TURNS)] for lane in lanes]
-        for lane in lanes:
-            lane.close()
+            lane.send(get("/turn") * TURNS)
+            lane.wait_until_delivered()
+    turns = [[lane.answer().json for _ in range(TURNS)] for lane in lanes]
     assert len({served[0] for served in turns}) == 1
     assert len({served[-1] for served in turns}) == 1
 
 
-@pytest.mark.parametrize("short_way", ["true", "false"])
-def test_clients_that_are_ahead_starve_nobody(start_server: StartServer, short_way: str) -> None:
-    """Whoever asks when he was answered gets his turn beside three that have asked for hundreds of objects at once."""
-    server = start_server(environ={"BLEEPSTORE_SERVER_SHORT_WAY": short_way})
-    server.client().create_bucket(Bucket="turns")
-    server.client().put_object(Bucket="turns", Key="k", Body=b"x" * 1_024)
-    request = presign(Draft("GET", "/turns/k"), Keys(server.access_key, server.secret_key)).wire()
-    greedy = [threading.Thread(target=stream_of, args=(server.port, request * GREED)) for _ in range(3)]
-    answered = 0
-    with Wire(server.port) as patient:
-        patient.send(request)
-        patient.answer()
-        for each in greedy:
-            each.start()
-        while any(each.is_alive() for each in greedy):
-            patient.send(request)
-            assert patient.answer().status == 200
-            answered += 1
-    assert answered >= GREED / 20
+@pytest.mark.parametrize("short_way", ["true", pytest.param("false", marks=pytest.mark.full)])
+def test_clients_that_are_ahead_starve_nobody(start_server: StartServer, opened: ExitStack, short_way: str) -> None:
+    """A single request is served in the first turn, beside three clients that have each sent a hundred at once."""
+    server = start_server("--server.log_format", "json", environ={"BLEEPSTORE_SERVER_SHORT_WAY": short_way})
+    many, single = requests_for(server, "many", "single")
+    batches = [[many] * TURNS, [single], [many] * TURNS, [many] * TURNS]
+    wires = {opened.enter_context(Wire(server.port)): batch for batch in batches}
+    for wire, batch in wires.items():
+        for _ in range(3):  # so that the answers are in memory
+            wire.send(batch[0])
+            assert wire.answer().status == 200
+    with paused(*server.worker_pids()):
+        for wire, batch in wires.items():
+            wire.send(b"".join(batch))
+            wire.wait_until_delivered()
+    assert {wire.answer().status for wire, batch in wires.items() for _ in batch} == {200}
+    count = sum(map(len, batches))
+    assert eventually(lambda: len(_keys_read(server)) == 3 * len(wires) + count)
+    assert "single" in _keys_read(server)[-count:][: len(wires)]
+
+
+def requests_for(server: RunningServer, *keys: str) -> list[bytes]:
+    """Store small objects, and return a request that reads each."""
+    client, signer = server.client(), Keys(server.access_key, server.secret_key)
+    client.create_bucket(Bucket="turns")
+    for key in keys:
+        client.put_object(Bucket="turns", Key=key, Body=b"x" * 1_024)
+    return [presign(Draft("GET", f"/turns/{key}"), signer).wire() for key in keys]
+
+
+def _keys_read(server: RunningServer) -> list[str]:
+    """Return the keys of all GetObject requests, in the order of the log."""
+    events = [json.loads(line) for line in server.log().split("\n")[:-1] if line.startswith("{")]
+    return [event["key"] for event in events if event.get("operation") == "GetObject"]
 
 
 # -- Turns by themselves -----------------------------------------------------------------------------------------
@@ -146,16 +141,9 @@ def test_one_that_fails_takes_nobodys_turn(hub: Any, monkeypatch: pytest.MonkeyP
     assert [fault[1] for fault in faults] == [ZeroDivisionError]
 
 
-def test_a_turn_waits_for_nothing_and_the_loop_does_where_nobody_wants_one(hub: Any) -> None:
+def test_the_loop_sleeps_when_nobody_wants_a_turn(hub: Any) -> None:
     turns = Turns(hub)
-
-    def cost_s() -> float:
-        began_s = time.perf_counter()
-        for _ in range(TURNS):
-            turns.wait_for_next()
-        return (time.perf_counter() - began_s) / TURNS
-
-    assert min(cost_s() for _ in range(20)) < TURN_COST_MAX_S
+    turns.wait_for_next()
     before = hub.loop.iteration
-    gevent.sleep(BUSY_S)
+    gevent.sleep(0.02)
     assert hub.loop.iteration - before < 10

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import json
+import select
 import socket
 import ssl
+import termios
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Self
 
-TIMEOUT_S = 10.0
+from tests.waiting import PATIENCE_S, wait_until
+
+TIMEOUT_S = PATIENCE_S
 
 
 @dataclass
@@ -68,6 +73,17 @@ class Wire:
         if method != "HEAD" and answer.status >= 200 and answer.status not in (204, 304):
             answer.body = self._body(answer)
         return answer
+
+    def wait_until_delivered(self) -> None:
+        """Wait until the server's kernel has acknowledged all that was sent. The server need not have read it."""
+        none = bytes(4)
+        wait_until(lambda: fcntl.ioctl(self.sock, termios.TIOCOUTQ, none) == none, "the bytes to be delivered")
+
+    def has_input(self) -> bool:
+        """Whether an answer, or the end of the connection, has arrived. Does not wait."""
+        poll = select.poll()
+        poll.register(self.sock, select.POLLIN)
+        return bool(self.rest or poll.poll(0))
 
     def is_closed(self) -> bool:
         """Whether the server ends the connection without another byte."""

@@ -1,0 +1,131 @@
+"""How soon the server refuses or cuts off a bad client, and how long others wait beside it (R-09, R-19, S-21, S-23)."""
+
+from __future__ import annotations
+
+import time
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from tests.limits.conftest import Figure
+from tests.limits.cost import cost_s
+from tests.limits.laps import Laps
+from tests.server import conftest as apps
+from tests.server.conftest import AppServer, StartApp
+from tests.server.test_bodies import SILENT_BODIES, cut_anywhere, drip_bodies, drip_head, fall_silent
+from tests.server.test_framing import REFUSED, assert_refused
+from tests.server.test_head import HOSTILE_SECTIONS, outcome
+from tests.server.test_large_bodies import (
+    BODY,
+    SENT_BEFORE_SILENCE,
+    ask_during_a_fast_body,
+    assert_left_in_the_kernel,
+    upload_beside_paused_clients,
+)
+from tests.server.test_responses import LARGE_ANSWERS, large_answer, read_slowly, stop_reading
+from tests.server.wire import get
+
+shared_app, app_server = apps.shared_app, apps.app_server
+
+SHORT_LIMITS = {
+    "head_timeout_ms": 700, "idle_timeout_ms": 1_500, "body_stall_ms": 700, "body_window_ms": 1_000,
+    "send_stall_ms": 1_000, "linger_timeout_ms": 500,
+}  # fmt: skip
+
+
+@pytest.fixture
+def impatient(shared_app: StartApp) -> AppServer:
+    return shared_app(limits=SHORT_LIMITS)
+
+
+def test_bad_requests_are_refused_quickly(app_server: AppServer, figure: Figure) -> None:
+    refusals, cuts = Laps(), Laps()
+    for name in REFUSED:
+        with refusals:
+            assert_refused(app_server, name)
+    figure("slowest refusal of a malformed request head", max(refusals), "s", at_most=0.5)
+    for framing in ("sized", "chunked"):
+        cut_anywhere(app_server, framing, cuts)
+    figure("slowest refusal of a body that ends early", max(cuts), "s", at_most=2)
+
+
+def test_no_header_section_is_expensive_to_refuse(figure: Figure) -> None:
+    costs_s = [cost_s(partial(outcome, b"GET / HTTP/1.1\r\n" + section)) for section in HOSTILE_SECTIONS]
+    figure("CPU time to refuse hostile headers", max(costs_s) * 1_000, "ms", at_most=50)
+
+
+def test_a_silent_body_times_out_soon(impatient: AppServer, figure: Figure) -> None:
+    small, large = Laps(), Laps()
+    for framing in SILENT_BODIES:
+        with small:
+            fall_silent(impatient, get("/x", framing, method="PUT") + b"5\r\nhe")
+    figure("a silent small upload is cut off (timeout 0.7 s)", max(small), "s", at_most=3)
+    for sent in SENT_BEFORE_SILENCE:
+        with large:
+            fall_silent(impatient, get("/take", f"Content-Length: {len(BODY)}", method="PUT") + BODY[:sent])
+    figure("a silent large upload is cut off (timeout 0.7 s)", max(large), "s", at_most=4)
+
+
+def test_dripping_clients_are_cut_soon(shared_app: StartApp, impatient: AppServer, figure: Figure) -> None:
+    server = shared_app(limits={"body_window_ms": 1_000})
+    cuts, others = Laps(), Laps()
+    with cuts:
+        drip_bodies(server, "/x", 200, others)
+    figure("200 dripping uploads are cut off (window 1 s)", cuts[-1], "s", at_most=8)
+    figure("second slowest request beside 200 dripping uploads", sorted(others)[-2], "s", at_most=0.3)
+    with cuts:
+        drip_bodies(server, "/take", 1)
+    figure("a dripping large upload is cut off (window 1 s)", cuts[-1], "s", at_most=6)
+    with cuts:
+        drip_head(impatient)
+    figure("a dripping request head is cut off (timeout 0.7 s)", cuts[-1], "s", at_most=2)
+
+
+def test_idle_connections_are_closed_soon(impatient: AppServer, figure: Figure) -> None:
+    with impatient.wire() as fresh, impatient.wire() as kept:
+        kept.send(get("/x"))
+        assert kept.answer().status == 200
+        began_s = time.monotonic()
+        assert fresh.is_closed()
+        figure("a silent new connection is closed (timeout 0.7 s)", time.monotonic() - began_s, "s", at_most=1.4)
+        assert kept.is_closed()
+        figure("an idle connection is closed (timeout 1.5 s)", time.monotonic() - began_s, "s", at_most=3)
+
+
+def test_a_reader_that_stops_is_cut_soon(impatient: AppServer, tmp_path: Path, figure: Figure) -> None:
+    cuts = Laps()
+    for target in LARGE_ANSWERS:
+        with cuts:
+            stop_reading(impatient, large_answer(target, tmp_path))
+    figure("a stalled download is cut off (timeout 1 s)", max(cuts), "s", at_most=2.5)
+
+
+@pytest.mark.parametrize(("path", "size"), [("/x", 2_000), ("/take", 30_000)])
+def test_a_steady_body_outlives_every_window(impatient: AppServer, path: str, size: int) -> None:
+    """It takes two windows and a half on the real clock, so the client has to keep a rate."""
+    with impatient.wire() as wire:
+        wire.send(get(path, f"Content-Length: {25 * size}", method="PUT"))
+        for _ in range(25):
+            wire.send(bytes(size))
+            time.sleep(0.1)
+        assert sum(wire.answer().json["pieces"]) == 25 * size
+
+
+def test_a_slow_reader_that_goes_on_is_not_cut(impatient: AppServer, tmp_path: Path) -> None:
+    read_slowly(impatient, tmp_path, pause_s=0.01)
+
+
+def test_large_uploads_keep_nobody_waiting(app_server: AppServer, figure: Figure) -> None:
+    uploads, requests = Laps(), Laps()
+    upload_beside_paused_clients(app_server, uploads)
+    figure("slowest upload of 3 MiB beside 48 paused uploads", max(uploads), "s", at_most=2)
+    ask_during_a_fast_body(app_server, requests)
+    figure("slowest request during a fast upload", max(requests), "s", at_most=0.5)
+
+
+def test_a_slow_clients_bytes_leave_the_kernel_soon(app_server: AppServer, figure: Figure) -> None:
+    took = Laps()
+    with took:
+        assert_left_in_the_kernel(app_server, sent=100_000, left=0)
+    figure("a slow upload's bytes stay in the kernel", took[0], "s", at_most=5)
