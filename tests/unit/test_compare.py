@@ -12,6 +12,7 @@ from loadtests.compare import main
 from loadtests.measure import Job
 from loadtests.prepare import Signer
 from loadtests.results import Cell, Comparison, Memory, Round, ServerFacts, ratios
+from tests.components import require_python
 
 LENGTH_DIGITS = 8
 
@@ -98,7 +99,9 @@ def test_a_saved_comparison_is_shown_again_with_another_base_and_its_errors_coun
     assert "FAILED: status 500" in capsys.readouterr().out
 
 
+@pytest.mark.full
 def test_the_plots_are_pictures_and_one_page_that_needs_nothing_else(tmp_path: Path) -> None:
+    require_python("matplotlib")
     results.write(a_comparison([one_round()], [one_round(500.0)]), tmp_path / "all.json")
     assert main(["--report", str(tmp_path / "all.json")]) == 0
     pictures = sorted(tmp_path.glob("*.png"))

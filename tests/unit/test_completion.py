@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.cli import main
+from tests.waiting import PATIENCE_S
 
 # What bash does when somebody presses the tab key.
 ASK = """
@@ -41,7 +42,7 @@ def script(tmp_path_factory: pytest.TempPathFactory) -> Path:
 )
 def test_bash_completes_commands_and_options(script: Path, words: tuple[str, ...], expected: set[str]) -> None:
     command = ["bash", "--norc", "-c", ASK, "bash", str(script), "bleepstore", *words]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=True)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=True)
     assert expected <= set(done.stdout.split())
     assert all(each.startswith(words[-1]) for each in done.stdout.split())
     assert done.stderr == ""

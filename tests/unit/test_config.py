@@ -418,6 +418,7 @@ def test_users_come_from_yaml_json_and_secret_files(tmp_path: Path) -> None:
     assert load_config({"auth.users": json.dumps([ANN | {"id": "0" * 64}])}, {}).auth.users[0].id == "0" * 64
 
 
+@pytest.mark.full
 def test_ten_thousand_users_are_taken_and_not_one_more(tmp_path: Path) -> None:
     lines = [f'    - {{name: "{n}", access_key: "key-{n}", secret_key: "secret-{n}"}}' for n in range(10_001)]
     head = "auth:\n  users:\n"

@@ -133,6 +133,7 @@ def test_a_pipe_has_no_folder(away: Path) -> None:
         assert config.storage.sqlite.path == f"{folder}/s.db"
 
 
+@pytest.mark.full
 def test_a_file_that_a_container_has_mounted_by_itself_has_none_either(conf: Path, away: Path) -> None:
     """`docker run -v ./bleepstore.yaml:/etc/bleepstore.yaml`: what is beside it ends with the container."""
     (away / "b.yaml").write_text("auth: {secret_key_file: root.key}\nstorage: {local: {root_dir: ./data/objects}}")

@@ -13,6 +13,7 @@ from loadtests import filling, ladder
 from loadtests.growth import main
 from loadtests.ladder import Growth, Measured, Size, growth_of
 from loadtests.measure import Result
+from tests.components import require_python
 
 
 def one_round(server_cpu_us: float | None = 100.0, **changes: object) -> Result:
@@ -61,7 +62,9 @@ def test_a_report_is_read_again_and_takes_the_axes_of_another(tmp_path: Path) ->
         ladder.read(path)
 
 
+@pytest.mark.full
 def test_a_report_is_shown_once_more_with_its_pictures(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    require_python("matplotlib")
     path = tmp_path / "growth.json"
     ladder.write(a_report(), path)
     assert main(["--report", str(path)]) == 0
@@ -102,6 +105,7 @@ def test_copies_are_what_publishes_would_have_left(tmp_path: Path) -> None:
         store.close()
 
 
+@pytest.mark.full
 def test_what_is_filled_in_goes_through_the_engine_and_is_what_is_asked_for(tmp_path: Path) -> None:
     database = tmp_path / "metadata.db"
     SqliteStore.from_path(database).migrate()

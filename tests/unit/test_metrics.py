@@ -11,6 +11,7 @@ from pathlib import Path
 from bleepstore.config import load_config
 from bleepstore.observe.metrics import Metrics, NoMetrics, for_config
 from bleepstore.observe.slots import DIRECTORY_PREFIX
+from tests.waiting import PATIENCE_S, eventually
 
 ROOT = Path(__file__).parents[2]
 
@@ -50,7 +51,7 @@ def show():
 def run(script: str) -> str:
     environ = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "app")}
     command = [sys.executable, "-c", MASTER + script]
-    return subprocess.run(command, env=environ, capture_output=True, text=True, check=True, timeout=60).stdout
+    return subprocess.run(command, env=environ, capture_output=True, text=True, check=True, timeout=PATIENCE_S).stdout
 
 
 def value(text: str, series: str) -> float:
@@ -140,7 +141,7 @@ def test_a_dead_servers_directory_is_removed_by_the_next_start_and_a_live_ones_i
         "print(os.path.isdir(mine))\n"
     )
     assert kept.strip() == "True"
-    assert not left.exists()
+    assert eventually(lambda: not left.exists())  # another test's server may be the one that removes it
 
 
 def test_a_reload_keeps_the_directory() -> None:

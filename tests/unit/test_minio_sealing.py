@@ -17,7 +17,14 @@ class Answer(io.BytesIO):
     def release_conn(self) -> None: ...
 
 
-@pytest.mark.parametrize("length", [1, PIECE_BYTES - 1, PIECE_BYTES, PIECE_BYTES + 1, 2 * PIECE_BYTES])
+@pytest.mark.parametrize(
+    "length",
+    [
+        PIECE_BYTES,
+        PIECE_BYTES + 1,
+        *(pytest.param(n, marks=pytest.mark.full) for n in (1, PIECE_BYTES - 1, 2 * PIECE_BYTES)),
+    ],
+)
 def test_what_either_side_encrypts_the_other_reads(length: int) -> None:
     crypto = require_python("minio.crypto")
     text = bytes(at % 251 for at in range(length))

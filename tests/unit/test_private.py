@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore import private
+from tests.components import require_root
 
 
 @pytest.mark.parametrize(
@@ -48,9 +49,9 @@ def test_an_existing_file_loses_what_others_may_do(tmp_path: Path, directory: in
     assert mode_of(file) == after
 
 
+@pytest.mark.full
 def test_what_root_makes_belongs_to_the_directorys_owner(tmp_path: Path) -> None:
-    if os.geteuid() != 0:
-        pytest.skip("run the tests as root to see what root makes")
+    require_root()
     os.chown(tmp_path, 10_001, 0)
     os.close(private.open_file(tmp_path / "file", os.O_RDWR))
     assert ((tmp_path / "file").stat().st_uid, mode_of(tmp_path / "file")) == (10_001, 0o600)

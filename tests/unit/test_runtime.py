@@ -11,6 +11,7 @@ import pytest
 
 from bleepstore import runtime
 from bleepstore.domain.errors import SlowDown
+from tests.waiting import PATIENCE_S
 
 ROOT = Path(__file__).parent.parent.parent
 
@@ -56,13 +57,13 @@ def test_work_not_begun_in_time_is_withdrawn_and_never_done() -> None:
         for ticket in tickets:
             done.append(ticket.item)
         begun.set()
-        go_on.wait(10)
+        go_on.wait(PATIENCE_S)
 
     thread: runtime.SerialThread[str, None] = runtime.SerialThread("block", block, group_max=1)
     thread.start()
     first = threading.Thread(target=thread.submit, args=("first",))
     first.start()
-    begun.wait(10)
+    begun.wait(PATIENCE_S)
     with pytest.raises(SlowDown):
         thread.submit("late", wait_max_s=0.05)
     go_on.set()
@@ -71,12 +72,28 @@ def test_work_not_begun_in_time_is_withdrawn_and_never_done() -> None:
     assert done == ["first"]
 
 
+PRELUDE = """
+import gevent, threading, time, _thread
+from app import runtime
+from tests.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
+runtime.enable_gevent()
+runtime.SerialThread.submit.__defaults__ = runtime.SerialThread.submit_all.__defaults__ = (PATIENCE_S,)
+begun, go_on = threading.Event(), threading.Event()
+def hold(tickets):
+    begun.set()
+    go_on.wait(PATIENCE_S)
+def run_hub_until(condition):
+    for _ in attempts(pause_s=0):
+        if condition():
+            return
+        gevent.sleep(0.002)
+    raise AssertionError("gave up waiting")
+"""
+
+
 def in_gevent(body: str) -> str:
-    """What `body` prints, run in a process with a hub."""
-    prelude = "import gevent, time, _thread\nfrom app import runtime\nruntime.enable_gevent()\n"
-    done = subprocess.run(
-        [sys.executable, "-c", prelude + body], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False
-    )
+    """Run `body` after PRELUDE in a process with a hub, and return what it prints."""
+    done = subprocess.run([sys.executable, "-c", PRELUDE + body], cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert not done.stderr
     return done.stdout.strip()
@@ -84,22 +101,20 @@ def in_gevent(body: str) -> str:
 
 def test_the_hub_goes_on_while_greenlets_wait_for_the_thread() -> None:
     printed = in_gevent("""
-nap = time.sleep
 def slow(tickets):
-    nap(0.3)
+    hold(tickets)
     for ticket in tickets:
         ticket.result = len(tickets)
 thread = runtime.SerialThread("slow", slow)
 thread.start()
-turns = []
-def tick():
-    while True:
-        turns.append(1)
-        gevent.sleep(0.01)
-ticking = gevent.spawn(tick)
 waiting = [gevent.spawn(thread.submit, n) for n in range(20)]
+run_hub_until(begun.is_set)
+for _ in range(10):
+    gevent.sleep(0.001)
+all_wait = not any(greenlet.ready() for greenlet in waiting)
+go_on.set()
 gevent.joinall(waiting)
-print(len(turns) > 10, sum(greenlet.value is not None for greenlet in waiting), max(g.value for g in waiting) > 1)
+print(all_wait, sum(greenlet.value is not None for greenlet in waiting), max(g.value for g in waiting) > 1)
 """)
     assert printed == "True 20 True"
 
@@ -109,12 +124,19 @@ def test_what_the_hub_submits_in_one_turn_is_one_group() -> None:
 nap = time.sleep
 groups = []
 thread = runtime.SerialThread("count", lambda tickets: groups.append(len(tickets)))
+import queue
+idle = threading.Semaphore(0)
+class Bell(queue.SimpleQueue):
+    def get(self):
+        idle.release()
+        return super().get()
+thread._bell = Bell()
 thread.start()
 def ask(n):
     nap(0.002)  # a system call: the thread could run meanwhile
     thread.submit(n)
 for _ in range(3):
-    gevent.sleep(0.05)  # the thread has nothing to do and waits
+    assert idle.acquire(timeout=PATIENCE_S)  # the thread has nothing to do and waits
     gevent.joinall([gevent.spawn(ask, n) for n in range(20)])
 print(groups)
 """)
@@ -124,17 +146,15 @@ print(groups)
 def test_a_greenlet_that_waits_too_long_gets_slow_down() -> None:
     printed = in_gevent("""
 from bleepstore.domain.errors import SlowDown
-nap = time.sleep
-def slow(tickets):
-    nap(0.3)
-thread = runtime.SerialThread("slow", slow, group_max=1)
+thread = runtime.SerialThread("slow", hold, group_max=1)
 thread.start()
 first = gevent.spawn(thread.submit, 1)
-gevent.sleep(0.05)
+run_hub_until(begun.is_set)
 try:
     thread.submit(2, 0.05)
 except SlowDown:
     print("withdrawn")
+go_on.set()
 first.get()
 """)
     assert printed == "withdrawn"
@@ -152,7 +172,7 @@ def ask():
 hub = gevent.get_hub()
 for _ in range(4):
     hub.loop.run_callback(greenlet.greenlet(ask, hub).switch)
-gevent.sleep(0.2)
+run_hub_until(lambda: len(answers) == 12)
 print(sorted(answers))
 """)
     assert printed == str(sorted([0, 2, 4] * 4))
@@ -160,10 +180,9 @@ print(sorted(answers))
 
 def test_a_greenlet_that_was_killed_while_it_waited_is_not_woken_again() -> None:
     printed = in_gevent("""
-nap = time.sleep
-done = []
+done, happened = [], []
 def slow(tickets):
-    nap(0.2)
+    hold(tickets)
     done.extend(ticket.item for ticket in tickets)
 thread = runtime.SerialThread("slow", slow)
 thread.start()
@@ -171,34 +190,38 @@ def ask():
     try:
         thread.submit(1)
     finally:
-        gevent.sleep(0.3)  # a wake-up for the answer would end this
-        print(len(done))
+        happened.append("killed")
+        gevent.get_hub().switch()  # a wake-up for the answer would end this
+        happened.append("woken")
 asking = gevent.spawn(ask)
-gevent.sleep(0.05)
+run_hub_until(begun.is_set)
 asking.kill(block=False)
-begin = time.perf_counter()
-asking.join()
-print(0.2 < time.perf_counter() - begin < 1)
+run_hub_until(lambda: happened)
+go_on.set()
+thread.submit(2)  # answers come in order
+print(done, happened)
 """)
-    assert printed == "1\nTrue"
+    assert printed == "[1, 2] ['killed']"
 
 
 def test_a_greenlet_that_breaks_after_its_answer_does_not_keep_others_from_theirs() -> None:
     printed = in_gevent("""
 import greenlet
-nap = time.sleep
-hub = gevent.get_hub()
+hub, answered = gevent.get_hub(), []
 hub.handle_error = lambda *_: print("noted")
-thread = runtime.SerialThread("slow", lambda tickets: nap(0.05))
+def one_group():
+    wait_until(lambda: thread.depth() == 3, "all three")
+thread = runtime.SerialThread("nothing", lambda tickets: None, prepare=one_group)
 thread.start()
 def ask(n):
     thread.submit(n)
+    answered.append(n)
     print("answered", n)
     if n == 0:
         raise KeyError(n)
 for n in range(3):
     hub.loop.run_callback(greenlet.greenlet(ask, hub).switch, n)
-gevent.sleep(0.3)
+run_hub_until(lambda: len(answered) == 3)
 """)
     assert printed.splitlines() == ["answered 0", "noted", "answered 1", "answered 2"]
 
@@ -215,8 +238,13 @@ thread = runtime.SerialThread("double", double, group_max=50)
 thread.start()
 print([ticket.result for ticket in thread.submit_all(range(120))] == [n * 2 for n in range(120)])
 print(len(groups) <= 4, thread.submit_all([]))
-nap = time.sleep
-slow = runtime.SerialThread("slow", lambda tickets: nap(0.4), group_max=2)
+class HeldUntilLate(runtime.SerialThread):
+    def _give_up(self, late):
+        if late:
+            begun.wait(PATIENCE_S)
+            super()._give_up(late)
+            go_on.set()
+slow = HeldUntilLate("slow", hold, group_max=2)
 slow.start()
 late = slow.submit_all(range(6), 0.1)
 print([type(ticket.error).__name__ for ticket in late])
@@ -228,10 +256,9 @@ print([type(ticket.error).__name__ for ticket in late])
 
 def test_offloaded_work_runs_beside_the_hub_and_its_exception_comes_back_silently() -> None:
     printed = in_gevent("""
-nap = time.sleep
-begin = time.perf_counter()
-gevent.joinall([gevent.spawn(runtime.offload, nap, 0.2) for _ in range(8)])
-print(time.perf_counter() - begin < 1)
+together = threading.Barrier(8, timeout=PATIENCE_S)
+offloaded = [gevent.spawn(runtime.offload, together.wait) for _ in range(8)]
+print(sorted(each.get() for each in offloaded) == list(range(8)))
 try:
     runtime.offload(int, "x")
 except ValueError:
@@ -274,9 +301,10 @@ print(turns)
 
 def test_short_work_is_not_interrupted() -> None:
     printed = in_gevent("""
+runtime.STEP_MAX_S = NEVER_S
 others = []
 gevent.spawn(others.append, 1)
-print(gevent.spawn(lambda: [len(others) for _ in runtime.paced(range(100))]).get() == [1] * 100)
+print([len(others) for _ in runtime.paced(range(100))] == [0] * 100)
 """)
     assert printed == "True"
 

@@ -6,7 +6,9 @@ import threading
 
 import pytest
 
+from bleepstore.observe import shared as sharing
 from bleepstore.observe.shared import CHEAP_S, KEPT_FOR, Kept, Shared
+from tests.waiting import NEVER_S, PATIENCE_S, wait_until
 
 
 class Reading:
@@ -52,27 +54,33 @@ def test_a_reading_that_fails_is_not_kept() -> None:
     assert kept() == 7
 
 
-def test_who_asks_meanwhile_gets_the_same_answer_and_who_asks_for_another_kind_his_own() -> None:
+def test_who_asks_meanwhile_gets_the_same_answer_and_who_asks_for_another_kind_his_own(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    waiting, outcome_of = list[object](), sharing._outcome_of
+    monkeypatch.setattr(sharing, "_outcome_of", lambda making: waiting.append(making) or outcome_of(making))
+    monkeypatch.setattr(sharing, "WAIT_MAX_S", NEVER_S)
     shared: Shared[int] = Shared()
     has_begun, may_end, made = threading.Event(), threading.Event(), []
 
     def make() -> int:
         made.append(1)
         has_begun.set()
-        assert may_end.wait(10)
+        assert may_end.wait(PATIENCE_S)
         return len(made)
 
     answers: list[int] = []
     first = threading.Thread(target=lambda: answers.append(shared.get("text", make)))
     first.start()
-    assert has_begun.wait(10)
+    assert has_begun.wait(PATIENCE_S)
     others = [threading.Thread(target=lambda: answers.append(shared.get("text", make))) for _ in range(5)]
     for other in others:
         other.start()
+    wait_until(lambda: len(waiting) == 5, "the others to wait")
     assert shared.get("openmetrics", lambda: 99) == 99
     may_end.set()
     for thread in (first, *others):
-        thread.join(10)
+        thread.join(PATIENCE_S)
     assert answers == [1] * 6
     assert shared.get("text", lambda: 5) == 5, "what was made is not kept"
 

@@ -5,14 +5,20 @@ Seen to fail: tests/mutants/test_decision_mutants.py.
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 
 from tests.security.aws_rules import Question, Who
 from tests.security.decisions import check_decision, questions
 
 
-@settings(max_examples=max(1_000, settings().max_examples))
-@given(questions())
-def test_each_decision_is_aws_s(question: tuple[Who, Question]) -> None:
+@pytest.mark.parametrize("examples", [150, pytest.param(max(1_000, settings().max_examples), marks=pytest.mark.full)])
+def test_each_decision_is_aws_s(examples: int) -> None:
     """S-09."""
-    check_decision(*question)
+
+    @settings(max_examples=examples)
+    @given(questions())
+    def check(question: tuple[Who, Question]) -> None:
+        check_decision(*question)
+
+    check()

@@ -135,13 +135,14 @@ def test_what_botocore_signs_in_the_header(key: str, query: str) -> None:
 def test_what_botocore_signs_in_a_url(key: str, query: str) -> None:
     url = f"http://127.0.0.1:9000/bucket/{quote(key)}{query}"
     request = AWSRequest(method="GET", url=url, headers={"x-amz-request-payer": "requester"})
+    before_s = time.time()
     HmacV1QueryAuth(KEYS, expires=60).add_auth(request)
     host = [("host", "127.0.0.1:9000")]
-    assert authenticate("GET", target_of(request.url), host, now_s=time.time()).is_presigned
+    assert authenticate("GET", target_of(request.url), host, now_s=before_s).is_presigned
     with pytest.raises(AccessDenied):
         authenticate("GET", target_of(request.url), host, now_s=time.time() + 61)
     with pytest.raises(SignatureDoesNotMatch):
-        authenticate("DELETE", target_of(request.url), host, now_s=time.time())
+        authenticate("DELETE", target_of(request.url), host, now_s=before_s)
 
 
 DATE = ("date", "Tue, 27 Mar 2007 19:36:42 +0000")

@@ -41,6 +41,7 @@ def test_a_zip_of_files_above_4_gib(tmp_path: Path) -> None:
         assert archive.infolist()[0].date_time == (2023, 11, 14, 22, 13, 20)
 
 
+@pytest.mark.full
 def test_a_zip_of_more_files_than_16_bits_count(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Their directory goes through a temporary file."""
     monkeypatch.setattr(archives.tempfile, "tempdir", str(tmp_path))

@@ -31,6 +31,7 @@ from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.local import LocalStorage
 from bleepstore.storage.places import Places
 from bleepstore.storage.sqlite import SqliteStorage
+from tests.components import require_root
 from tests.unit.core.world import World
 
 MakeStorage = Callable[[Path], ObjectStorage]
@@ -569,9 +570,10 @@ def test_a_folder_is_made_but_none_above_it(tmp_path: Path) -> None:
         FolderTarget(str(tmp_path / "backups"), makes=False)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="run as root to see to whom files are given")
+@pytest.mark.full
 def test_what_root_backs_up_and_restores_belongs_to_the_owner_of_the_place(site: Site) -> None:
     """A server or a backup that runs as another user must be able to go on with it."""
+    require_root()
     site.world.put("k", b"bytes")
     for name in ("backups", "restored"):
         (site.root / name).mkdir()

@@ -265,6 +265,7 @@ def test_what_the_engine_finds_in_its_own_data_is_an_error(world: World) -> None
     assert report.exit_code == 2
 
 
+@pytest.mark.full
 def test_findings_are_bounded_and_all_are_counted(world: World) -> None:
     for blob in [each.ref for each in world.storage.scan(FAR_FUTURE_MS)]:
         world.storage.delete(blob)

@@ -174,10 +174,10 @@ def pass_gate():
         pass
 others = [gevent.spawn(runtime.offload, pass_gate) for _ in range(runtime.DISK_THREADS)]
 late = gevent.spawn(take_in, world.store, world.store.storage, payload, max_bytes=MIB, inline_max_bytes=0, algorithm=None)
-gevent.sleep(0.05)
+run_hub_until(lambda: payload.waits)
 waits = payload.waits
-gevent.spawn(late.kill)
-gevent.sleep(0.05)
+late.kill(block=False)
+gevent.sleep(0)  # the hub runs its callbacks in order, so the kill comes first
 gate.release()
 gevent.joinall([*others, late])
 runtime.offload(pass_gate)

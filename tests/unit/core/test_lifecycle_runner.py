@@ -194,7 +194,7 @@ ALL_RULES = (
 
 
 @pytest.mark.parametrize("versioning", Versioning)
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in (1, 2, 3))])
 def test_all_that_is_due_goes_and_nothing_else(world: World, versioning: Versioning, seed: int) -> None:
     dice = random.Random(seed)
     if versioning is not Versioning.UNVERSIONED:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import math
-import time
 from types import SimpleNamespace
 
 import pytest
@@ -347,7 +346,7 @@ def test_a_copy_that_was_made_for_another_object_is_taken_only_while_that_one_li
 def test_a_command_that_stood_still_for_days_copies_once_more(town: Town, monkeypatch: pytest.MonkeyPatch) -> None:
     """Between a copy and its exchange: Ctrl-Z on a Friday, `fg` on a Monday."""
     town.put("k", b"precious")
-    clock = [time.monotonic() - SURE_S - 1]
+    clock = [-SURE_S - 1]  # the real clock is past zero
 
     class Stopped(MemoryStorage):
         def create(self, size_hint: int | None = None) -> MemoryWriter:

@@ -22,6 +22,7 @@ from bleepstore.storage.local import LocalStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put
 from tests.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import ALL_PARTS, BUCKET, OWNER, World, md5
+from tests.waiting import PATIENCE_S
 
 DAY_S = 86_400
 STORAGE_CALLS = ("delete", "scan", "clean_up")
@@ -251,12 +252,12 @@ def test_a_thousand_orphans_go_and_a_hundred_slow_writers_lose_nothing(metadata:
             data = b"%d" % number * 20_000
             with storage.create() as writer:
                 writer.write(data[: len(data) // 2])
-                half.wait(60)
-                go_on.wait(60)
+                half.wait(PATIENCE_S)
+                go_on.wait(PATIENCE_S)
                 writer.write(data[len(data) // 2 :])
                 blob = writer.commit()
-            written.wait(60)
-            publish.wait(60)
+            written.wait(PATIENCE_S)
+            publish.wait(PATIENCE_S)
             world.publish(f"slow{number}", Content(blob=blob), len(data), md5(data))
         except BaseException as error:
             failures.append(error)
@@ -264,15 +265,15 @@ def test_a_thousand_orphans_go_and_a_hundred_slow_writers_lose_nothing(metadata:
     threads = [threading.Thread(target=write, args=(number,)) for number in range(100)]
     for thread in threads:
         thread.start()
-    half.wait(60)
+    half.wait(PATIENCE_S)
     assert sweep(world).orphans_deleted == 1_000
     go_on.set()
-    written.wait(60)
+    written.wait(PATIENCE_S)
     world.later(3_000)  # as old as a writer between its two steps may be
     assert sweep(world).orphans_deleted == 0
     publish.set()
     for thread in threads:
-        thread.join(60)
+        thread.join()
     assert failures == []
     world.later(100_000)
     assert sweep(world).orphans_deleted == 0
@@ -331,7 +332,7 @@ def test_two_sweepers_at_once_do_no_harm(world: World) -> None:
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(60)
+        thread.join()
     assert failures == []
     assert len(world.blobs()) == 15
     assert [world.read(f"k{number}") for number in range(0, 30, 2)] == [b"x%d" % number for number in range(0, 30, 2)]

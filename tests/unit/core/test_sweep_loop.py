@@ -64,6 +64,7 @@ def test_garbage_goes_soon_after_its_grace_and_orphans_within_two_hours(world: W
     assert world.blobs() == set()
 
 
+@pytest.mark.full
 def test_a_long_sweep_of_orphans_does_not_delay_garbage(world: World) -> None:
     world.put("kept", b"kept")
     (kept,) = world.storage.scan(FAR_FUTURE_MS)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import logging
-import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -26,6 +25,7 @@ from tests.contract.storage_contract import SHORT, put
 from tests.unit.core.test_sweep_loop import Loop
 from tests.unit.core.test_sweep_places import Town
 from tests.unit.core.world import BUCKET, World
+from tests.waiting import wait_until
 
 REASON = "The metadata are older than its blobs."
 
@@ -144,6 +144,7 @@ def test_parts_of_a_deleted_bucket_wait_while_anything_is_refused(metadata: Meta
     assert Sweeper(town.store, "test").run_once().blobs_deleted == 2
 
 
+@pytest.mark.full
 def test_much_garbage_that_must_wait_keeps_none_waiting(metadata: MetadataStore) -> None:
     town = Town(metadata)
     for name, count in (("cold", 250), (MAIN, 5)):
@@ -286,11 +287,15 @@ def test_the_lease_is_kept_while_the_metadata_are_checked(monkeypatch: pytest.Mo
     world = World()
     loop = Loop(world, "one")
     is_lost: list[bool] = []
+    renewals, lease = list[object](), world.metadata.lease
+    monkeypatch.setattr(world.metadata, "lease", lambda *args: renewals.append(args) or lease(*args))
 
     def check_for_two_minutes() -> list[str]:
         for _ in range(12):
             world.unwatched(10)
-            time.sleep(0.05)
+            renewals.clear()
+            # The first may have read the clock before it moved. The second has ended when the third begins.
+            wait_until(lambda: len(renewals) >= 3, "the lease to be renewed")
         is_lost.append(world.metadata.lease(LEASE, "two", StoreClock(world.store).look().steady_ms, LEASE_TTL_MS))
         return []
 

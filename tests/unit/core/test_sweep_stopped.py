@@ -40,7 +40,7 @@ class Stopping:
         if self._meanwhile is not None:
             self._meanwhile()
             self._meanwhile = None
-            now_s = time.monotonic() + 3_600
+            now_s = time.monotonic() + 3_600  # noqa: TID251 - the seeded fault is a jump of this clock
             self._patch.setattr(garbage, "time", SimpleNamespace(monotonic=lambda: now_s))
 
 

@@ -9,6 +9,8 @@ from __future__ import annotations
 import json
 from random import Random
 
+import pytest
+
 from bleepstore.auth import access
 from bleepstore.domain.policy import Verdict
 from bleepstore.domain.policy_reading import load
@@ -16,8 +18,8 @@ from bleepstore.domain.types import Bucket, Version
 from tests.unit.domain import policy_reference, random_policies
 from tests.unit.domain.random_policies import ACTIONS, BOB, BUCKET, CALLERS
 
-POLICIES = 3_000
 KEYS = 6
+some_policies = pytest.mark.parametrize("policies", [500, pytest.param(3_000, marks=pytest.mark.full)])
 
 
 class Asked(dict[str, tuple[str, ...]]):
@@ -30,9 +32,10 @@ class Asked(dict[str, tuple[str, ...]]):
         return ()
 
 
-def test_a_policy_says_what_its_text_says() -> None:
+@some_policies
+def test_a_policy_says_what_its_text_says(policies: int) -> None:
     random, seen = Random(35), set()
-    for _ in range(POLICIES):
+    for _ in range(policies):
         document = random_policies.document(random)
         policy = load(json.dumps(document))
         who, action, values = random.choice(CALLERS), random.choice(ACTIONS), Asked(random_policies.values(random))
@@ -45,9 +48,10 @@ def test_a_policy_says_what_its_text_says() -> None:
     assert seen == set(Verdict)
 
 
-def test_many_keys_are_permitted_as_each_is() -> None:
+@some_policies
+def test_many_keys_are_permitted_as_each_is(policies: int) -> None:
     random = Random(35)
-    for _ in range(POLICIES):
+    for _ in range(policies):
         documents = {access.POLICY_DOCUMENT: json.dumps(random_policies.document(random))}
         bucket = Bucket(1, BUCKET, BOB.id, "us-east-1", 0, documents=documents)
         who, action, about = random.choice(CALLERS), random.choice(ACTIONS), Asked(random_policies.values(random))

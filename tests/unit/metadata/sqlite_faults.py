@@ -9,8 +9,9 @@ from contextlib import contextmanager
 from typing import Any
 
 import apsw
+import pytest
 
-from bleepstore.metadata.sql import checksums
+from bleepstore.metadata.sql import checksums, sqlite
 
 _numbers = itertools.count(1)
 
@@ -50,6 +51,15 @@ class FaultyDisk(apsw.VFS):
 
     def xOpen(self, name: Any, flags: list[int]) -> apsw.VFSFile:  # noqa: N802 - SQLite's name
         return _FaultyFile(self, name, flags)
+
+
+@contextmanager
+def impatient(store: sqlite.SqliteStore, wait_max_s: float) -> Iterator[None]:
+    """Let the writes and checks of an open store give up after so long. For a block in which they cannot succeed."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(store._writer, "_wait_max_s", wait_max_s)
+        patch.setattr(sqlite, "CHECK_WAIT_MAX_S", wait_max_s)
+        yield
 
 
 class _FaultyFile(apsw.VFSFile):

@@ -19,6 +19,7 @@ from bleepstore.metadata.sql.space import Bounds, DiskSpace
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from bleepstore.metadata.sql.turnstile import Turnstile
 from bleepstore.metadata.sql.writer import Writer
+from tests.waiting import PATIENCE_S
 
 OWNER = "a" * 64
 BUCKET = "bucket"
@@ -51,7 +52,7 @@ def running_writer(
     *,
     vfs: str | None = None,
     bounds: Bounds | None = None,
-    wait_max_s: float = 10.0,
+    wait_max_s: float = PATIENCE_S,
     is_beside: bool = True,
     synchronous: str = "full",
 ) -> Iterator[Writer]:

@@ -6,7 +6,6 @@ import contextlib
 import itertools
 import os
 import threading
-import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
@@ -21,6 +20,8 @@ from bleepstore.metadata.sql.connections import SchemaMismatch
 from bleepstore.metadata.sql.migrate import migrate
 from bleepstore.metadata.sql.schema import MIGRATIONS
 from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sql.turnstile import Turnstile
+from tests.waiting import NEVER_S
 
 OWNER = "a" * 64
 
@@ -127,28 +128,24 @@ def test_a_copy_keeps_pace_with_writers(tmp_path: Path, monkeypatch: pytest.Monk
     store.migrate()
     store.open()
     store.create_bucket(NewBucket("bucket", OWNER, "us-east-1", 1), "op")
-    publish_all(store, (f"{number:05}" for number in range(400)), bytes(100_000))
-    monkeypatch.setattr(copying, "STEP_PAGES", 100)
+    publish_all(store, (f"{number:05}" for number in range(200)), bytes(30_000))
+    turnstiles, numbers, is_ahead_of = list[Turnstile](), itertools.count(), copying._Log.is_ahead_of
+
+    def write_after_each_step(log: copying._Log, backup: apsw.Backup) -> bool:
+        if not turnstiles[-1].is_held:
+            publish_all(store, [f"more {next(numbers)}"], bytes(60_000))
+        return is_ahead_of(log, backup)
+
+    monkeypatch.setattr(copying, "Turnstile", lambda path: turnstiles.append(Turnstile(path)) or turnstiles[-1])
+    monkeypatch.setattr(copying._Log, "is_ahead_of", write_after_each_step)
+    monkeypatch.setattr(copying, "STEP_PAGES", 10)
+    monkeypatch.setattr(copying, "TURN_MAX_S", NEVER_S)
     if not is_patient:
         monkeypatch.setattr(copying, "_catch_up", lambda *_: None)
-    is_done = threading.Event()
-
-    def write() -> None:
-        for number in itertools.count():
-            if is_done.is_set():
-                return
-            publish_all(store, [f"more {number}"], bytes(100_000))
-
-    limit_bytes = os.stat(f"{store.path}-wal").st_size + (12 << 20)
-    writer = threading.Thread(target=write)
-    writer.start()
-    try:
-        with pytest.raises(ServiceUnavailable) if not is_patient else contextlib.nullcontext():
-            copying.copy(store.path, str(tmp_path / "copy"), limit_bytes, lambda _: time.sleep(0.005)).close()
-    finally:
-        is_done.set()
-        writer.join()
-        store.close()
+    limit_bytes = os.stat(f"{store.path}-wal").st_size + (4 << 20)
+    outcome = contextlib.nullcontext() if is_patient else pytest.raises(ServiceUnavailable, match="written faster")
+    with contextlib.closing(store), outcome:
+        copying.copy(store.path, str(tmp_path / "copy"), limit_bytes, nothing).close()
 
 
 def publish_all(store: SqliteStore, keys: Iterable[str], data: bytes) -> None:

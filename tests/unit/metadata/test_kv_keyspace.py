@@ -104,8 +104,9 @@ def test_a_change_that_meets_conflicts_without_end_is_slow_down() -> None:
     assert keyspace.commits == len(pauses) == ATTEMPTS_MAX
 
 
-def test_a_listing_with_a_delimiter_seeks_over_whole_prefixes() -> None:
-    """R-26 in numbers of rows: 20 prefixes over 20,000 keys."""
+@pytest.mark.parametrize("keys", [2_000, pytest.param(20_000, marks=pytest.mark.full)])
+def test_a_listing_with_a_delimiter_seeks_over_whole_prefixes(keys: int) -> None:
+    """R-26 in numbers of rows: 20 prefixes over many keys."""
 
     class Counting(MemoryKeyspace):
         rows = 0
@@ -118,7 +119,7 @@ def test_a_listing_with_a_delimiter_seeks_over_whole_prefixes() -> None:
     keyspace = Counting()
     scene = Scene(KeyValueStore(keyspace, inline_max_bytes=1))
     bucket = scene.bucket()
-    for number in range(20_000):
+    for number in range(keys):
         scene.put(bucket, f"{number % 20:02}/{number}", inline(b""))
     keyspace.rows = 0
     page = scene.store.list_current(ListQuery(bucket, delimiter="/"))

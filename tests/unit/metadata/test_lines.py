@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
@@ -14,6 +13,7 @@ from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.kv.keyspace import Batch, Conflict
 from bleepstore.metadata.kv.local import LinesKeyspace
 from tests.disks import mount_tmpfs, unmount
+from tests.waiting import wait_until
 
 S = b"scope"
 END = b"\xfe"
@@ -170,6 +170,7 @@ def fill(keyspace: LinesKeyspace) -> set[bytes]:
     raise AssertionError("the disk never gets full")
 
 
+@pytest.mark.full
 def test_a_full_disk_refuses_writes_until_there_is_room(small_disk: Path) -> None:
     """R-11: what was acknowledged is there, reads go on, and no restart is needed."""
     keyspace = opened(small_disk / "lines")
@@ -189,7 +190,4 @@ def test_a_full_disk_refuses_writes_until_there_is_room(small_disk: Path) -> Non
 
 
 def settle(keyspace: LinesKeyspace) -> None:
-    """Wait for the thread that compacts."""
-    until_s = time.monotonic() + 30
-    while keyspace._is_compacting and time.monotonic() < until_s:
-        time.sleep(0.001)
+    wait_until(lambda: not keyspace._is_compacting, "the compaction to end")

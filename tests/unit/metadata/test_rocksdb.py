@@ -72,6 +72,7 @@ def test_a_damaged_table_is_an_error_and_not_a_short_listing(crashed: Path) -> N
             [keyspace.get(S, key) for key in KEYS]
 
 
+@pytest.mark.full
 def test_a_command_beside_the_server_is_told_to_stop_it(start_server: StartServer) -> None:
     require_python("rocksdict")
     server = start_server(environ={"BLEEPSTORE_METADATA_ENGINE": "rocksdb"})

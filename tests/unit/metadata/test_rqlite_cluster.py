@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import secrets
 import threading
-import time
 from collections.abc import Iterator
 from contextlib import closing
 from itertools import count
@@ -19,9 +18,17 @@ from bleepstore.metadata.sql.rqlite import RqliteStore
 from bleepstore.metadata.sql.rqlite_client import RqliteClient
 from tests.contract.metadata.scene import Scene
 from tests.databases import RqliteCluster, wait_for_leader
-from tests.waiting import eventually
+from tests.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
+
+pytestmark = pytest.mark.full
 
 KILLS = 3
+
+
+@pytest.fixture(autouse=True)
+def patient_client(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An election may take long on a busy machine."""
+    monkeypatch.setattr(rqlite_client, "DEADLINE_S", PATIENCE_S)
 
 
 @pytest.fixture(scope="module")
@@ -53,7 +60,6 @@ def test_a_read_sees_the_write_before_it(cluster: RqliteCluster, consistency: st
     store.close()
 
 
-@pytest.mark.slow
 def test_each_commit_happens_once_while_leaders_are_killed(cluster: RqliteCluster) -> None:
     store = RqliteStore(RqliteClient(cluster.urls))
     done, unknown, is_over = [0], [0], threading.Event()
@@ -67,18 +73,25 @@ def test_each_commit_happens_once_while_leaders_are_killed(cluster: RqliteCluste
             except OutcomeUnknown:
                 unknown[0] += 1
             except MetadataUnavailable:
-                time.sleep(0.01)
+                let_pass(0.01)
+
+    def wait_for_commits() -> None:
+        enough = done[0] + 10
+        wait_until(lambda: done[0] >= enough, "ten more commits")
 
     thread = threading.Thread(target=count_on)
     thread.start()
-    for _ in range(KILLS):
-        time.sleep(0.5)
-        leader = cluster.leader()
-        leader.kill9()
-        time.sleep(1)
-        leader.start()
-    is_over.set()
-    thread.join()
+    try:
+        for _ in range(KILLS):
+            wait_for_commits()
+            leader = cluster.leader()
+            leader.kill9()
+            wait_for_commits()
+            leader.start()
+            wait_for_leader(leader.url)
+    finally:
+        is_over.set()
+        thread.join()
     for url in cluster.urls:
         wait_for_leader(url)
     value = int(store.note("n") or 0)
@@ -88,7 +101,6 @@ def test_each_commit_happens_once_while_leaders_are_killed(cluster: RqliteCluste
     store.close()
 
 
-@pytest.mark.slow
 def test_a_commit_goes_to_the_new_leader_if_the_old_one_is_frozen(cluster: RqliteCluster) -> None:
     leader = cluster.leader()
     urls = sorted(cluster.urls, key=lambda url: url != leader.url)
@@ -101,19 +113,33 @@ def test_a_commit_goes_to_the_new_leader_if_the_old_one_is_frozen(cluster: Rqlit
         assert store.note("frozen") == "meanwhile"
 
 
-def test_reads_from_the_nearest_node_wait_once_for_one_that_is_frozen(cluster: RqliteCluster) -> None:
-    urls = from_a_follower(cluster)
+def read_past_a_frozen_node(cluster: RqliteCluster, urls: list[str]) -> None:
+    """Read ten times while the first of `urls` is frozen."""
     nearest = next(node for node in cluster.nodes if node.url == urls[0])
     with closing(RqliteClient(urls)) as client, nearest.frozen():
-        began_s = time.monotonic()
         for _ in range(10):
             assert client.query_nearby([("SELECT 1", {})], is_fresh=False) == [[[1]]]
-        assert time.monotonic() - began_s < rqlite_client.ANSWER_MAX_S
 
 
-@pytest.mark.slow
+def test_reads_from_the_nearest_node_wait_once_for_one_that_is_frozen(
+    cluster: RqliteCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    urls, waits_s, send = from_a_follower(cluster), list[float](), RqliteClient._send
+
+    def note(client: RqliteClient, node: str, method: str, path: str, body: bytes, wait_max_s: float) -> object:
+        if node != urls[0]:
+            return send(client, node, method, path, body, PATIENCE_S)
+        waits_s.append(wait_max_s)
+        return send(client, node, method, path, body, wait_max_s)
+
+    monkeypatch.setattr(RqliteClient, "_send", note)
+    monkeypatch.setattr(rqlite_client, "SILENT_S", NEVER_S)
+    read_past_a_frozen_node(cluster, urls)
+    assert waits_s == [rqlite_client.NEARBY_MAX_S]
+
+
 def test_one_node_of_three_serves_only_those_who_take_old_rows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rqlite_client, "DEADLINE_S", 2.0)
+    monkeypatch.setattr(rqlite_client, "NEARBY_MAX_S", PATIENCE_S)
     with RqliteCluster.running(tmp_path) as cluster:
         first = RqliteStore(RqliteClient(cluster.urls))
         first.migrate()
@@ -130,8 +156,9 @@ def test_one_node_of_three_serves_only_those_who_take_old_rows(tmp_path: Path, m
         stale = RqliteStore(RqliteClient([last.url, leader.url, other.url]), "eventual")
         leader.kill9()
         other.kill9()
+        monkeypatch.setattr(rqlite_client, "DEADLINE_S", 2.0)
         assert Scene(stale).current(bucket, "k") is not None
-        time.sleep(1.5)  # longer than `bounded` allows
+        let_pass(1.5)  # longer than `bounded` allows
         for consistency in ("bounded", "session", "leader", "linearizable"):
             store = RqliteStore(RqliteClient([last.url]), consistency)
             store.newest = first.newest + 1 if consistency == "session" else 0

@@ -12,6 +12,7 @@ from bleepstore.domain.errors import InternalError
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.contract.metadata.annotations import annotate
 from tests.contract.metadata.scene import Scene
+from tests.waiting import PATIENCE_S
 
 
 @pytest.fixture
@@ -68,7 +69,7 @@ def test_fsck_notices_what_is_missing_and_what_is_left(store: SqliteStore, damag
     annotate(scene, version, "a")
     assert store.verify() == []
     writer = apsw.Connection(store.path)
-    writer.set_busy_timeout(5_000)
+    writer.set_busy_timeout(int(PATIENCE_S * 1_000))
     writer.execute(damage)
     writer.close()
     assert store.verify() == [problem.format(version.sequence)]

@@ -6,6 +6,7 @@ import contextlib
 import os
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import replace
 from pathlib import Path
 
@@ -15,13 +16,14 @@ import pytest
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import ListQuery
 from bleepstore.metadata.sql import checkpoint
-from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.space import Bounds
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from bleepstore.metadata.sql.writer import GROUP_BYTES_MAX, Writer
 from tests.unit.metadata.sqlite_faults import FaultyDisk
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, new_version, put, running_writer
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually, wait_until
+
+pytestmark = pytest.mark.usefixtures("still_writer_clock")
 
 MIB = 1 << 20
 BOUNDS = Bounds(
@@ -53,23 +55,6 @@ def write(writer: Writer, size_bytes: int, name: str) -> None:
         writer.submit(put(f"{name}{number}", BODY))
 
 
-class Background(threading.Thread):
-    """A request on its way."""
-
-    def __init__(self, writer: Writer, request: Request) -> None:
-        super().__init__()
-        self._writer = writer
-        self._request = request
-        self.start()
-
-    def run(self) -> None:
-        self._writer.submit(self._request)
-
-    def has_come_in(self, seconds: float) -> bool:
-        self.join(seconds)
-        return not self.is_alive()
-
-
 def test_the_wal_stays_near_its_bound_however_much_is_written(writer: Writer, path: str) -> None:
     write(writer, 40 * MIB, "k")
     assert wal_bytes(path) < 2 * MIB
@@ -83,15 +68,16 @@ def test_the_wal_stays_near_its_bound_where_the_library_allows_no_checkpoint_bes
 
 def test_writes_go_on_while_a_checkpoint_does_and_wait_when_it_lasts(path: str) -> None:
     disk = FaultyDisk()
-    with running_writer(path, vfs=disk.vfs_name, bounds=BOUNDS) as writer:
+    with running_writer(path, vfs=disk.vfs_name, bounds=BOUNDS) as writer, ThreadPoolExecutor(1) as pool:
         with disk.held():
             write(writer, DUE_BYTES, "k")
-            assert disk.is_waiting.wait(10)
+            assert disk.is_waiting.wait(PATIENCE_S)
             writer.submit(put("meanwhile"))
-            answers = [Background(writer, put(f"more{number}", BODY)) for number in range(40)]
-            assert not answers[-1].has_come_in(0.5)
+            more = pool.submit(write, writer, 40 * len(BODY), "more")
+            wait_until(lambda: wal_bytes(path) > 1.5 * BOUNDS.wal_checkpoint_bytes, "the log to grow by another half")
+            assert not wait([more], 0.5).done
             assert BOUNDS.wal_checkpoint_bytes < wal_bytes(path) < 2 * MIB + GROUP_BYTES_MAX
-        assert all(answer.has_come_in(10) for answer in answers)
+        more.result(PATIENCE_S)
         write(writer, 4 * MIB, "k")
 
 
@@ -100,7 +86,7 @@ def test_a_checkpoint_that_another_process_does_is_left_to_it(path: str) -> None
     with running_writer(path, vfs=slow.vfs_name, bounds=BOUNDS) as other, running_writer(path, bounds=BOUNDS) as writer:
         with slow.held():
             write(other, DUE_BYTES, "k")
-            assert slow.is_waiting.wait(10)
+            assert slow.is_waiting.wait(PATIENCE_S)
             write(writer, 3 * MIB, "k")
             assert wal_bytes(path) > 3 * MIB
             assert writer.health().ok
@@ -134,7 +120,7 @@ def test_closing_waits_for_a_checkpoint_under_way(path: str) -> None:
     with contextlib.ExitStack() as hold, running_writer(path, vfs=disk.vfs_name, bounds=BOUNDS) as writer:
         hold.enter_context(disk.held())
         write(writer, DUE_BYTES, "k")
-        assert disk.is_waiting.wait(10)
+        assert disk.is_waiting.wait(PATIENCE_S)
         threading.Timer(0.2, hold.close).start()
         writer._keeper.close()
         assert disk.is_going_on()

@@ -54,7 +54,8 @@ def is_noticed(store: SqliteStore, bodies: dict[str, bytes]) -> bool:
     return failures > 0
 
 
-def test_a_flipped_bit_anywhere_in_the_file_is_noticed_and_never_served(tmp_path: Path) -> None:
+@pytest.mark.parametrize("places", [PLACES // 5, pytest.param(PLACES, marks=pytest.mark.full)])
+def test_a_flipped_bit_anywhere_in_the_file_is_noticed_and_never_served(tmp_path: Path, places: int) -> None:
     """R-15."""
     assert checksums.load(), "apsw's wheel brings the extension"
     store, bodies = filled(tmp_path)
@@ -62,7 +63,7 @@ def test_a_flipped_bit_anywhere_in_the_file_is_noticed_and_never_served(tmp_path
     image = file.read_bytes()
     choose = random.Random(2)
     unnoticed = []
-    for _ in range(PLACES):
+    for _ in range(places):
         place = choose.randrange(len(image))
         damaged = bytearray(image)
         damaged[place] ^= 1 << choose.randrange(8)

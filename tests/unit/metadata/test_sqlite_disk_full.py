@@ -16,6 +16,8 @@ from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.components import require_root
 from tests.unit.metadata.sqlite_scenes import BUCKET, OWNER, made_store, new_version
 
+pytestmark = pytest.mark.usefixtures("still_writer_clock")
+
 DISK_MIB = 64
 BODY = os.urandom(60_000)
 
@@ -71,6 +73,7 @@ def remove(store: SqliteStore, key: str) -> None:
     store.remove(Removal(BUCKET, key, None, "m" * 32, OWNER, 1), None, "op")
 
 
+@pytest.mark.full
 def test_uploads_stop_at_the_reserve_and_go_on_when_there_is_room(small_disk: Path) -> None:
     """R-11."""
     store = made_store(small_disk)
@@ -92,6 +95,7 @@ def test_uploads_stop_at_the_reserve_and_go_on_when_there_is_room(small_disk: Pa
 
 
 @pytest.mark.parametrize("reserve", ["auto", 0])
+@pytest.mark.full
 def test_deletes_and_reads_work_on_a_disk_that_somebody_else_has_filled(small_disk: Path, reserve: int | str) -> None:
     """R-11: on the ballast."""
     store = made_store(small_disk, reserve_bytes=reserve)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import itertools
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import apsw
 import pytest
@@ -29,6 +31,9 @@ from bleepstore.metadata.sql.turnstile import Turnstile
 from bleepstore.metadata.sql.writer import Writer
 from tests.unit.metadata.sqlite_faults import FaultyDisk
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, put, running_writer
+from tests.waiting import NEVER_S, attempts
+
+pytestmark = pytest.mark.usefixtures("still_writer_clock")
 
 FREEING = {"id": 1, "blobs": "[]", "numbers": "[]", "upload_id": "u", "bucket_id": 1, "limit": 1, "now_ms": 1}
 
@@ -63,7 +68,7 @@ def as_one_group(path: str, writer: Writer, requests: list[Request]) -> list[Out
     for index in range(len(requests)):
         threads.append(threading.Thread(target=submit, args=(index,)))
         threads[-1].start()
-        _until(writer, index)
+        _until(writer, index + 1)
     turnstile.close()
     for thread in threads:
         thread.join()
@@ -71,23 +76,15 @@ def as_one_group(path: str, writer: Writer, requests: list[Request]) -> list[Out
 
 
 def _until(writer: Writer, depth: int) -> None:
-    """Wait until so many are queued behind the one that the thread has taken already."""
-    for _ in range(100_000):
-        if writer.depth() >= depth:
-            return
-        threading.Event().wait(0.0001)
-    raise AssertionError("it never came to that")
+    """Wait until so many are queued. The writer takes none of them before it has the turn."""
+    assert any(writer.depth() >= depth for _ in attempts(pause_s=0.0005))
 
 
 def keys_in(store: SqliteStore) -> list[str]:
     return [version.key for version in store.scan_versions(0, 10_000)]
 
 
-def test_requests_that_wait_together_are_synced_once(
-    store: SqliteStore, disk: FaultyDisk, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    # A transaction ends after so long, which a machine busy with something else may reach here.
-    monkeypatch.setattr("bleepstore.metadata.sql.writer.GROUP_MS_MAX", 60_000)
+def test_requests_that_wait_together_are_synced_once(store: SqliteStore, disk: FaultyDisk) -> None:
     with running_writer(store.path, vfs=disk.vfs_name) as writer:
         writer.submit(put("first"))
         before = disk.syncs
@@ -169,12 +166,15 @@ def test_a_full_disk_at_commit_is_refused_with_slow_down(store: SqliteStore, dis
     assert sorted(keys_in(store)) == ["after", "before"]
 
 
-def test_a_database_that_another_program_holds_is_refused_and_then_served(store: SqliteStore) -> None:
+def test_a_database_that_another_program_holds_is_refused_and_then_served(
+    store: SqliteStore, still_writer_clock: SimpleNamespace
+) -> None:
     """A failed BEGIN is a refusal, not unknown."""
     other = apsw.Connection(store.path)
     other.execute("BEGIN IMMEDIATE")
-    with running_writer(store.path, wait_max_s=0.2) as writer:
-        with pytest.raises(SlowDown):
+    still_writer_clock.monotonic = itertools.count(step=NEVER_S).__next__  # the first failure uses up the wait
+    with running_writer(store.path) as writer:
+        with pytest.raises(SlowDown, match="Another program"):
             writer.submit(put("a"))
         assert keys_in(store) == []
         other.execute("ROLLBACK")

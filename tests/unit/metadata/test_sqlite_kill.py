@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import os
-import select
-import signal
 import subprocess
 import sys
-import time
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -15,18 +13,19 @@ import pytest
 from bleepstore.metadata.sql.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store
+from tests.waiting import PATIENCE_S
 
 ROOT = Path(__file__).parent.parent.parent.parent
 WRITERS = 2
-CYCLES = 4
 
 WRITE = """
 import os, sys, threading
 from bleepstore.metadata.sql import space
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.unit.metadata.sqlite_scenes import new_version
+from tests.waiting import PATIENCE_S
 space.WAL_CHECKPOINT_BYTES = int(sys.argv[3])
-store = SqliteStore.from_path(sys.argv[1])
+store = SqliteStore(sys.argv[1], wait_max_s=PATIENCE_S)
 store.open()
 def put(thread):
     number = 0
@@ -46,7 +45,8 @@ import os, sys
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.unit.metadata.sqlite_scenes import made_store, new_version
 from pathlib import Path
-store = made_store(Path(sys.argv[1]))
+from tests.waiting import PATIENCE_S
+store = made_store(Path(sys.argv[1]), wait_max_s=PATIENCE_S)
 children = []
 for child in range(2):
     pid = os.fork()
@@ -63,35 +63,43 @@ store.close()
 """
 
 
-@pytest.mark.slow
+def write_until_killed(path: str, cycle: int, writes: int, checkpoint_bytes: int) -> list[str]:
+    """Kill the writers when each has acknowledged so many writes. Return all keys that were acknowledged."""
+    reading, writing = os.pipe()
+    names = [f"{cycle}.{number}" for number in range(WRITERS)]
+    writers = [
+        subprocess.Popen([sys.executable, "-c", WRITE, path, name, str(checkpoint_bytes)], cwd=ROOT, stdout=writing)
+        for name in names
+    ]
+    os.close(writing)
+    keys, counts = list[str](), Counter[str]()
+    with open(reading) as said:
+        try:
+            while min(counts[name] for name in names) < writes:
+                keys.append(said.readline().strip())
+                counts[keys[-1].partition("-")[0]] += 1
+                assert all(writer.poll() is None for writer in writers), "a writer has ended by itself"
+        finally:
+            for writer in writers:
+                writer.kill()
+            for writer in writers:
+                writer.wait()
+        return keys + said.read().splitlines()
+
+
+@pytest.mark.parametrize(("cycles", "writes"), [(2, 100), pytest.param(4, 1_000, marks=pytest.mark.full)])
 @pytest.mark.parametrize("checkpoint_bytes", [WAL_CHECKPOINT_BYTES, 65_536], ids=["seldom", "always checkpointing"])
-def test_what_was_acknowledged_survives_the_death_of_its_writers(checkpoint_bytes: int, tmp_path: Path) -> None:
-    """R-02: 2 processes of 8 threads, killed together at a random moment, again and again over the same file."""
+def test_what_was_acknowledged_survives_the_death_of_its_writers(
+    checkpoint_bytes: int, cycles: int, writes: int, tmp_path: Path
+) -> None:
+    """R-02: 2 processes of 8 threads, killed together while they write, again and again over the same file."""
     path = made_store(tmp_path).path
     acknowledged: list[str] = []
-    for cycle in range(CYCLES):
-        writers = [
-            subprocess.Popen(
-                [sys.executable, "-c", WRITE, path, f"{cycle}-{n}", str(checkpoint_bytes)],
-                cwd=ROOT,
-                stdout=subprocess.PIPE,
-            )
-            for n in range(WRITERS)
-        ]
-        for writer in writers:
-            assert select.select([writer.stdout], [], [], 60)[0], "it does not begin to write"
-        time.sleep(0.5 + 0.17 * cycle)
-        for writer in writers:
-            writer.send_signal(signal.SIGKILL)
-        for writer in writers:
-            said = writer.communicate()[0].decode()
-            acknowledged += said[: said.rfind("\n") + 1].splitlines()
+    for cycle in range(cycles):
+        acknowledged += write_until_killed(path, cycle, writes + cycle * writes // 3, checkpoint_bytes)
     store = SqliteStore.from_path(path)
-    begin = time.monotonic()
     store.migrate()
     store.open()
-    assert time.monotonic() - begin < 1
-    assert len(acknowledged) > 100
     for key in acknowledged:
         version = store.look_up(BUCKET, key, inline=True).version
         assert version is not None, key
@@ -103,7 +111,12 @@ def test_what_was_acknowledged_survives_the_death_of_its_writers(checkpoint_byte
 def test_a_store_made_before_fork_is_opened_by_each_child(tmp_path: Path) -> None:
     """As the master does it: it migrates, opens nothing, and forks. A connection that crossed would corrupt the file."""
     done = subprocess.run(
-        [sys.executable, "-c", FORK, str(tmp_path)], cwd=ROOT, capture_output=True, text=True, timeout=60, check=False
+        [sys.executable, "-c", FORK, str(tmp_path)],
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_S,
+        check=False,
     )
     assert done.stdout.strip() == "[0, 0] 40 []", done.stderr
     assert os.path.exists(tmp_path / "metadata.db")

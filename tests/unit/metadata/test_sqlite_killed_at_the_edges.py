@@ -14,6 +14,9 @@ from tests.components import require
 from tests.servers import ROOT
 from tests.unit.metadata.sqlite_scenes import made_store
 from tests.unit.metadata.test_sqlite_foreign_log import keys_of, killed, publish
+from tests.waiting import NEVER_S
+
+pytestmark = pytest.mark.full
 
 KEYS = {f"k{number}" for number in range(30)}
 CALLS = "pwrite64,fsync,fdatasync,ftruncate,unlink"
@@ -22,7 +25,7 @@ CALLS_MAX = 600
 
 STEPS = {
     "start": "store.migrate(); store.open(); store.close()",
-    "end": "store.settle(10)",
+    "end": f"store.settle({NEVER_S})",
 }
 
 

@@ -265,6 +265,7 @@ def test_the_index_of_the_third_schema_shows_what_rows_of_the_second_say(tmp_pat
     assert version(path) == SCHEMA_VERSION
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("kill_after", [1, 100, 250, 400, 550])
 def test_building_an_index_killed_anywhere_is_done_next_time(tmp_path: Path, kill_after: int) -> None:
     path = str(tmp_path / "metadata.db")

@@ -112,7 +112,7 @@ def do_anything(store: SqliteStore, seed: int) -> list[object]:
     return answers
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(2, 8))])
 def test_both_ways_leave_the_same_rows_and_give_the_same_answers(tmp_path: Path, seed: int) -> None:
     found = []
     for way in (SqliteStore, LongStore):

@@ -17,6 +17,8 @@ from bleepstore.metadata.sql.sqlite import SqliteStore
 from bleepstore.metadata.sql.state import State
 from tests.unit.metadata.sqlite_scenes import made_store, new_version
 
+pytestmark = pytest.mark.usefixtures("still_writer_clock")
+
 FILES = (*SQLITES, *OURS)
 
 
@@ -133,6 +135,10 @@ def test_processes_that_come_and_go_do_not_disturb_each_other(store: SqliteStore
     store.close()  # the last one out removes the log; the next one has files of its own
     store.open()
     publish(store, "after")
+    assert store.check().ok
+    store.close()
+    meanwhile = {f"{how} {number}" for how in ("with", "without") for number in range(3)}
+    assert keys_after_a_start(store.path) == {"before", *meanwhile, "after"}
 
 
 def test_a_change_between_the_commit_and_its_answer_is_no_success(

@@ -12,6 +12,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.unit.metadata.sqlite_scenes import made_store
 from tests.unit.metadata.test_sqlite_foreign_log import keys_of, killed, publish
+from tests.waiting import PATIENCE_S
 
 KEYS = {f"k{number}" for number in range(50)}
 
@@ -28,7 +29,7 @@ def ended(tmp_path: Path) -> SqliteStore:
 
 
 def test_the_file_alone_has_everything_after_it(ended: SqliteStore, tmp_path: Path) -> None:
-    ended.settle(10)
+    ended.settle(PATIENCE_S)
     assert not os.path.exists(f"{ended.path}-wal")
     assert keys_of(SqliteStore(str(shutil.copy(ended.path, tmp_path / "copy.db")))) == KEYS
 
@@ -39,13 +40,13 @@ def test_one_that_takes_too_long_leaves_everything_in_the_log(
     wal = Path(f"{ended.path}-wal").read_bytes()
     monkeypatch.setattr("bleepstore.metadata.sql.settling.threading.Timer", InterruptsAtOnce)
     with pytest.raises(ServiceUnavailable):
-        ended.settle(10)
+        ended.settle(PATIENCE_S)
     assert Path(f"{ended.path}-wal").read_bytes() == wal
     assert keys_of(ended) == KEYS
 
 
 def test_nothing_is_made_where_there_is_no_database(tmp_path: Path) -> None:
-    SqliteStore(str(tmp_path / "metadata.db")).settle(10)
+    SqliteStore(str(tmp_path / "metadata.db")).settle(PATIENCE_S)
     assert not list(tmp_path.iterdir())
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from types import ModuleType
 
@@ -71,6 +72,7 @@ def mutations() -> dict[str, Mutation]:
     }
 
 
+@cache
 def statements() -> dict[str, str]:
     """Every statement of the engine by a name."""
     found = {"LOG_CHANGE": LOG_CHANGE}
@@ -92,15 +94,23 @@ def connection(tmp_path: Path) -> Iterator[apsw.Connection]:
     opened.close()
 
 
+@pytest.fixture(scope="module")
+def planner(tmp_path_factory: pytest.TempPathFactory) -> Iterator[apsw.Connection]:
+    """A connection for the tests that change nothing."""
+    opened = connections.open_writer(made_store(tmp_path_factory.mktemp("plans")).path, "full")
+    yield opened
+    opened.close()
+
+
 def test_there_are_statements() -> None:
     assert len(mutations()) >= 20
     assert len(statements()) >= 80
 
 
 @pytest.mark.parametrize("name", sorted(statements()))
-def test_every_statement_finds_its_rows_by_an_index(connection: apsw.Connection, name: str) -> None:
+def test_every_statement_finds_its_rows_by_an_index(planner: apsw.Connection, name: str) -> None:
     """I5: nothing goes over a whole table."""
-    plan = [row[3] for row in connection.execute(f"EXPLAIN QUERY PLAN {statements()[name]}", _Any())]
+    plan = [row[3] for row in planner.execute(f"EXPLAIN QUERY PLAN {statements()[name]}", _Any())]
     for line in plan:
         scanned = re.match(r"SCAN (\w+)(?! VIRTUAL)", line)
         has_limit = "LIMIT" in statements()[name]
@@ -109,8 +119,8 @@ def test_every_statement_finds_its_rows_by_an_index(connection: apsw.Connection,
 
 
 @pytest.mark.parametrize("name", sorted(name for name in statements() if ".listing." in name or ".scans." in name))
-def test_listings_take_their_order_from_an_index(connection: apsw.Connection, name: str) -> None:
-    plan = [row[3] for row in connection.execute(f"EXPLAIN QUERY PLAN {statements()[name]}", _Any())]
+def test_listings_take_their_order_from_an_index(planner: apsw.Connection, name: str) -> None:
+    plan = [row[3] for row in planner.execute(f"EXPLAIN QUERY PLAN {statements()[name]}", _Any())]
     assert not any("TEMP B-TREE" in line for line in plan), plan
 
 

@@ -8,30 +8,50 @@ import signal
 import subprocess
 import sys
 import threading
-import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
 
 from bleepstore.domain.errors import SlowDown
-from bleepstore.metadata.sql.sqlite import SqliteStore
 from bleepstore.metadata.sql.turnstile import Turnstile
-from bleepstore.processes import lock_holders
+from tests.unit.metadata.sqlite_faults import impatient
 from tests.unit.metadata.sqlite_scenes import made_store
+from tests.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 
 ROOT = Path(__file__).parent.parent.parent.parent
 
-GREEDY = """
-import sys, time
+STOP_WITH_THE_TURN = """
+import os, signal, sys
 from bleepstore.metadata.sql.turnstile import Turnstile
-turnstile = Turnstile(sys.argv[1])
-print("ready", flush=True)
-until = time.monotonic() + float(sys.argv[2])
-while time.monotonic() < until:
-    turnstile.enter()
-    time.sleep(0.005)
-    turnstile.leave()
+Turnstile(sys.argv[1]).enter()
+os.kill(os.getpid(), signal.SIGSTOP)
 """
+
+
+@contextmanager
+def stopped_holder(path: str) -> Iterator[subprocess.Popen[bytes]]:
+    """A process that is stopped while it holds the turn. It ends when it is continued."""
+    with subprocess.Popen([sys.executable, "-c", STOP_WITH_THE_TURN, path], cwd=ROOT) as holder:
+        try:
+            assert os.WIFSTOPPED(os.waitpid(holder.pid, os.WUNTRACED)[1])
+            yield holder
+        finally:
+            holder.kill()
+
+
+def is_locked(path: str) -> bool:
+    with open(path, "rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+    return False
+
+
+def wait_for_a_waiter(path: str) -> None:
+    wait_until(lambda: is_locked(f"{path}.next"), "somebody to wait for the turn")
 
 
 def enter(turnstile: Turnstile, entered: threading.Event) -> None:
@@ -46,9 +66,10 @@ def test_only_one_holds_the_turn(tmp_path: Path) -> None:
     entered = threading.Event()
     waiting = threading.Thread(target=enter, args=(two, entered))
     waiting.start()
-    assert not entered.wait(0.1)
+    wait_for_a_waiter(path)
+    assert not entered.is_set()
     one.leave()
-    assert entered.wait(5)
+    assert entered.wait(PATIENCE_S)
     waiting.join()
     two.close()
     one.close()
@@ -56,92 +77,62 @@ def test_only_one_holds_the_turn(tmp_path: Path) -> None:
 
 def test_a_turn_ends_with_its_process(tmp_path: Path) -> None:
     path = str(tmp_path / "db")
-    holder = subprocess.Popen(
-        [sys.executable, "-c", "import sys, time\nfrom bleepstore.metadata.sql.turnstile import Turnstile\n"
-         "Turnstile(sys.argv[1]).enter()\nprint('held', flush=True)\ntime.sleep(60)", path],
-        cwd=ROOT, stdout=subprocess.PIPE,
-    )  # fmt: skip
-    assert holder.stdout is not None
-    assert holder.stdout.readline() == b"held\n"
-    mine = Turnstile(path)
-    got = threading.Event()
+    mine, got = Turnstile(path), threading.Event()
     waiting = threading.Thread(target=enter, args=(mine, got))
-    waiting.start()
-    assert not got.wait(0.1)
-    holder.kill()
-    assert got.wait(5)
-    holder.communicate()
+    with stopped_holder(path):
+        waiting.start()
+        wait_for_a_waiter(path)
+        assert not got.is_set()
+    assert got.wait(PATIENCE_S)
     waiting.join()
     mine.close()
 
 
-def test_nobody_waits_for_more_than_a_turn_of_each_other_process(tmp_path: Path) -> None:
+def test_nobody_has_two_turns_in_a_row_while_another_one_waits(tmp_path: Path) -> None:
     """With one lock alone, whoever leaves wins it again, and a waiter may stand for hundreds of turns."""
     path = str(tmp_path / "db")
-    greedy = [
-        subprocess.Popen([sys.executable, "-c", GREEDY, path, "2"], cwd=ROOT, stdout=subprocess.PIPE) for _ in range(3)
-    ]
-    for process in greedy:
-        assert process.stdout is not None
-        process.stdout.readline()
-    turnstile, waits_s = Turnstile(path), []
-    for _ in range(30):
-        begin = time.monotonic()
-        turnstile.enter()
-        waits_s.append(time.monotonic() - begin)
+
+    def take_a_turn(turnstile: Turnstile, entered: threading.Event) -> None:
+        enter(turnstile, entered)
         turnstile.leave()
-    for process in greedy:
-        process.communicate()
-    turnstile.close()
-    # Three turns of 5 ms; the rest is for a machine that has other things to do.
-    assert sorted(waits_s)[len(waits_s) // 2] < 0.06
-    assert max(waits_s) < 0.5
+
+    with closing(Turnstile(path)) as greedy, closing(Turnstile(path)) as other:
+        greedy.enter()
+        for _ in range(10):
+            entered = threading.Event()
+            waiting = threading.Thread(target=take_a_turn, args=(other, entered))
+            waiting.start()
+            wait_for_a_waiter(path)
+            greedy.leave()
+            greedy.enter()
+            assert entered.is_set()
+            waiting.join()
 
 
 def test_the_locks_are_not_inherited_by_programs_that_are_started(tmp_path: Path) -> None:
     turnstile = Turnstile(str(tmp_path / "db"))
     turnstile.enter()
-    child = subprocess.Popen(["sleep", "5"], close_fds=False)
-    turnstile.close()
-    lock = os.open(tmp_path / "db.turn", os.O_RDWR)
-    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    os.close(lock)
-    child.kill()
-    child.wait()
+    command = [sys.executable, "-c", "import sys; print(flush=True); sys.stdin.read()"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, close_fds=False) as child:
+        assert child.stdout is not None
+        child.stdout.readline()
+        turnstile.is_held = False  # close without unlocking, as the end of a process does
+        turnstile.close()
+        assert not is_locked(str(tmp_path / "db.turn"))
 
 
-def test_a_stopped_process_that_holds_the_turn_is_named_and_writes_are_refused_in_time(tmp_path: Path) -> None:
-    made_store(tmp_path)
-    path = str(tmp_path / "metadata.db")
-    holder = subprocess.Popen([sys.executable, "-c", GREEDY, path, "60"], cwd=ROOT, stdout=subprocess.PIPE)
-    store = SqliteStore(path, wait_max_s=1.2)
+def test_a_stopped_process_that_holds_the_turn_is_named_and_writes_are_refused(tmp_path: Path) -> None:
+    store = made_store(tmp_path)
     store.open()
-    try:
-        assert holder.stdout is not None
-        holder.stdout.readline()
-        stop_with_the_turn(holder, path)
-        with pytest.raises(SlowDown):
-            store.put_note("a", "b", None)
-        for detail in (store.check().detail, store.trouble()):
+    with closing(store), stopped_holder(store.path) as holder:
+        with impatient(store, 0.2):
+            with takes_at_least(0.2), pytest.raises(SlowDown):
+                store.put_note("a", "b", None)
+            wait_until(lambda: store.check().detail and store.trouble(), "the writer to report its wait")
+            details = store.check().detail, store.trouble()
+        for detail in details:
             assert f"held by process {holder.pid} (" in detail
             assert f"which is stopped: continue it (kill -CONT {holder.pid}) or end it" in detail
         os.kill(holder.pid, signal.SIGCONT)
         assert store.put_note("a", "b", None)
-        assert store.trouble() == ""
-    finally:
-        holder.kill()
-        holder.communicate()
-        store.close()
-
-
-def stop_with_the_turn(holder: subprocess.Popen[bytes], path: str) -> None:
-    """It holds the turn nearly always: stop it until it does."""
-    inode = os.stat(f"{path}.turn").st_ino
-    for _ in range(100):
-        os.kill(holder.pid, signal.SIGSTOP)
-        time.sleep(0.01)
-        if lock_holders(inode) == [holder.pid]:
-            return
-        os.kill(holder.pid, signal.SIGCONT)
-        time.sleep(0.003)
-    raise AssertionError("it never held the turn")
+        assert eventually(lambda: store.trouble() == "")

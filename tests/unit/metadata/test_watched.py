@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Callable
+from types import SimpleNamespace
 
 import pytest
 
 from bleepstore import runtime
 from bleepstore.metadata import watched
 from bleepstore.metadata.watched import UNKNOWN, Watched
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually
 
 
 def test_a_change_is_acknowledged_when_no_process_trusts_the_old_number(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -50,18 +50,18 @@ def test_without_an_answer_the_number_is_soon_unknown(monkeypatch: pytest.Monkey
 
 def test_a_stop_waits_for_the_read_under_way(monkeypatch: pytest.MonkeyPatch) -> None:
     """The store closes its connections next, and would miss the one that this read uses."""
-    monkeypatch.setattr(watched, "STOP_MAX_S", 60)
+    monkeypatch.setattr(watched, "STOP_MAX_S", PATIENCE_S)
     has_begun, may_end, happened = threading.Event(), threading.Event(), list[str]()
 
     def read() -> int:
         has_begun.set()
-        may_end.wait(60)
+        may_end.wait(PATIENCE_S)
         happened.append("read")
         return 7
 
     number = Watched(read)
     number.value()
-    assert has_begun.wait(60)
+    assert has_begun.wait(PATIENCE_S)
     threading.Timer(0.1, may_end.set).start()
     number.stop()
     happened.append("stopped")
@@ -75,13 +75,13 @@ def test_a_stop_gives_up_on_a_read_that_hangs(monkeypatch: pytest.MonkeyPatch) -
 
     def read() -> int:
         has_begun.set()
-        may_end.wait(60)
+        may_end.wait(PATIENCE_S)
         has_ended.set()
         return 7
 
     number = Watched(read)
     number.value()
-    assert has_begun.wait(60)
+    assert has_begun.wait(PATIENCE_S)
     number.stop()
     assert not has_ended.is_set()
     may_end.set()
@@ -105,7 +105,10 @@ def test_nobody_reads_while_nobody_asks(monkeypatch: pytest.MonkeyPatch) -> None
     assert len(started) == 2
 
 
-def test_a_change_that_did_not_happen_waits_for_nobody() -> None:
-    began_s = time.monotonic()
+def test_a_change_that_did_not_happen_waits_for_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
+    sleeps: list[float] = []
+    monkeypatch.setattr(watched, "runtime", SimpleNamespace(sleep=sleeps.append))
     assert not Watched(lambda: 1).change(lambda: False)
-    assert time.monotonic() - began_s < watched.LIFETIME_S
+    assert sleeps == []
+    assert Watched(lambda: 1).change(lambda: True)
+    assert sleeps == [watched.LIFETIME_S]

@@ -53,15 +53,12 @@ def test_names_do_not_count_for_each_other() -> None:
 
 def test_processes_that_are_forked_later_count_together() -> None:
     rate = Rate(100, 60.0)
-    children = []
-    for _ in range(2):
+    for _ in range(2):  # one after the other, because two additions at one instant may count as one
         pid = os.fork()
         if pid == 0:
             os._exit(taken(rate, "ann", 9.0, 30))
-        children.append(pid)
-    counts = [os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) for pid in children]
-    assert counts == [30, 30]
-    assert 40 <= taken(rate, "ann", 9.0, 100) <= 45  # two additions at one instant may count as one
+        assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 30
+    assert taken(rate, "ann", 9.0, 100) == 40
 
 
 def test_more_names_than_slots_evict_those_that_were_quiet_for_longest(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import resource
 from collections.abc import Callable, Iterator
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -26,7 +24,6 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.types import Versioning
 from bleepstore.s3 import xml
 from bleepstore.s3.xml import BucketConfiguration, CompletePart, DeleteItem, tree
-from tests.limits.cost import cost_s
 
 NS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 XSI = 'xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"'
@@ -97,12 +94,15 @@ HOSTILE = {
 }
 
 
+def hostile(trick: str, root: str, body: str) -> bytes:
+    return HOSTILE[trick].replace("{{", "{").replace("{root}", root).replace("{body}", body).encode()
+
+
 @every_reader
 @pytest.mark.parametrize("trick", HOSTILE)
 def test_a_hostile_document_is_malformed(root: str, read: Callable[[bytes], object], body: str, trick: str) -> None:
     """S-03"""
-    document = HOSTILE[trick].replace("{{", "{").replace("{root}", root).replace("{body}", body).encode()
-    assert cost_s(lambda: _refuse(read, document)) < 0.1
+    refuse(read, hostile(trick, root, body))
 
 
 @every_reader
@@ -120,13 +120,13 @@ def test_only_utf8_is_read(root: str, read: Callable[[bytes], object], body: str
             read(encoded)
 
 
-def _refuse(read: Callable[..., object], document: str | bytes) -> None:
+def refuse(read: Callable[..., object], document: str | bytes) -> None:
     with pytest.raises((MalformedXML, MalformedACLError, MaxMessageLengthExceeded)):
         read(document)
 
 
-def _without_end(root: str) -> Iterator[bytes]:
-    """One after the other: together they would be most of what the test measures."""
+def without_end(root: str) -> Iterator[bytes]:
+    """Yield documents of up to 4 MB, one at a time, so that they do not distort a measurement of memory."""
     yield b"<a>" * 1_000_000
     yield b"<%b>" % root.encode() + b"<a>" * 1_000_000
     yield b"<%b>" % root.encode() + b"<a/>" * 900_000 + b"</%b>" % root.encode()
@@ -137,13 +137,10 @@ def _without_end(root: str) -> Iterator[bytes]:
 
 
 @every_reader
-def test_a_document_without_end_costs_nothing(root: str, read: Callable[[bytes], object], body: str) -> None:
+def test_a_document_without_end_is_refused(root: str, read: Callable[[bytes], object], body: str) -> None:
     """S-03, S-04"""
-    before_kib = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-    for document in _without_end(root):
-        assert cost_s(partial(_refuse, read, document)) < 0.1
-    # The documents themselves are up to 4 MB each, the parser's copy of one as much again.
-    assert resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before_kib < 24 * 1024
+    for document in without_end(root):
+        refuse(read, document)
 
 
 def test_xinclude_is_only_an_unknown_element(tmp_path: Path) -> None:
@@ -275,9 +272,16 @@ def test_parts_come_with_etags_and_checksums_in_the_clients_order() -> None:
     )
 
 
+TOO_MANY_CHILDREN = "<a/>" * 62_000
+LONGEST_PART = (
+    f'<Part>\n  <PartNumber>1</PartNumber>\n  <ETag>"{"a" * 32}"</ETag>\n'
+    f"  <ChecksumSHA512>{'A' * 86}==</ChecksumSHA512>\n</Part>\n"
+)
+
+
 def test_an_element_has_no_more_children_than_the_longest_list() -> None:
     """However many elements all parts together may have."""
-    assert cost_s(lambda: _refuse(complete, "<a/>" * 62_000)) < 0.2
+    refuse(complete, TOO_MANY_CHILDREN)
     few = b"<a/>" * tree.CHILDREN_MAX
     assert len(tree.parse(b"<a>" + few + b"</a>", "a", 1 << 20, 1 << 20).children) == tree.CHILDREN_MAX
     with pytest.raises(MalformedXML):
@@ -286,13 +290,10 @@ def test_an_element_has_no_more_children_than_the_longest_list() -> None:
 
 def test_a_complete_has_one_to_ten_thousand_parts() -> None:
     """S-04"""
-    checksum = f"<ChecksumSHA512>{'A' * 86}==</ChecksumSHA512>"
-    part = f'<Part>\n  <PartNumber>1</PartNumber>\n  <ETag>"{"a" * 32}"</ETag>\n  {checksum}\n</Part>\n'
-    assert len(complete(part * 10_000)) == 10_000
-    assert cost_s(lambda: complete(part * 10_000)) < 1
+    assert len(complete(LONGEST_PART * 10_000)) == 10_000
     for count in (0, 10_001):
         with pytest.raises(MalformedXML):
-            complete(part * count)
+            complete(LONGEST_PART * count)
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,6 @@ from bleepstore.domain.types import (
 )
 from bleepstore.s3 import xml
 from bleepstore.s3.xml.text import TOGETHER_MAX_BYTES, escape, key_text, key_texts, url_encoded
-from tests.limits.cost import cost_s
 
 NOON_MS = 1_771_761_600_000
 ETAG = "9b2cf535f27731c974343645a3985328"
@@ -373,13 +372,6 @@ def test_a_page_of_long_names_is_written_as_any_other(encode: bool) -> None:
     texts = [str(number) + "&<ä\x01 " * number for number in range(300)]
     assert sum(map(len, texts)) > TOGETHER_MAX_BYTES
     assert list(key_texts(texts, encode)) == [key_text(text, encode) for text in texts]
-
-
-@pytest.mark.parametrize("encode", [False, True])
-def test_a_thousand_entries_take_a_few_milliseconds(encode: bool) -> None:
-    page = Page(tuple(version(f"some folder/key&{number:06d}") for number in range(1000)))
-    query = ListQuery("b")
-    assert cost_s(lambda: xml.list_objects_result(query, page, marker="", directory=PEOPLE, encode=encode)) < 0.03
 
 
 # -- Results of uploads, copies and deletions

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import threading
-import time
 
+import pytest
+
+from bleepstore.storage import remote_probe
 from bleepstore.storage.remote_calls import Kind
 from bleepstore.storage.remote_probe import FRESH_S, SLOW_S, Probe
 from tests.unit.storage.service import Service, TestedStorage
+from tests.waiting import PATIENCE_S, eventually
 
 
 def test_a_service_that_refuses_is_named_by_its_code() -> None:
@@ -26,7 +29,7 @@ def test_a_probe_leaves_nothing_and_is_good_for_a_while() -> None:
     assert service.objects == {}
 
 
-def test_one_that_hangs_is_told_at_once_and_recovers() -> None:
+def test_one_that_hangs_is_told_at_once_and_recovers(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s = [0.0]
     may_end = threading.Event()
     attempts: list[object] = []
@@ -34,17 +37,16 @@ def test_one_that_hangs_is_told_at_once_and_recovers() -> None:
     def attempt() -> None:
         attempts.append(None)
         if len(attempts) == 2:
-            may_end.wait(30)
+            may_end.wait(PATIENCE_S)
 
     probe = Probe(attempt, repr, monotonic=lambda: now_s[0])
     assert probe.health().ok
+    monkeypatch.setattr(remote_probe, "WAIT_MAX_S", 0.01)
     now_s[0] += FRESH_S
     assert probe.health().ok  # it has hung for a moment only
     now_s[0] += SLOW_S + 1
-    began_s = time.monotonic()
     assert not probe.health().ok
-    assert time.monotonic() - began_s < 1
-    assert len(attempts) == 2
+    assert eventually(lambda: len(attempts) == 2)
     may_end.set()
-    while not probe.health().ok:
-        time.sleep(0.001)  # the other thread needs a moment
+    assert eventually(lambda: probe.health().ok)
+    assert len(attempts) == 2

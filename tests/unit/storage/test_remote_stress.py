@@ -5,7 +5,6 @@ Parts are small here, so that there are many of them.
 
 from __future__ import annotations
 
-import os
 import random
 import threading
 
@@ -20,12 +19,12 @@ from tests.contract.storage_contract import read_all
 from tests.process_tree import open_files
 from tests.unit.storage import service as service_module
 from tests.unit.storage.service import Service, TestedStorage
+from tests.waiting import PATIENCE_S
 
 PART_BYTES = 40_000
 CAPACITY_BYTES = 45_000
 WRITERS = 8
-BLOBS = 150  # of each writer
-PATTERN = os.urandom(1_000_003)
+PATTERN = random.Random(0).randbytes(1_000_003)
 
 
 @pytest.fixture(autouse=True)
@@ -55,9 +54,10 @@ class FlakyService(Service):
             super().step(op)
 
 
+@pytest.mark.parametrize("blobs", [30, pytest.param(150, marks=pytest.mark.full)])  # of each writer
 @pytest.mark.parametrize("flights_max", [1, 2])
-def test_what_is_acknowledged_is_right_and_nothing_is_kept(flights_max: int) -> None:
-    service, memory = FlakyService(flights_max), PartMemory(3 * CAPACITY_BYTES, wait_max_s=20)
+def test_what_is_acknowledged_is_right_and_nothing_is_kept(flights_max: int, blobs: int) -> None:
+    service, memory = FlakyService(flights_max), PartMemory(3 * CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     open_before = open_files()
     acknowledged: list[tuple[BlobRef, int, int]] = []
@@ -65,7 +65,7 @@ def test_what_is_acknowledged_is_right_and_nothing_is_kept(flights_max: int) -> 
 
     def write_on(number: int) -> None:
         dice = random.Random(number)
-        for _ in range(BLOBS):
+        for _ in range(blobs):
             size_bytes = dice.choice((dice.randint(0, 2 * CAPACITY_BYTES), dice.randint(0, 12 * PART_BYTES)))
             start = dice.randrange(len(PATTERN) - size_bytes)
             hint = dice.choice((None, size_bytes, 0, 2 * size_bytes))
@@ -80,12 +80,12 @@ def test_what_is_acknowledged_is_right_and_nothing_is_kept(flights_max: int) -> 
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(120)
+        thread.join()
     assert wrong == []
     assert memory.used_bytes == 0
     assert memory._resting == {}
     assert open_files() - open_before == set()
-    assert len(acknowledged) > WRITERS * BLOBS / 2
+    assert len(acknowledged) > WRITERS * blobs / 2
     service.is_flaky = False
     for ref, start, size_bytes in acknowledged:
         assert read_all(storage.read(ref)) == PATTERN[start : start + size_bytes]

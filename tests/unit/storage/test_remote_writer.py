@@ -5,7 +5,6 @@ from __future__ import annotations
 import mmap
 import os
 import threading
-import time
 import weakref
 
 import pytest
@@ -17,6 +16,7 @@ from bleepstore.storage.remote_memory import CAPACITY_BYTES, FREE_MAX, PART_BYTE
 from bleepstore.storage.remote_writer import SPILLED_MAX
 from tests.contract.storage_contract import put, read_all
 from tests.unit.storage.service import Service, TestedStorage
+from tests.waiting import PATIENCE_S, eventually, wait_until
 
 MIB = 1 << 20
 PATTERN = os.urandom(MIB + 1)
@@ -49,9 +49,10 @@ def test_a_part_is_sent_while_the_next_one_fills() -> None:
     service = Service()
     storage = TestedStorage(service)
     may_end = threading.Event()
-    service.before_part = lambda number: may_end.wait(30)
+    service.before_part = lambda number: may_end.wait(PATIENCE_S)
     with storage.create() as writer:
-        writer.write(content_of(CAPACITY_BYTES + MIB))  # would not return if it waited for the first part
+        writer.write(content_of(CAPACITY_BYTES + MIB))
+        assert "put_part" not in service.called, "the write has waited for the first part"
         may_end.set()
         ref = writer.commit()
     assert read_all(storage.read(ref)) == content_of(CAPACITY_BYTES + MIB)
@@ -72,7 +73,6 @@ def test_a_failure_of_a_part_on_its_way_is_told_to_who_writes_or_commits() -> No
 def test_memory_that_was_given_back_is_nobodys(monkeypatch: pytest.MonkeyPatch) -> None:
     """Neither a part that has been sent nor its thread keeps it from the system."""
     made: list[weakref.ref[mmap.mmap]] = []
-    until_s = time.monotonic() + 5
 
     def remembered(size_bytes: int) -> memoryview:
         buffer = mapped(size_bytes)
@@ -81,18 +81,15 @@ def test_memory_that_was_given_back_is_nobodys(monkeypatch: pytest.MonkeyPatch) 
 
     monkeypatch.setattr(remote_memory, "mapped", remembered)
     service, memory, may_end = Service(), PartMemory(20 * CAPACITY_BYTES), threading.Event()
-    service.before_part = lambda number: may_end.wait(30)
+    service.before_part = lambda number: may_end.wait(PATIENCE_S)
     storage = TestedStorage(service, memory)
     writers = [storage.create() for _ in range(6)]
     for writer in writers:
         writer.write(content_of(CAPACITY_BYTES + MIB))
     assert memory.used_bytes == 12 * CAPACITY_BYTES  # one is being sent and one filled
     may_end.set()
-    while memory.used_bytes > 6 * CAPACITY_BYTES:
-        time.sleep(0.001)  # other threads need a moment
-    while (alive := sum(each() is not None for each in made)) > 6 + FREE_MAX and time.monotonic() < until_s:
-        time.sleep(0.001)
-    assert alive <= 6 + FREE_MAX
+    wait_until(lambda: memory.used_bytes <= 6 * CAPACITY_BYTES, "the first parts to be sent")
+    assert eventually(lambda: sum(each() is not None for each in made) <= 6 + FREE_MAX)
     for writer in writers:
         writer.discard()
     assert memory.used_bytes == 0
@@ -132,7 +129,7 @@ def test_a_blob_of_too_many_parts_is_refused() -> None:
 
 def test_writers_that_rest_make_way_and_lose_nothing() -> None:
     """Ten clients send in turns, each up to 20 MB, through memory for two parts."""
-    service, memory = Service(), PartMemory(2 * CAPACITY_BYTES, wait_max_s=30)
+    service, memory = Service(), PartMemory(2 * CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     contents = [os.urandom(100_003) * (number * 20) for number in range(1, 11)]
     writers = [storage.create(None if number % 2 else len(content)) for number, content in enumerate(contents)]
@@ -151,7 +148,7 @@ def test_writers_that_rest_make_way_and_lose_nothing() -> None:
 
 def test_one_who_rests_is_moved_out_while_another_thread_writes() -> None:
     """Owners and those who need memory meet at any moment: nothing is lost or doubled."""
-    service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=30)
+    service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     wrong: list[object] = []
 
@@ -171,14 +168,14 @@ def test_one_who_rests_is_moved_out_while_another_thread_writes() -> None:
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join(60)
+        thread.join()
     assert wrong == []
     assert memory.used_bytes == 0
 
 
 def test_who_needs_much_and_finds_no_memory_goes_through_files() -> None:
     """Nobody waits who could go on, and what was received leaves when there is memory again."""
-    service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=30)
+    service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     contents = [content_of(size_bytes) for size_bytes in (0, 1, PART_BYTES, 3 * PART_BYTES + 5)]
     with storage.create(CAPACITY_BYTES) as busy:
@@ -195,7 +192,7 @@ def test_who_needs_much_and_finds_no_memory_goes_through_files() -> None:
 @pytest.mark.parametrize("size_bytes", [5, PART_BYTES, 2 * PART_BYTES + 5])
 def test_a_disk_that_changes_bytes_of_a_part_is_noticed(size_bytes: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """R-05: the digests that the service compares are made after the part was read back."""
-    service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=30)
+    service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     with storage.create(CAPACITY_BYTES) as busy:
         busy.write(b"x")

@@ -1,0 +1,125 @@
+"""How long the engines keep a caller waiting when their database is locked, contended, killed or frozen."""
+
+from __future__ import annotations
+
+import statistics
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.metadata.kv.keyspace import Batch, Keyspace
+from bleepstore.metadata.sql.rqlite_client import ANSWER_MAX_S
+from bleepstore.metadata.sql.space import WAL_CHECKPOINT_BYTES
+from bleepstore.metadata.sql.turnstile import Turnstile
+from bleepstore.storage.remote_probe import Probe
+from tests.databases import Database, Postgres, Redis, RqliteCluster
+from tests.fault_proxy import ALWAYS, Fault, FaultProxy, hang
+from tests.limits.conftest import Figure
+from tests.servers import ROOT
+from tests.unit.metadata.sqlite_scenes import made_store
+from tests.unit.metadata.test_databases import S, keyspace_of
+from tests.unit.metadata.test_lost_answers import behind, service  # noqa: F401 - fixtures
+from tests.unit.metadata.test_rqlite_cluster import from_a_follower, read_past_a_frozen_node
+from tests.unit.metadata.test_sqlite_kill import write_until_killed
+from tests.unit.metadata.test_sqlite_locked import serve_beside_a_lock
+
+GREEDY = """
+import sys, time
+from bleepstore.metadata.sql.turnstile import Turnstile
+turnstile = Turnstile(sys.argv[1])
+print("ready", flush=True)
+while True:
+    turnstile.enter()
+    time.sleep(0.005)
+    turnstile.leave()
+"""
+
+
+def seconds(call: Callable[[], object]) -> float:
+    began_s = time.monotonic()
+    call()
+    return time.monotonic() - began_s
+
+
+def test_a_lock_on_sqlite_delays_only_writes(figure: Figure, tmp_path: Path) -> None:
+    """R-13"""
+    said = serve_beside_a_lock(tmp_path, held_s=3)
+    reads_s, stalls_s = sorted(said["reads_s"]), sorted(said["stalls_s"])
+    figure("SQLite locked for 3 s: reads served", len(reads_s), "reads", at_least=51)
+    figure("SQLite locked for 3 s: p99 of reads", reads_s[int(len(reads_s) * 0.99)] * 1_000, "ms", at_most=100)
+    figure("SQLite locked for 3 s: third longest stall of the worker", stalls_s[-3] * 1_000, "ms", at_most=50)
+    figure("SQLite locked for 3 s: longest stall of the worker", stalls_s[-1] * 1_000, "ms", at_most=500)
+    figure("SQLite locked for 3 s: end of the waiting writes after the release", said["writes_s"], "s", at_most=1)
+
+
+def test_a_writer_waits_for_one_turn_of_each_other_process(figure: Figure, tmp_path: Path) -> None:
+    """Three other processes take turns of 5 ms without a break."""
+    path, waits_s = str(tmp_path / "db"), []
+    with ExitStack() as stack:
+        for _ in range(3):
+            command = [sys.executable, "-c", GREEDY, path]
+            greedy = stack.enter_context(subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE))
+            stack.callback(greedy.kill)
+            assert greedy.stdout is not None
+            greedy.stdout.readline()
+        turnstile = stack.enter_context(closing(Turnstile(path)))
+        for _ in range(30):
+            waits_s.append(seconds(turnstile.enter))
+            turnstile.leave()
+            time.sleep(0.005)  # so that the others are in line again
+    figure("median wait for SQLite's write turn beside 3 busy workers", statistics.median(waits_s), "s", at_most=0.06)
+    figure("longest wait for SQLite's write turn beside 3 busy workers", max(waits_s), "s", at_most=0.5)
+
+
+def test_sqlite_opens_soon_after_a_kill(figure: Figure, tmp_path: Path) -> None:
+    """R-02"""
+    with closing(made_store(tmp_path)) as store:
+        write_until_killed(store.path, 0, 4_000, WAL_CHECKPOINT_BYTES)
+        figure(
+            "opening SQLite after its writers were killed", seconds(store.migrate) + seconds(store.open), "s", at_most=1
+        )
+
+
+@pytest.mark.parametrize("kind", [Redis, Postgres])
+def test_a_database_that_is_frozen_or_away_is_reported_soon(
+    figure: Figure, kind: type[Database], tmp_path: Path
+) -> None:
+    with kind.running(tmp_path) as server, closing(keyspace_of(server)) as keyspace:
+        keyspace.prepare()
+        assert keyspace.check().ok
+        with server.frozen():
+            figure(f"health check while {kind.__name__} is frozen", seconds(keyspace.check), "s", at_most=5)
+        server.kill9()
+        with pytest.raises(MetadataUnavailable):
+            keyspace.get(S, b"a")
+        refuse = partial(pytest.raises, MetadataUnavailable, keyspace.commit, S, Batch({}, {b"a": b"2"}))
+        took_s = seconds(refuse) + seconds(keyspace.check)
+        figure(f"refusing a write and a health check while {kind.__name__} is down", took_s, "s", at_most=2)
+
+
+def test_a_frozen_node_of_rqlite_delays_one_read(figure: Figure, tmp_path: Path) -> None:
+    with RqliteCluster.running(tmp_path) as cluster:
+        took_s = seconds(partial(read_past_a_frozen_node, cluster, from_a_follower(cluster)))
+    figure("ten reads while the nearest node of rqlite is frozen", took_s, "s", at_most=ANSWER_MAX_S)
+
+
+def test_a_metadata_service_that_hangs_is_reported_soon(figure: Figure, behind: tuple[Keyspace, FaultProxy]) -> None:  # noqa: F811
+    """Other requests wait for five seconds or more."""
+    keyspace, proxy = behind
+    proxy.add(Fault(hang, times=ALWAYS))
+    figure(f"health check while {keyspace.name} hangs", seconds(keyspace.check), "s", at_most=4)
+
+
+def test_a_storage_service_that_hangs_is_reported_soon(figure: Figure) -> None:
+    may_end = threading.Event()
+    took_s = seconds(Probe(may_end.wait, repr).health)
+    may_end.set()
+    figure("health check while a storage service hangs", took_s, "s", at_most=1)

@@ -1,0 +1,105 @@
+"""What it costs to read the longest and most hostile input, and to write a listing. Each figure is of the worst case."""
+
+from __future__ import annotations
+
+import itertools
+import subprocess
+import sys
+from functools import partial
+
+from bleepstore.domain.ranges import parse_range
+from bleepstore.domain.types import ListQuery, Page
+from bleepstore.s3 import xml
+from tests.limits.conftest import Figure
+from tests.limits.cost import cost_s
+from tests.servers import ROOT
+from tests.unit.auth import test_header_refusals as signing
+from tests.unit.auth.examples import authenticate
+from tests.unit.auth.test_chunked import tiny_chunks
+from tests.unit.domain import test_conditions as conditions, test_policy as policies
+from tests.unit.domain.test_ranges import LONG_RANGES
+from tests.unit.s3 import test_xml_read as documents
+from tests.unit.s3.test_headers import read_long_headers
+from tests.unit.s3.test_xml_write import PEOPLE, version
+from tests.unit.test_config_buckets import refuse_far_too_many
+
+# In a process of its own, because the peak of this one is that of earlier benchmarks.
+PEAK_GROWTH_KIB = """
+from pathlib import Path
+from tests.unit.s3.test_xml_read import READERS, refuse, without_end
+def peak_kib():
+    return int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0])
+before_kib = peak_kib()
+for root, read, _ in READERS:
+    for document in without_end(root):
+        refuse(read, document)
+print(peak_kib() - before_kib)
+"""
+
+
+def test_long_headers(figure: Figure) -> None:
+    """S-23, S-29"""
+    worst_s = max(cost_s(partial(signing.refusal, signing.signed_but_for(*pair))) for pair in signing.HOSTILE)
+    figure("CPU to refuse a signature with a 64 KiB header", worst_s, "s", at_most=0.05)
+    many = [*signing.signed(), *signing.many_headers()]
+    took_s = cost_s(partial(authenticate, "GET", "/key", many))
+    figure("CPU to check a signature among 20,000 headers", took_s, "s", at_most=0.1)
+    worst_s = max(cost_s(partial(parse_range, header, 10)) for header in LONG_RANGES)
+    figure("CPU to read a 64 KiB Range header", worst_s, "s", at_most=0.05)
+    worst_s = max(
+        cost_s(partial(conditions.read, **{name: header}))
+        for name in ("if_match", "if_none_match", "if_modified_since", "if_unmodified_since")
+        for header in conditions.LONG_CONDITIONS
+    )
+    figure("CPU to read a 64 KiB conditional header", worst_s, "s", at_most=0.05)
+    figure("CPU for 40 readings of 64 KiB upload headers", cost_s(read_long_headers), "s", at_most=1)
+
+
+def test_tiny_chunks_cost_in_proportion(figure: Figure) -> None:
+    for feed_bytes, how in ((1, "byte by byte"), (1 << 20, "all at once")):
+        few_s, many_s = (cost_s(partial(tiny_chunks, count, feed_bytes), rounds=3) for count in (2_000, 20_000))
+        figure(f"CPU for ten times as many tiny chunks, sent {how}", many_s / max(few_s, 0.002), "times", at_most=20)
+
+
+def test_hostile_documents(figure: Figure) -> None:
+    """S-03, S-04"""
+    worst_s = max(
+        cost_s(partial(documents.refuse, read, documents.hostile(trick, root, body)))
+        for root, read, body in documents.READERS
+        for trick in documents.HOSTILE
+    )
+    figure("CPU to refuse a hostile XML document", worst_s, "s", at_most=0.1)
+    worst_s = max(
+        cost_s(partial(documents.refuse, read, document))
+        for root, read, _ in documents.READERS
+        for document in documents.without_end(root)
+    )
+    figure("CPU to refuse an XML document of up to 4 MB", worst_s, "s", at_most=0.1)
+    # The documents themselves are up to 4 MB each, and the parser's copy of one is as much again.
+    growth_kib = int(subprocess.check_output([sys.executable, "-c", PEAK_GROWTH_KIB], cwd=ROOT))
+    figure("memory to refuse XML documents of up to 4 MB", growth_kib / 1024, "MiB", at_most=24)
+    took_s = cost_s(partial(documents.refuse, documents.complete, documents.TOO_MANY_CHILDREN))
+    figure("CPU to refuse a list of parts with 62,000 elements", took_s, "s", at_most=0.2)
+
+
+def test_the_longest_lists(figure: Figure) -> None:
+    """S-04"""
+    took_s = cost_s(partial(documents.complete, documents.LONGEST_PART * 10_000))
+    figure("CPU to read a list of 10,000 parts", took_s, "s", at_most=1)
+    page = Page(tuple(version(f"some folder/key&{number:06d}") for number in range(1000)))
+    write = partial(xml.list_objects_result, ListQuery("b"), page, marker="", directory=PEOPLE)
+    worst_s = max(cost_s(partial(write, encode=encode)) for encode in (False, True))
+    figure("CPU to write a listing of 1,000 keys", worst_s, "s", at_most=0.03)
+    # Comparing each name with all others would take half a minute.
+    figure("CPU to refuse 100,000 default buckets", cost_s(refuse_far_too_many, rounds=1), "s", at_most=5)
+
+
+def test_the_longest_policies(figure: Figure) -> None:
+    """R-35: with regular expressions, some of them would take seconds."""
+    blanks = itertools.count()
+
+    def ask(text: str) -> None:
+        policies.verdict_on_a_long_request(text + " " * next(blanks))  # a new text is not in the cache
+
+    worst_s = max(cost_s(partial(ask, policies.costly_policy(changes))) for changes in policies.COSTLY)
+    figure("CPU to read and evaluate the longest bucket policy", worst_s, "s", at_most=0.2)
