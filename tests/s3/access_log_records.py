@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Callable
 from typing import Any
+
+from tests.waiting import PATIENCE_S, attempts
 
 FIELDS = (
     "bucket_owner", "bucket", "time", "remote_ip", "requester", "request_id", "operation", "key", "request_uri",
@@ -13,7 +14,6 @@ FIELDS = (
     "version_id", "host_id", "signature_version", "cipher_suite", "authentication_type", "host_header", "tls_version",
     "access_point_arn", "acl_required", "source_region",
 )  # fmt: skip
-DELIVERY_TIMEOUT_S = 20.0
 
 _FIELD = re.compile(r'\[([^\]]*)\]|"([^"]*)"|([^ "\[\]]+)')
 
@@ -36,13 +36,11 @@ def delivered(s3: Any, target: str, prefix: str = "") -> list[Record]:
 
 
 def wait_for(
-    s3: Any, target: str, prefix: str, is_enough: Callable[[list[Record]], bool], timeout_s: float = DELIVERY_TIMEOUT_S
+    s3: Any, target: str, prefix: str, is_enough: Callable[[list[Record]], bool], timeout_s: float = PATIENCE_S
 ) -> list[Record]:
     """The delivered records, as soon as they are enough."""
-    until_s = time.monotonic() + timeout_s
-    while True:
+    for _ in attempts(timeout_s, pause_s=0.1):
         records = delivered(s3, target, prefix)
         if is_enough(records):
             return records
-        assert time.monotonic() < until_s, f"only {len(records)} records: {[each['operation'] for each in records]}"
-        time.sleep(0.1)  # the other side of a process boundary: there is no clock to pass
+    raise AssertionError(f"only {len(records)} records: {[each['operation'] for each in records]}")

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import itertools
 import secrets
 from typing import Any
 
 from botocore.exceptions import ClientError
 
+run_prefix = ""  # set by endpoint.py while the tests run against somebody's store
+_numbers = itertools.count()
+
 
 def fresh_name(what: str = "test") -> str:
+    if run_prefix:
+        return f"{run_prefix}{what}-{next(_numbers):04}"
     return f"{what}-{secrets.token_hex(8)}"
 
 

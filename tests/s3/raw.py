@@ -12,12 +12,14 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
+from tests.waiting import PATIENCE_S
+
 NAMESPACE = "{http://s3.amazonaws.com/doc/2006-03-01/}"
-TIMEOUT_S = 20.0
+TIMEOUT_S = PATIENCE_S
 
 
 class Place(Protocol):
-    """A running server and the keys to it."""
+    """A running server and the keys to it. An `Endpoint` has a URL and a region instead of host and port."""
 
     host: str
     port: int
@@ -64,7 +66,7 @@ def request(
     sent = {"x-amz-content-sha256": hashlib.sha256(body).hexdigest(), **(headers or {})}
     if not is_anonymous:
         sent = signed(place, method, target, sent, keys=keys)
-    connection = http.client.HTTPConnection(place.host, place.port, timeout=TIMEOUT_S)
+    connection = connect(place)
     try:
         connection.request(method, target, body or None, sent)
         answer = connection.getresponse()
@@ -73,13 +75,32 @@ def request(
         connection.close()
 
 
+def announce(place: Place, method: str, target: str, size_bytes: int, **options: Any) -> Reply:
+    """Send only the head of a request whose body is too long. Sending the body would race with the server's close."""
+    return request(place, method, target, headers={"Content-Length": str(size_bytes)}, **options)
+
+
 def signed(
     place: Place, method: str, target: str, headers: dict[str, str], *, keys: tuple[str, str] | None = None
 ) -> dict[str, str]:
     """The headers with a signature by `keys`; they must hold x-amz-content-sha256."""
-    request = AWSRequest(method, f"http://{place.host}:{place.port}{target}", headers)
-    _Signer(Credentials(*(keys or (place.access_key, place.secret_key))), "s3", "us-east-1").add_auth(request)
+    request = AWSRequest(method, f"{_origin(place)}{target}", headers)
+    _Signer(Credentials(*(keys or (place.access_key, place.secret_key))), "s3", region_of(place)).add_auth(request)
     return dict(request.headers.items())
+
+
+def connect(place: Place) -> http.client.HTTPConnection:
+    scheme, _, address = _origin(place).partition("://")
+    kind = http.client.HTTPSConnection if scheme == "https" else http.client.HTTPConnection
+    return kind(address, timeout=TIMEOUT_S)
+
+
+def region_of(place: Place) -> str:
+    return getattr(place, "region", "us-east-1")
+
+
+def _origin(place: Any) -> str:
+    return str(place.endpoint) if hasattr(place, "region") else f"http://{place.host}:{place.port}"
 
 
 class _Signer(S3SigV4Auth):  # type: ignore[misc]

@@ -21,6 +21,7 @@ from tests.s3.access_log_records import Record, wait_for
 from tests.s3.naming import fresh_name, refusal
 from tests.server.certificates import self_signed
 from tests.servers import RunningServer, boto_client
+from tests.waiting import PATIENCE_S
 
 ROOT_ID = canonical_id("root")
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
@@ -269,8 +270,11 @@ def test_presigned_anonymous_and_refused_requests_are_told_apart(
     switch_on(s3, source, target)
     signer = server.client(signature_version="s3v4")
     url = signer.generate_presigned_url("get_object", {"Bucket": source, "Key": "open"})
-    assert urllib.request.urlopen(url, timeout=10).read() == b"open"
-    assert urllib.request.urlopen(url.replace("X-Amz-Signature", "X%2DAmz-Signature"), timeout=10).read() == b"open"
+    assert urllib.request.urlopen(url, timeout=PATIENCE_S).read() == b"open"
+    assert (
+        urllib.request.urlopen(url.replace("X-Amz-Signature", "X%2DAmz-Signature"), timeout=PATIENCE_S).read()
+        == b"open"
+    )
     assert raw.request(server, "GET", f"/{source}/open", is_anonymous=True).status == 200
     assert raw.request(server, "GET", f"/{source}/closed", is_anonymous=True).status == 403
     assert raw.request(server, "GET", f"/{source}/open", keys=(server.access_key, "wrong")).status == 403
@@ -392,14 +396,16 @@ def test_a_copy_has_a_record_in_the_log_of_its_source_too(s3: Any, source: str, 
         "NoSuchKey",
     )
     read = wait_for(s3, target, "source/", lambda records: len(records) >= 2)
-    assert [(each["operation"], each["key"], each["status"], each["object_size"]) for each in read] == [
-        ("REST.COPY.OBJECT_GET", "k", "200", "5"),
+    # The two records may be in different log objects, whose names have a random part.
+    assert sorted((each["operation"], each["key"], each["status"], each["object_size"]) for each in read) == [
         ("REST.COPY.OBJECT_GET", "absent", "404", "-"),
+        ("REST.COPY.OBJECT_GET", "k", "200", "5"),
     ]
     written = wait_for(s3, target, "elsewhere/", lambda records: len(records) >= 2)
     assert {(each["operation"], each["key"]) for each in written} == {("REST.COPY.OBJECT", "copy")}
 
 
+@pytest.mark.full
 def test_expired_objects_have_a_record(tmp_path: Any) -> None:
     environ = {"BLEEPSTORE_LIFECYCLE_DAY_SECONDS": "1"}
     server = RunningServer(tmp_path / "data", environ=environ, module="tests.s3.access_logs_often")
@@ -410,7 +416,7 @@ def test_expired_objects_have_a_record(tmp_path: Any) -> None:
         switch_on(s3, source, target)
         rule = {"ID": "r", "Status": "Enabled", "Filter": {"Prefix": "old/"}, "Expiration": {"Days": 1}}
         s3.put_bucket_lifecycle_configuration(Bucket=source, LifecycleConfiguration={"Rules": [rule]})
-        records = wait_for(s3, target, "", lambda records: "S3.EXPIRE.OBJECT" in operations(records), 60)
+        records = wait_for(s3, target, "", lambda records: "S3.EXPIRE.OBJECT" in operations(records))
         expired = of_operation(records, "S3.EXPIRE.OBJECT")
         assert (expired["key"], expired["requester"], expired["remote_ip"]) == ("old/k", "AmazonS3", "-")
     finally:
@@ -437,7 +443,7 @@ def test_tls_and_visits_of_websites_are_recorded(tmp_path: Any) -> None:
         s3.get_bucket_versioning(Bucket=source)
         context = ssl.create_default_context()
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        visitor = http.client.HTTPSConnection(server.host, server.port, timeout=10, context=context)
+        visitor = http.client.HTTPSConnection(server.host, server.port, timeout=PATIENCE_S, context=context)
         visitor.request("GET", "/", headers={"Host": f"{source}.web.test"})
         assert visitor.getresponse().read() == b"page"
         visitor.close()

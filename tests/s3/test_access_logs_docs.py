@@ -6,6 +6,8 @@ import re
 import shlex
 from pathlib import Path
 
+import pytest
+
 from tests.clients.drivers import AwsCli
 from tests.s3.access_log_records import parse, wait_for
 from tests.servers import ROOT, RunningServer
@@ -13,6 +15,7 @@ from tests.servers import ROOT, RunningServer
 PAGE = (ROOT / "docs/access-logs.md").read_text()
 
 
+@pytest.mark.full
 def test_the_commands_of_the_manual_deliver_a_log(tmp_path: Path) -> None:
     server = RunningServer(tmp_path / "data", module="tests.s3.access_logs_often")
     try:

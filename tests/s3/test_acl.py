@@ -9,6 +9,7 @@ import pytest
 
 from tests.s3 import raw
 from tests.s3.conftest import Crowd, Person
+from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
 
 pytestmark = pytest.mark.any_storage
@@ -52,6 +53,7 @@ def theirs(crowd: Crowd) -> str:
 # -- reading -----------------------------------------------------------------------------------------------------
 
 
+@own_server_only
 def test_a_new_bucket_is_its_owners_alone(crowd: Crowd) -> None:
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)

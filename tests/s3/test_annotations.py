@@ -7,40 +7,17 @@ import hashlib
 import json
 import subprocess
 import zlib
-from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
 
+from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer, boto_client
+from tests.servers import RunningServer
 
 MIB = 1 << 20
-RING = "first:" + base64.b64encode(hashlib.sha256(b"first").digest()).decode()
-
-
-@pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    environ = {"BLEEPSTORE_ENCRYPTION_KEYS": RING}
-    running = RunningServer(tmp_path_factory.mktemp("annotated") / "data", environ=environ)
-    try:
-        yield running.start()
-    finally:
-        running.kill9()
-
-
-@pytest.fixture(scope="module")
-def s3(server: RunningServer) -> Any:
-    return boto_client(server.endpoint, server.access_key, server.secret_key)
-
-
-@pytest.fixture
-def bucket(s3: Any) -> str:
-    name = fresh_name()
-    s3.create_bucket(Bucket=name)
-    return name
 
 
 def put(s3: Any, bucket: str, name: str = "a", payload: bytes = b"text", **more: Any) -> Any:
@@ -62,6 +39,7 @@ def names(s3: Any, bucket: str, key: str = "k", **more: Any) -> list[str]:
 
 def test_an_annotation_is_put_read_listed_replaced_and_deleted(s3: Any, bucket: str) -> None:
     before = s3.put_object(Bucket=bucket, Key="k", Body=b"body")
+    earliest = s3.head_object(Bucket=bucket, Key="k")["LastModified"]
     text = '{"label": "Käse 日本"}'.encode()
     answer = put(s3, bucket, "ai.label", text)
     etag = f'"{hashlib.md5(text).hexdigest()}"'
@@ -77,7 +55,9 @@ def test_an_annotation_is_put_read_listed_replaced_and_deleted(s3: Any, bucket: 
     (entry,) = listed["Annotations"]
     assert (entry["AnnotationName"], entry["Size"], entry["ETag"]) == ("ai.label", len(text), etag)
     assert entry["ChecksumAlgorithm"] == ["CRC32"]
-    assert abs(entry["LastModified"] - datetime.now(UTC)) < timedelta(minutes=5)
+    s3.put_object(Bucket=bucket, Key="later", Body=b"")
+    latest = s3.head_object(Bucket=bucket, Key="later")["LastModified"]
+    assert earliest <= entry["LastModified"].replace(microsecond=0) <= latest
     assert (listed["Bucket"], listed["Key"], listed["AnnotationCount"]) == (bucket, "k", 1)
     put(s3, bucket, "ai.label", b"2")
     assert get(s3, bucket, "ai.label") == b"2"
@@ -108,14 +88,15 @@ def test_pages_are_in_order_and_complete(s3: Any, bucket: str) -> None:
     assert refusal(names, **bad, ContinuationToken="?") == (400, "InvalidArgument")
 
 
-def test_payloads_have_limits_and_are_text(s3: Any, bucket: str) -> None:
+def test_payloads_have_limits_and_are_text(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"")
     largest = b"x" * (MIB - 2) + "é".encode()
     put(s3, bucket, "largest", largest)
     assert get(s3, bucket, "largest") == largest
-    for payload, code in ((largest + b"x", 400), (b"", 400), (b"\xff\xfe", 415), (largest[:-1], 415)):
+    for payload, code in ((b"", 400), (b"\xff\xfe", 415), (largest[:-1], 415)):
         assert refusal(put, s3=s3, bucket=bucket, name="bad", payload=payload)[0] == code
-    assert refusal(put, s3=s3, bucket=bucket, payload=largest + b"x") == (400, "EntityTooLarge")
+    reply = raw.announce(server, "PUT", f"/{bucket}/k?annotation&annotationName=bad", len(largest) + 1)
+    assert (reply.status, reply.code) == (400, "EntityTooLarge")
     assert refusal(put, s3=s3, bucket=bucket, payload=b"\xff") == (415, "UnsupportedMediaType")
     assert refusal(put, s3=s3, bucket=bucket, ChecksumCRC32="AAAAAA==") == (400, "BadDigest")
     assert names(s3, bucket) == ["largest"]
@@ -178,7 +159,9 @@ def test_each_version_has_its_own(s3: Any, bucket: str) -> None:
 
 
 @pytest.mark.needs_sqlite
-def test_annotations_are_encrypted_as_their_object_is(server: RunningServer, s3: Any, bucket: str) -> None:
+def test_annotations_are_encrypted_as_their_object_is(encrypting: RunningServer) -> None:
+    s3, bucket = encrypting.client(), fresh_name()
+    s3.create_bucket(Bucket=bucket)
     secret, open_text = b"a secret annotation " * 5_000, b"an open annotation"
     s3.put_object(Bucket=bucket, Key="k", Body=b"", ServerSideEncryption="AES256")
     assert put(s3, bucket, payload=secret)["ServerSideEncryption"] == "AES256"
@@ -186,7 +169,7 @@ def test_annotations_are_encrypted_as_their_object_is(server: RunningServer, s3:
     assert get(s3, bucket) == secret
     s3.put_object(Bucket=bucket, Key="open", Body=b"")
     s3.put_object_annotation(Bucket=bucket, Key="open", AnnotationName="a", AnnotationPayload=open_text)
-    stored = b"".join(path.read_bytes() for path in server.data_dir.rglob("metadata.db*") if path.is_file())
+    stored = b"".join(path.read_bytes() for path in encrypting.data_dir.rglob("metadata.db*") if path.is_file())
     assert open_text in stored
     assert secret[:20] not in stored
 
@@ -261,6 +244,7 @@ def test_annotations_outlive_a_kill(tmp_path: Any) -> None:
 
 @pytest.mark.any_storage
 @pytest.mark.needs_sqlite
+@pytest.mark.full
 def test_a_backup_has_them(tmp_path: Any) -> None:
     server = RunningServer(tmp_path / "data")
 

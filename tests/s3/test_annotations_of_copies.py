@@ -16,6 +16,7 @@ import pytest
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 from tests.servers import RunningServer, boto_client
+from tests.waiting import PATIENCE_S
 
 RING = "first:" + base64.b64encode(hashlib.sha256(b"first").digest()).decode()
 TEXTS = {"a": b"first text", "b": b"second text " * 30_000}
@@ -34,13 +35,6 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 @pytest.fixture(scope="module")
 def s3(server: RunningServer) -> Any:
     return boto_client(server.endpoint, server.access_key, server.secret_key)
-
-
-@pytest.fixture
-def bucket(s3: Any) -> str:
-    name = fresh_name()
-    s3.create_bucket(Bucket=name)
-    return name
 
 
 def annotated(s3: Any, bucket: str, key: str = "k", **more: Any) -> None:
@@ -76,7 +70,7 @@ def test_a_presigned_url_can_exclude_them(s3: Any, bucket: str) -> None:
     url = s3.generate_presigned_url(
         "copy_object", {"Bucket": bucket, "Key": "copy", "CopySource": source, "AnnotationDirective": "EXCLUDE"}
     )
-    with urllib.request.urlopen(urllib.request.Request(url, method="PUT"), timeout=20) as answer:
+    with urllib.request.urlopen(urllib.request.Request(url, method="PUT"), timeout=PATIENCE_S) as answer:
         assert answer.status == 200
     assert texts(s3, bucket, "copy") == {}
 

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import base64
 import dataclasses
-import hashlib
 import subprocess
 import sys
-import time
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -18,9 +16,10 @@ from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.types import Completion, Content, Manifest, NewVersion, PartRun
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.conftest import StartServer
-from tests.s3.conftest import Crowd
+from tests.s3.conftest import Crowd, ring
 from tests.s3.naming import fresh_name, refusal
 from tests.servers import ROOT
+from tests.waiting import PATIENCE_S, attempts, let_pass
 
 pytestmark = pytest.mark.any_storage
 
@@ -41,7 +40,7 @@ def body(s3: Any, **named: Any) -> bytes:
     return read
 
 
-@pytest.mark.parametrize("first", [b"", b"small", LARGE])
+@pytest.mark.parametrize("first", [b"", b"small", LARGE], ids=["empty", "small", "large"])
 def test_an_object_grows(crowd: Crowd, bucket: str, first: bytes) -> None:
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     s3.put_object(**named, Body=first, ContentType="text/x", Tagging="a=b", Metadata={"m": "1"})
@@ -155,6 +154,7 @@ def test_who_may_not_read_cannot_find_out_the_size(crowd: Crowd, bucket: str) ->
 
 
 @pytest.mark.needs_sqlite
+@pytest.mark.full
 def test_the_10000th_part_is_the_last_until_the_object_is_copied(start_server: StartServer) -> None:
     server = start_server()
     s3, named = server.client(read_timeout=120), {"Bucket": "full", "Key": "log"}
@@ -183,8 +183,7 @@ def test_the_10000th_part_is_the_last_until_the_object_is_copied(start_server: S
 
 
 def test_encrypted_objects_grow(start_server: StartServer) -> None:
-    key = base64.b64encode(hashlib.sha256(b"master").digest()).decode()
-    server = start_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": f"master:{key}"})
+    server = start_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": ring("master")})
     s3 = server.client()
     s3.create_bucket(Bucket="sealed")
     customer = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
@@ -210,12 +209,13 @@ def test_encrypted_objects_grow(start_server: StartServer) -> None:
     assert b"appended text" not in stored
 
 
-def test_what_was_appended_survives_a_kill(start_server: StartServer) -> None:
+@pytest.mark.parametrize("count", [4, pytest.param(12, marks=pytest.mark.full)])
+def test_what_was_appended_survives_a_kill(start_server: StartServer, count: int) -> None:
     server = start_server()
     s3, named = server.client(), {"Bucket": "killed", "Key": "log"}
     s3.create_bucket(Bucket="killed")
     content = b""
-    for number in range(12):
+    for number in range(count):
         s3.put_object(**named, Body=b"%d" % number, WriteOffsetBytes=len(content))
         content += b"%d" % number
         if number % 4 == 3:
@@ -224,7 +224,8 @@ def test_what_was_appended_survives_a_kill(start_server: StartServer) -> None:
 
 
 @pytest.mark.beside_the_server
-def test_the_sweep_keeps_what_is_needed_and_nothing_else(start_server: StartServer) -> None:
+@pytest.mark.parametrize("sweeps", [1, pytest.param(3, marks=pytest.mark.full)])
+def test_the_sweep_keeps_what_is_needed_and_nothing_else(start_server: StartServer, sweeps: int) -> None:
     """Appends, copies and renames share blobs in every way that they can."""
     grace = ("--storage.garbage_grace_s", "1")
     server = start_server(*grace)
@@ -232,7 +233,9 @@ def test_the_sweep_keeps_what_is_needed_and_nothing_else(start_server: StartServ
 
     def run(command: str) -> str:
         line = [sys.executable, "-m", "bleepstore", command, "--data-dir", str(server.data_dir), *grace]
-        done = subprocess.run(line, cwd=ROOT, env=server.environment(), capture_output=True, text=True, timeout=60)
+        done = subprocess.run(
+            line, cwd=ROOT, env=server.environment(), capture_output=True, text=True, timeout=PATIENCE_S
+        )
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 
@@ -252,8 +255,8 @@ def test_the_sweep_keeps_what_is_needed_and_nothing_else(start_server: StartServ
             s3.rename_object(Bucket=bucket, Key=f"{key}-renamed", RenameSource=key)
             s3.put_object(Bucket=bucket, Key=f"{key}-renamed", Body=b"3", WriteOffsetBytes=len(content))
             expected |= {(bucket, f"{key}-copy"): content + b"2", (bucket, f"{key}-renamed"): content + b"3"}
-    for _ in range(3):
-        time.sleep(1.1)  # the clock of another process
+    for _ in range(sweeps):
+        let_pass(1.1)  # the grace period
         run("sweep")
         run("fsck")
         assert {where: body(s3, Bucket=where[0], Key=where[1]) for where in expected} == expected
@@ -261,8 +264,7 @@ def test_the_sweep_keeps_what_is_needed_and_nothing_else(start_server: StartServ
         listed = s3.list_object_versions(Bucket=bucket)
         for each in [*listed["Versions"], *listed.get("DeleteMarkers", ())]:
             s3.delete_object(Bucket=bucket, Key=each["Key"], VersionId=each["VersionId"])
-    for _ in range(20):
-        time.sleep(1.1)
+    for _ in attempts(pause_s=1.1):
         run("sweep")
         left = [path for path in (server.data_dir / "objects" / "blobs").rglob("*") if path.is_file()]
         if not left:

@@ -8,9 +8,9 @@ import http.client
 import io
 import json
 import os
+import random
 import tarfile
 import zipfile
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
@@ -26,10 +26,11 @@ from bleepstore.core.archives import INCOMPLETE
 from bleepstore.s3.views.downloads import KEYS_MAX, LIST_MAX_BYTES
 from tests.s3 import raw
 from tests.s3.conftest import Crowd, Person
+from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
 from tests.s3.tars import tar
 from tests.servers import RunningServer
-from tests.waiting import eventually
+from tests.waiting import NEVER_S, PATIENCE_S, eventually
 
 MIB = 1 << 20
 ODD = "train/grüße 猫\n%41+.txt"
@@ -39,7 +40,7 @@ OBJECTS = {
     "train/0.bin": b"",
     "train/1.txt": b"one",
     "train/2.bin": bytes(range(256)) * 1_000,
-    "train/3.bin": os.urandom(3 * MIB + 17),
+    "train/3.bin": random.Random(0).randbytes(3 * MIB + 17),
     LONG: b"long",
     ODD: b"odd",
     "other/4.txt": b"four",
@@ -118,7 +119,7 @@ def test_many_objects(crowd: Crowd, own: str, kind: str) -> None:
 def test_a_presigned_url_needs_no_header(crowd: Crowd, bucket: str) -> None:
     server = crowd.server
     request = AWSRequest("GET", f"{server.endpoint}{target(bucket, prefix='other/')}")
-    S3SigV4QueryAuth(Credentials(*crowd.alice.keys), "s3", "us-east-1", expires=60).add_auth(request)
+    S3SigV4QueryAuth(Credentials(*crowd.alice.keys), "s3", raw.region_of(server), expires=NEVER_S).add_auth(request)
     url = request.prepare().url
     with urlopen(url) as answer, tarfile.open(fileobj=answer, mode="r|") as tar:
         assert [member.name for member in tar] == ["other/4.txt"]
@@ -136,6 +137,7 @@ def test_names_lead_no_unpacker_out_of_its_folder(crowd: Crowd, own: str) -> Non
 
 def test_objects_that_the_caller_may_not_read(crowd: Crowd, own: str) -> None:
     """bob may list everything, and read what lies below open/."""
+    bob = crowd.bob
     for key in ("open/1", "open/2", "secret/3"):
         crowd.alice.s3.put_object(Bucket=own, Key=key, Body=key.encode())
     statements = [
@@ -146,7 +148,6 @@ def test_objects_that_the_caller_may_not_read(crowd: Crowd, own: str) -> None:
     statements = [to_bob | each for each in statements]
     crowd.alice.s3.put_bucket_policy(Bucket=own, Policy=json.dumps({"Version": "2012-10-17", "Statement": statements}))
     readable = [("open/1", b"open/1"), ("open/2", b"open/2")]
-    bob = crowd.bob
     assert unpacked(crowd.request("GET", target(own, prefix="open/"), by=bob)) == readable
     refused = crowd.request("GET", target(own), by=bob)
     assert (refused.status, refused.code, refused.text("Key")) == (403, "AccessDenied", "secret/3")
@@ -224,12 +225,14 @@ def test_other_methods_and_objects_are_refused(crowd: Crowd, bucket: str) -> Non
 def test_an_archive_that_breaks_does_not_look_whole(crowd: Crowd, own: str, kind: str) -> None:
     """bob may not read the last object, which the server finds out when much has been sent."""
     for number in range(6):
-        crowd.alice.s3.put_object(Bucket=own, Key=f"{number}", Body=os.urandom(MIB), ACL="public-read")
+        crowd.alice.s3.put_object(
+            Bucket=own, Key=f"{number}", Body=random.Random(number).randbytes(MIB), ACL="public-read"
+        )
     crowd.alice.s3.put_object(Bucket=own, Key="last", Body=b"secret")
     crowd.alice.s3.put_bucket_acl(Bucket=own, GrantRead=f"id={crowd.bob.id}")
     headers = {"x-amz-content-sha256": hashlib.sha256(b"").hexdigest()}
     headers = raw.signed(crowd.server, "GET", target(own, kind), headers, keys=crowd.bob.keys)
-    connection = http.client.HTTPConnection(crowd.server.host, crowd.server.port, timeout=20)
+    connection = http.client.HTTPConnection(crowd.server.host, crowd.server.port, timeout=PATIENCE_S)
     connection.request("GET", target(own, kind), headers=headers)
     answer = connection.getresponse()
     assert answer.status == 200
@@ -258,12 +261,13 @@ def read_members(body: bytes, seen: list[str]) -> None:
 
 
 @pytest.mark.any_storage
+@own_server_only
 def test_a_client_that_goes_away_leaves_nothing_open(crowd: Crowd, own: str) -> None:
     """It leaves within a large object, whose file is open then."""
     crowd.alice.s3.put_object(Bucket=own, Key="large", Body=bytes(40 * MIB))
     headers = {"x-amz-content-sha256": hashlib.sha256(b"").hexdigest()}
     headers = raw.signed(crowd.server, "GET", target(own), headers, keys=crowd.alice.keys)
-    connection = http.client.HTTPConnection(crowd.server.host, crowd.server.port, timeout=20)
+    connection = http.client.HTTPConnection(crowd.server.host, crowd.server.port, timeout=PATIENCE_S)
     connection.request("GET", target(own), headers=headers)
     answer = connection.getresponse()
     answer.read(1_000)
@@ -283,18 +287,6 @@ def open_blobs(server: RunningServer) -> list[str]:
 CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 
 
-@pytest.fixture(scope="module")
-def encrypting(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    key = base64.b64encode(bytes(32)).decode()
-    server = RunningServer(
-        tmp_path_factory.mktemp("encrypted") / "data", environ={"BLEEPSTORE_ENCRYPTION_KEYS": f"first:{key}"}
-    )
-    try:
-        yield server.start()
-    finally:
-        server.kill9()
-
-
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_encrypted_objects_and_parts(encrypting: RunningServer, kind: str) -> None:
     """A bucket that encrypts by default, into which files are unpacked; parts; and an object with a customer's key."""
@@ -302,11 +294,15 @@ def test_encrypted_objects_and_parts(encrypting: RunningServer, kind: str) -> No
     s3.create_bucket(Bucket=bucket)
     rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
     s3.put_bucket_encryption(Bucket=bucket, ServerSideEncryptionConfiguration={"Rules": [rule]})
-    files = [("inline", b"inline"), ("large", os.urandom(2 * MIB + 17)), ("medium", os.urandom(100_000))]
+    files = [
+        ("inline", b"inline"),
+        ("large", random.Random(0).randbytes(2 * MIB + 17)),
+        ("medium", random.Random(1).randbytes(100_000)),
+    ]
     s3.put_object(Bucket=bucket, Key="all.tar", Body=tar(files), Metadata={"snowball-auto-extract": "true"})
     assert {s3.head_object(Bucket=bucket, Key=key)["ServerSideEncryption"] for key, _ in files} == {"AES256"}
 
-    parts = [os.urandom(5 * MIB), b"end"]
+    parts = [random.Random(2).randbytes(5 * MIB), b"end"]
     upload = {
         "Bucket": bucket,
         "Key": "parts",

@@ -20,10 +20,12 @@ from botocore.exceptions import ClientError
 
 from tests.clients.drivers import run
 from tests.components import require_mc, require_python
+from tests.conftest import StartServer
 from tests.s3.conftest import Crowd
+from tests.s3.held_archive import HELD
 from tests.s3.naming import fresh_name
 from tests.s3.tars import tar
-from tests.servers import RunningServer
+from tests.waiting import NEVER_S, eventually, wait_until
 
 MIB = 1 << 20
 EXTRACT = {"snowball-auto-extract": "true"}
@@ -40,13 +42,6 @@ FILES = {
 @pytest.fixture
 def s3(crowd: Crowd) -> Any:
     return crowd.alice.s3
-
-
-@pytest.fixture
-def bucket(s3: Any) -> str:
-    name = fresh_name()
-    s3.create_bucket(Bucket=name)
-    return name
 
 
 def entry(name: str, kind: bytes) -> tarfile.TarInfo:
@@ -132,14 +127,15 @@ WHOLE = tar([("1", b"1"), ("2", b"2" * 2_000), ("3", b"3")])
         (WHOLE[:1_500], "InvalidRequest"),  # between two files
         (WHOLE[:2_000], "InvalidRequest"),
         (WHOLE[:1_030] + b"?" + WHOLE[1_031:], "InvalidRequest"),  # in the second header
-        (gzip.compress(WHOLE)[:-9], "InvalidRequest"),
-        (gzip.compress(WHOLE)[:-5] + b"?" * 5, "InvalidRequest"),
+        (gzip.compress(WHOLE, mtime=0)[:-9], "InvalidRequest"),
+        (gzip.compress(WHOLE, mtime=0)[:-5] + b"?" * 5, "InvalidRequest"),
         (lzma.compress(WHOLE), "NotImplemented"),
         (b"\xff\x06\x00\x00S2sTwO" + WHOLE, "NotImplemented"),
         (tar([("1", b"1")], entry("link", tarfile.SYMTYPE)), "InvalidRequest"),
         (tar([("1", b"1"), ("k" * 1_025, b"1")]), "KeyTooLongError"),
         (tar([("1", b"1"), ("\udcff", b"1")]), "InvalidURI"),
     ],
+    ids=lambda value: f"{len(value)} bytes" if isinstance(value, bytes) else value,
 )
 def test_a_bad_archive_changes_nothing(s3: Any, bucket: str, body: bytes, code: str) -> None:
     assert refusal(s3, bucket, body)["Code"] == code
@@ -153,7 +149,7 @@ def test_an_archive_is_gone_when_it_is_unpacked_or_refused(crowd: Crowd, s3: Any
     small = [(f"{number}", b"x" * 1_000) for number in range(400)]
     put(s3, bucket, tar(small))
     assert refusal(s3, bucket, tar(small)[:-20_000])["Code"] == "InvalidRequest"
-    assert blobs(crowd) <= before
+    assert eventually(lambda: blobs(crowd) <= before)
 
 
 def blobs(crowd: Crowd) -> set[Path]:
@@ -170,12 +166,12 @@ def test_digests_are_verified_before_anything_is_stored(crowd: Crowd, bucket: st
 
 def test_each_key_needs_permission(crowd: Crowd, bucket: str) -> None:
     """bob may write below open/."""
+    bob = crowd.bob.s3
     allowed = {"Effect": "Allow", "Principal": {"AWS": ["arn:aws:iam::000000000000:user/bob"]}}
     allowed |= {"Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/open/*"}
     crowd.alice.s3.put_bucket_policy(
         Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": [allowed]})
     )
-    bob = crowd.bob.s3
     body = tar([("open/1", b"1"), ("closed/2", b"2")])
     refused = refusal(bob, bucket, body, key="open/a.tar", minio={"prefix": ""})
     assert (refused["Code"], refused["Key"]) == ("AccessDenied", "closed/2")
@@ -205,7 +201,7 @@ def test_the_lock_of_the_bucket_and_of_the_request(s3: Any) -> None:
     )
     put(s3, name, WHOLE)
     assert s3.get_object_retention(Bucket=name, Key="1")["Retention"]["Mode"] == "GOVERNANCE"
-    until = datetime.now(UTC) + timedelta(minutes=1)
+    until = datetime.now(UTC) + timedelta(days=1)
     put(s3, name, WHOLE, ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=until)
     assert s3.get_object_retention(Bucket=name, Key="3")["Retention"]["Mode"] == "COMPLIANCE"
 
@@ -226,6 +222,7 @@ def test_minio_py(crowd: Crowd, s3: Any, bucket: str, compression: bool) -> None
     assert stored(s3, bucket) == FILES
 
 
+@pytest.mark.full
 def test_mc(crowd: Crowd, s3: Any, bucket: str, tmp_path: Path) -> None:
     server, (access_key, secret_key) = crowd.server, crowd.alice.keys
     (tmp_path / "a.tar").write_bytes(tar(FILES.items()))
@@ -236,28 +233,30 @@ def test_mc(crowd: Crowd, s3: Any, bucket: str, tmp_path: Path) -> None:
     assert stored(s3, bucket) == FILES
 
 
-@pytest.mark.slow
 @pytest.mark.any_storage
+@pytest.mark.parametrize("count", [300, pytest.param(6_000, marks=pytest.mark.full)])
 def test_a_killed_server_has_whole_objects_only(
-    tmp_path_factory: pytest.TempPathFactory, metadata_engine: str | None
+    start_server: StartServer, metadata_engine: str | None, count: int
 ) -> None:
-    server = RunningServer(tmp_path_factory.mktemp("killed") / "data")
-    count = 6_000 if metadata_engine is None else 1_500  # other engines take a commit for each
-    files = {f"{number:05d}": b"%d" % number * 100 for number in range(count)}
-    try:
-        s3, name = server.start().client(), fresh_name()
-        s3.create_bucket(Bucket=name)
-        with ThreadPoolExecutor(1) as pool:
-            upload = pool.submit(put, s3, name, tar(files.items()))
-            while not s3.list_objects_v2(Bucket=name, MaxKeys=1)["KeyCount"]:
-                assert not upload.done()
-            s3 = server.restart().client()
-            assert upload.exception() is not None
-        found = keys(s3, name)
-        assert 0 < len(found) < len(files)
-        for key in (found[0], found[-1]):
-            assert s3.get_object(Bucket=name, Key=key)["Body"].read() == files[key]
-        put(s3, name, tar(files.items()))
-        assert keys(s3, name) == list(files)
-    finally:
-        server.kill9()
+    if metadata_engine is not None:
+        count //= 4  # other engines take a commit for each
+    files = {f"{number:05d}": b"%d" % number * 100 for number in range(count)} | {HELD: b"last"}
+    server = start_server(module="tests.s3.held_archive")
+    s3, name = server.client(read_timeout=NEVER_S), fresh_name()
+    s3.create_bucket(Bucket=name)
+    with ThreadPoolExecutor(1) as pool:
+        upload = pool.submit(put, s3, name, tar(files.items()))
+        try:
+            wait_until(lambda: s3.list_objects_v2(Bucket=name, MaxKeys=1)["KeyCount"], "the first object")
+            assert not upload.done()
+        finally:
+            server.kill9()
+        assert upload.exception() is not None
+    server.module = "bleepstore"
+    s3 = server.start().client()
+    found = keys(s3, name)
+    assert 0 < len(found) < len(files)
+    for key in (found[0], found[-1]):
+        assert s3.get_object(Bucket=name, Key=key)["Body"].read() == files[key]
+    put(s3, name, tar(files.items()))
+    assert keys(s3, name) == list(files)

@@ -4,24 +4,29 @@ from __future__ import annotations
 
 import http.client
 import urllib.request
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.conftest import StartServer
 from tests.servers import RunningServer, boto_client
+from tests.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.any_storage
 
 
-@pytest.fixture
-def open_server(start_server: StartServer) -> RunningServer:
-    return start_server("--auth.enabled", "false")
+@pytest.fixture(scope="module")
+def open_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
+    server = RunningServer(tmp_path_factory.mktemp("open") / "data", ("--auth.enabled", "false"))
+    try:
+        yield server.start()
+    finally:
+        server.kill9()
 
 
 def test_unsigned_requests_do_what_the_owner_may(open_server: RunningServer) -> None:
-    connection = http.client.HTTPConnection(open_server.host, open_server.port, timeout=10)
+    connection = http.client.HTTPConnection(open_server.host, open_server.port, timeout=PATIENCE_S)
     for method, path, body, status in (
         ("PUT", "/open", b"", 200),
         ("PUT", "/open/key", b"bytes", 200),
@@ -40,10 +45,11 @@ def test_unsigned_requests_do_what_the_owner_may(open_server: RunningServer) -> 
 
 def test_signatures_by_unknown_keys_are_not_looked_at(open_server: RunningServer) -> None:
     s3: Any = boto_client(open_server.endpoint, "nobody", "wrong-secret-0123")
+    before = [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
     s3.create_bucket(Bucket="anyone")
     s3.put_object(Bucket="anyone", Key="key", Body=b"bytes")
     assert s3.get_object(Bucket="anyone", Key="key")["Body"].read() == b"bytes"
-    assert [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]] == ["anyone"]
+    assert [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]] == sorted([*before, "anyone"])
 
 
 def test_a_presigned_url_works_by_either_version(open_server: RunningServer) -> None:
@@ -55,12 +61,12 @@ def test_a_presigned_url_works_by_either_version(open_server: RunningServer) -> 
         signer = boto_client(open_server.endpoint, "nobody", "wrong-secret-0123", signature_version=version)
         url = signer.generate_presigned_url("get_object", {"Bucket": "linked", "Key": "key"})
         assert parameter in url
-        with urllib.request.urlopen(url, timeout=10) as answer:
+        with urllib.request.urlopen(url, timeout=PATIENCE_S) as answer:
             assert answer.read() == b"bytes"
 
 
 def test_chunk_signatures_are_passed_over_and_the_payload_is_stored(open_server: RunningServer) -> None:
-    connection = http.client.HTTPConnection(open_server.host, open_server.port, timeout=10)
+    connection = http.client.HTTPConnection(open_server.host, open_server.port, timeout=PATIENCE_S)
     connection.request("PUT", "/chunks", b"")
     connection.getresponse().read()
     signature = b"0" * 64

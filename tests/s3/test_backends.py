@@ -16,6 +16,7 @@ from tests import storages
 from tests.conftest import StartServer
 from tests.s3.backends import MIB, blobs, body, flags
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.skipif(storages.VARIABLE in os.environ, reason="these servers have back ends of their own")
 
@@ -30,7 +31,7 @@ def in_location(location: str) -> dict[str, Any]:
 
 
 def probe(server: RunningServer, path: str) -> tuple[int, Any]:
-    connection = http.client.HTTPConnection(server.host, server.port, timeout=10)
+    connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request("GET", path)
         answer = connection.getresponse()
@@ -67,6 +68,7 @@ def test_the_bucket_decides_where_its_bytes_go(start_server: StartServer, tmp_pa
         s3.create_bucket(Bucket="elsewhere", **in_location("eu-west-1"))
 
 
+@pytest.mark.full
 def test_a_server_without_a_region_takes_other_locations_as_before(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path), "--server.region", "")
     s3 = server.client()
@@ -79,6 +81,7 @@ def test_a_server_without_a_region_takes_other_locations_as_before(start_server:
     assert s3.get_bucket_location(Bucket="far")["LocationConstraint"] == "eu-west-1"
 
 
+@pytest.mark.full
 def test_the_default_is_for_buckets_of_which_nothing_is_said(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path, default=True))
     s3 = server.client()
@@ -87,6 +90,7 @@ def test_the_default_is_for_buckets_of_which_nothing_is_said(start_server: Start
     assert (blobs(server.data_dir / "objects"), blobs(tmp_path / "cold")) == ([], [100_000])
 
 
+@pytest.mark.full
 def test_small_objects_are_inline_wherever_the_bucket_is(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path, inline_max_bytes=65_536))
     s3 = server.client()
@@ -97,6 +101,7 @@ def test_small_objects_are_inline_wherever_the_bucket_is(start_server: StartServ
     assert read(s3, "frozen", "small") == b"small"
 
 
+@pytest.mark.full
 def test_parts_go_where_the_bucket_is(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server(*flags(tmp_path))
     s3 = server.client()
@@ -180,6 +185,7 @@ def test_each_back_end_has_its_word_on_health(start_server: StartServer, tmp_pat
     }  # fmt: skip
 
 
+@pytest.mark.full
 def test_a_server_whose_default_back_end_fails_is_not_ready(start_server: StartServer, tmp_path: Path) -> None:
     (tmp_path / "cold").write_bytes(b"no directory")
     server = start_server(*flags(tmp_path, default=True))
@@ -207,7 +213,7 @@ def test_bytes_on_a_back_end_that_is_no_longer_configured_are_not_lost(
 
 def counts(server: RunningServer, name: str) -> dict[str, float]:
     """Samples of /metrics by their labels."""
-    connection = http.client.HTTPConnection(server.host, server.port, timeout=10)
+    connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request("GET", "/metrics")
         text = connection.getresponse().read().decode()

@@ -11,9 +11,11 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
+from tests.s3 import raw
 from tests.s3.conftest import Crowd, Person
+from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import boto_client
+from tests.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.any_storage
 
@@ -43,7 +45,7 @@ def status_of(url: str, headers: dict[str, str] | None = None, *, body: bytes | 
     """Of a plain GET, or of a PUT with a body, without the header that would have to be signed."""
     request = urllib.request.Request(url, body, headers or {}, method="GET" if body is None else "PUT")
     try:
-        with urllib.request.urlopen(request, timeout=20) as answer:
+        with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
             return int(answer.status)
     except urllib.error.HTTPError as error:
         return error.code
@@ -76,7 +78,7 @@ def test_a_refused_one_changes_nothing_and_says_why(crowd: Crowd, bucket: str) -
     assert crowd.request("PUT", f"/{bucket}?policy", odd, by=crowd.alice).text("Message") == "Unknown field ??"
     assert crowd.request("PUT", f"/{bucket}?policy", b"{", by=crowd.alice).code == "MalformedPolicy"
     assert crowd.request("PUT", f"/{bucket}?policy", b"", by=crowd.alice).code == "MalformedPolicy"
-    assert crowd.request("PUT", f"/{bucket}?policy", b" " * (2 << 20), by=crowd.alice).status == 400
+    assert raw.announce(crowd.server, "PUT", f"/{bucket}?policy", 2 << 20, keys=crowd.alice.keys).status == 400
     assert crowd.alice.s3.get_bucket_policy(Bucket=bucket)["Policy"] == text
 
 
@@ -95,6 +97,7 @@ def test_it_is_the_owners_alone_whatever_it_says(crowd: Crowd, bucket: str) -> N
     assert crowd.alice.s3.get_bucket_policy(Bucket=bucket)["Policy"] == text
 
 
+@own_server_only  # another store might really lock the owner out
 def test_nobody_locks_himself_out(crowd: Crowd, bucket: str) -> None:
     both = [f"arn:aws:s3:::{bucket}", f"arn:aws:s3:::{bucket}/*"]
     put(crowd.alice, bucket, statement(bucket, "s3:*", Effect="Deny", Resource=both))
@@ -262,7 +265,7 @@ def test_what_conditions_see(crowd: Crowd, bucket: str, condition: dict[str, Any
 
 
 def test_an_old_presigned_url_can_be_denied(crowd: Crowd, bucket: str) -> None:
-    signer = boto_client(crowd.server.endpoint, *crowd.alice.keys, signature_version="s3v4")
+    signer = crowd.signer(crowd.alice)
     url = signer.generate_presigned_url("get_object", {"Bucket": bucket, "Key": "k"})
     for limit_ms, status in ((600_000, 200), (-1, 403)):
         condition = {"NumericGreaterThan": {"s3:signatureAge": limit_ms}}

@@ -58,6 +58,7 @@ def test_an_unknown_bucket_with_a_bad_name_is_merely_absent(server: RunningServe
     assert raw.request(server, "GET", "/No_Such").code == "NoSuchBucket"
 
 
+@pytest.mark.usefixtures("first_region")
 def test_the_own_region_is_a_valid_location_constraint(server: RunningServer) -> None:
     name = fresh_name()
     assert raw.request(server, "PUT", f"/{name}", located("us-east-1")).status == 200
@@ -77,6 +78,7 @@ def test_an_empty_location_constraint_is_none(server: RunningServer) -> None:
         ("us-east-1 ; x", "InvalidLocationConstraint"),
     ],
 )
+@pytest.mark.usefixtures("first_region")
 def test_other_regions_are_refused(server: RunningServer, region: str, code: str) -> None:
     name = fresh_name()
     reply = raw.request(server, "PUT", f"/{name}", located(region))
@@ -84,8 +86,8 @@ def test_other_regions_are_refused(server: RunningServer, region: str, code: str
     assert raw.request(server, "HEAD", f"/{name}").status == 404
 
 
-def test_a_server_without_a_region_keeps_any(start_server: StartServer) -> None:
-    server = start_server("--server.region", "")
+def test_a_server_without_a_region_keeps_any(shared_server: StartServer) -> None:
+    server = shared_server("--server.region", "")
     name = fresh_name()
     assert raw.request(server, "PUT", f"/{name}", located("mars-north-7")).status == 200
     assert raw.request(server, "GET", f"/{name}?location").xml.text == "mars-north-7"
@@ -98,7 +100,7 @@ def test_a_configuration_that_is_no_xml_is_refused(server: RunningServer) -> Non
 
 
 def test_a_configuration_that_is_too_long_is_refused(server: RunningServer) -> None:
-    reply = raw.request(server, "PUT", f"/{fresh_name()}", b" " * 300_000)
+    reply = raw.announce(server, "PUT", f"/{fresh_name()}", 300_000)
     assert (reply.status, reply.code) == (400, "MaxMessageLengthExceeded")
 
 
@@ -131,6 +133,7 @@ def test_a_bucket_is_created_with_fifty_tags(s3: Any) -> None:
     assert s3.get_bucket_tagging(Bucket=name)["TagSet"] == tags
 
 
+@pytest.mark.usefixtures("first_region")
 def test_a_bucket_in_the_account_regional_namespace_is_named_after_both(s3: Any) -> None:
     name = f"{fresh_name()}-000000000000-us-east-1-an"
     answer = s3.create_bucket(Bucket=name, BucketNamespace="account-regional")
@@ -147,8 +150,8 @@ def test_other_names_do_not_belong_to_the_account_regional_namespace(s3: Any, en
     s3.create_bucket(Bucket=name, BucketNamespace="global")
 
 
-def test_the_account_regional_namespace_is_that_of_the_buckets_region(start_server: StartServer) -> None:
-    server = start_server("--server.region", "")
+def test_the_account_regional_namespace_is_that_of_the_buckets_region(shared_server: StartServer) -> None:
+    server = shared_server("--server.region", "")
     headers, names = {"x-amz-bucket-namespace": "account-regional"}, [fresh_name(), fresh_name()]
     for name, region, status in zip(names, ("eu-west-3", "us-east-1"), (200, 400), strict=True):
         target = f"/{name}-000000000000-{region}-an"
@@ -169,6 +172,7 @@ def test_creation_takes_no_foreign_parameter(server: RunningServer) -> None:
 # -- creating again ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.usefixtures("first_region")
 def test_creating_ones_bucket_again_changes_nothing(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
     s3.put_bucket_tagging(Bucket=bucket, Tagging={"TagSet": [{"Key": "a", "Value": "b"}]})
@@ -178,10 +182,12 @@ def test_creating_ones_bucket_again_changes_nothing(s3: Any, bucket: str) -> Non
     assert s3.get_bucket_tagging(Bucket=bucket)["TagSet"] == [{"Key": "a", "Value": "b"}]
 
 
+@pytest.mark.usefixtures("first_region")
 def test_creating_again_with_an_acl_is_a_conflict(s3: Any, bucket: str) -> None:
     assert refusal(s3.create_bucket, Bucket=bucket, ACL="public-read") == (409, "BucketAlreadyExists")
 
 
+@pytest.mark.usefixtures("first_region")
 def test_creating_again_over_an_acl_is_a_conflict(s3: Any) -> None:
     name = fresh_name()
     s3.create_bucket(Bucket=name, ACL="public-read")
@@ -189,8 +195,8 @@ def test_creating_again_over_an_acl_is_a_conflict(s3: Any) -> None:
     assert len(s3.get_bucket_acl(Bucket=name)["Grants"]) == 2
 
 
-def test_creating_again_elsewhere_is_a_conflict(start_server: StartServer) -> None:
-    server = start_server("--server.region", "")
+def test_creating_again_elsewhere_is_a_conflict(shared_server: StartServer) -> None:
+    server = shared_server("--server.region", "")
     name = fresh_name()
     assert raw.request(server, "PUT", f"/{name}", located("eu-west-3")).status == 200
     for headers in ({}, {"x-amz-acl": "public-read"}):
@@ -236,7 +242,7 @@ def test_a_deleted_buckets_configuration_is_gone(s3: Any, bucket: str) -> None:
 
 def test_head_tells_the_region_and_nothing_else(server: RunningServer, bucket: str) -> None:
     reply = raw.request(server, "HEAD", f"/{bucket}")
-    assert (reply.status, reply.headers["x-amz-bucket-region"], reply.body) == (200, "us-east-1", b"")
+    assert (reply.status, reply.headers["x-amz-bucket-region"], reply.body) == (200, raw.region_of(server), b"")
 
 
 def test_head_of_no_bucket_is_404_without_a_body(server: RunningServer) -> None:
@@ -244,6 +250,7 @@ def test_head_of_no_bucket_is_404_without_a_body(server: RunningServer) -> None:
     assert (reply.status, reply.body) == (404, b"")
 
 
+@pytest.mark.usefixtures("first_region")
 def test_the_location_of_the_first_region_is_an_empty_element(server: RunningServer, bucket: str) -> None:
     document = raw.request(server, "GET", f"/{bucket}?location").xml
     assert (document.tag, document.text) == (f"{raw.NAMESPACE}LocationConstraint", None)
@@ -289,9 +296,13 @@ def test_pages_are_disjoint_complete_and_in_order(s3: Any) -> None:
     assert pages == [names[:2], names[2:4], names[4:]]
 
 
-def test_buckets_are_filtered_by_region(s3: Any, bucket: str) -> None:
-    assert [found["Name"] for found in s3.list_buckets(Prefix=bucket, BucketRegion="us-east-1")["Buckets"]] == [bucket]
-    assert s3.list_buckets(Prefix=bucket, BucketRegion="eu-west-1")["Buckets"] == []
+def test_buckets_are_filtered_by_region(server: RunningServer, s3: Any, bucket: str) -> None:
+    region = raw.region_of(server)
+    assert [found["Name"] for found in s3.list_buckets(Prefix=bucket, BucketRegion=region)["Buckets"]] == [bucket]
+    assert (
+        s3.list_buckets(Prefix=bucket, BucketRegion="eu-west-1" if region != "eu-west-1" else "us-east-1")["Buckets"]
+        == []
+    )
 
 
 @pytest.mark.parametrize("value", ["0", "-1", "ten", "10001", "99999999999", "+1", "1.0"])

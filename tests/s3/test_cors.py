@@ -19,6 +19,7 @@ from bleepstore.server.limits import WireLimits
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
+from tests.s3.naming import fresh_name
 from tests.s3.test_post_object import BOUNDARY, form, signed as signed_form
 from tests.s3.test_preflight import PAGE, VARY, cors_headers, rule
 from tests.server.wire import Wire
@@ -70,6 +71,7 @@ def test_a_configuration_is_kept_as_it_was_given(server: RunningServer, s3: Any,
         )
 
 
+@pytest.mark.full
 def test_a_configuration_is_there_after_a_kill(start_server: StartServer) -> None:
     server = start_server()
     s3 = server.client()
@@ -296,13 +298,14 @@ def test_what_is_in_memory_obeys_a_changed_rule(pages: RunningServer) -> None:
 
 
 def test_a_form_is_answered_with_the_headers(crowd: Crowd) -> None:
-    crowd.alice.s3.create_bucket(Bucket="forms-of-pages")
-    put(crowd.alice.s3, "forms-of-pages", RULE)
-    fields = signed_form(crowd, "forms-of-pages", {"success_action_status": "201"}, [{"success_action_status": "201"}])
+    name = fresh_name()
+    crowd.alice.s3.create_bucket(Bucket=name)
+    put(crowd.alice.s3, name, RULE)
+    fields = signed_form(crowd, name, {"success_action_status": "201"}, [{"success_action_status": "201"}])
     headers = ORIGIN | {"Content-Type": f"multipart/form-data; boundary={BOUNDARY}"}
-    reply = crowd.request("POST", "/forms-of-pages", form(fields), headers=headers)
+    reply = crowd.request("POST", f"/{name}", form(fields), headers=headers)
     assert (reply.status, cors_headers(reply)) == (201, ALLOWED)
-    reply = crowd.request("POST", "/forms-of-pages", form([("key", "k")]), headers=headers)
+    reply = crowd.request("POST", f"/{name}", form([("key", "k")]), headers=headers)
     assert (reply.status, cors_headers(reply)) == (403, ALLOWED)
 
 
@@ -350,10 +353,10 @@ def is_repeated(short_way: ShortWay, target: str, headers: dict[str, str]) -> bo
 
 @pytest.mark.any_storage
 @pytest.mark.needs_sqlite
-@pytest.mark.parametrize("query", ["", "?tagging"])
-def test_rules_keep_only_pages_from_answers_in_memory(short_way: ShortWay, query: str) -> None:
-    assert is_repeated(short_way, f"/plain/k{query}", {})
-    assert is_repeated(short_way, f"/plain/k{query}", ORIGIN)
-    assert is_repeated(short_way, f"/ruled/k{query}", {})
-    assert not is_repeated(short_way, f"/ruled/k{query}", ORIGIN)
-    assert not is_repeated(short_way, f"/ruled/k{query}", STRANGER)
+def test_rules_keep_only_pages_from_answers_in_memory(short_way: ShortWay) -> None:
+    for query in ("", "?tagging"):
+        assert is_repeated(short_way, f"/plain/k{query}", {})
+        assert is_repeated(short_way, f"/plain/k{query}", ORIGIN)
+        assert is_repeated(short_way, f"/ruled/k{query}", {})
+        assert not is_repeated(short_way, f"/ruled/k{query}", ORIGIN)
+        assert not is_repeated(short_way, f"/ruled/k{query}", STRANGER)

@@ -18,12 +18,12 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.reliability.aftermath import without_progress
-from tests.s3.conftest import Crowd
+from tests.s3.conftest import Crowd, ring
+from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
 from tests.servers import RunningServer, boto_client
 
 MIB = 1 << 20
-RING = {name: base64.b64encode(hashlib.sha256(name.encode()).digest()).decode() for name in ("first", "second")}
 CUSTOMERS = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 OTHERS = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "o" * 32}
 KINDS: dict[str, dict[str, str]] = {
@@ -35,30 +35,9 @@ KINDS: dict[str, dict[str, str]] = {
 SIZES = {"empty": 0, "inline": 1_000, "frame": 65_536, "blob": 3 * MIB + 17, "parts": 11 * MIB + 5}
 
 
-def ring(*names: str) -> str:
-    return ",".join(f"{name}:{RING[name]}" for name in names)
-
-
 @pytest.fixture(scope="module")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    environ = {"BLEEPSTORE_ENCRYPTION_KEYS": ring("first", "second")}
-    running = RunningServer(tmp_path_factory.mktemp("encrypted") / "data", environ=environ)
-    try:
-        yield running.start()
-    finally:
-        running.kill9()
-
-
-@pytest.fixture(scope="module")
-def s3(server: RunningServer) -> Any:
-    return boto_client(server.endpoint, server.access_key, server.secret_key)
-
-
-@pytest.fixture
-def bucket(s3: Any) -> str:
-    name = fresh_name()
-    s3.create_bucket(Bucket=name)
-    return name
+def s3(encrypting: RunningServer) -> Any:
+    return encrypting.client()
 
 
 def code(call: Any, *args: Any, **options: Any) -> str:
@@ -120,8 +99,16 @@ def test_what_is_read_is_what_was_written(s3: Any, bucket: str, kind: str, size:
         assert s3.get_object(PartNumber=2, **reading)["Body"].read() == data[5 * MIB : 10 * MIB]
 
 
-@pytest.mark.parametrize(("source", "target"), list(itertools.product(KINDS, KINDS)))
-@pytest.mark.parametrize("size", ["inline", "blob", "parts"])
+# `make test` copies large objects with each kind once as the source and once as the target, and once within a kind.
+CYCLE = {*itertools.pairwise([*KINDS, "none"]), ("s3", "s3")}
+COPIES = [
+    pytest.param(size, *pair, marks=() if size == "inline" or pair in CYCLE else pytest.mark.full)
+    for size in ("inline", "blob", "parts")
+    for pair in itertools.product(KINDS, KINDS)
+]
+
+
+@pytest.mark.parametrize(("size", "source", "target"), COPIES)
 def test_copies_of_every_kind_to_every_kind(s3: Any, bucket: str, source: str, target: str, size: str) -> None:
     data = secrets.token_bytes(SIZES[size])
     put(s3, bucket, "k", data, source, size)
@@ -200,6 +187,7 @@ def test_a_bucket_encrypts_by_default(s3: Any, bucket: str) -> None:
 
 
 @pytest.mark.parametrize("wish", [KINDS["s3"], KINDS["kms"]], ids=["s3", "kms"])
+@own_server_only
 def test_without_master_keys_nobody_is_promised_anything(crowd: Crowd, wish: dict[str, str]) -> None:
     s3, name = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=name)
@@ -290,7 +278,8 @@ def test_master_keys_are_replaced_without_touching_objects(own: RunningServer) -
 
 
 @pytest.mark.any_storage
-def test_killed_in_the_middle_of_uploads_every_object_can_be_read(own: RunningServer) -> None:
+@pytest.mark.parametrize("kills", [1, pytest.param(3, marks=pytest.mark.full)])
+def test_killed_in_the_middle_of_uploads_every_object_can_be_read(own: RunningServer, kills: int) -> None:
     s3 = boto_client(own.endpoint, own.access_key, own.secret_key)
     s3.create_bucket(Bucket="b-ucket")
     acknowledged: dict[str, bytes] = {}
@@ -303,7 +292,7 @@ def test_killed_in_the_middle_of_uploads_every_object_can_be_read(own: RunningSe
             return
         acknowledged[str(number)] = data
 
-    for begin in (0, 100, 200):
+    for begin in range(0, 100 * kills, 100):
         with ThreadPoolExecutor(8) as pool:
             done = [pool.submit(write, number) for number in range(begin, begin + 60)]
             done[25].result()

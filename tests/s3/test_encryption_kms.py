@@ -10,10 +10,11 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
+from tests import nowhere
 from tests.emulators import moto
 from tests.servers import RunningServer, boto_client
 
-pytestmark = pytest.mark.any_storage
+pytestmark = [pytest.mark.any_storage, pytest.mark.full]
 
 IDENTITY = {"AWS_ACCESS_KEY_ID": "kms", "AWS_SECRET_ACCESS_KEY": "kms"}  # of the service on this machine
 KMS = {"ServerSideEncryption": "aws:kms"}
@@ -72,7 +73,7 @@ def test_a_service_that_is_away_is_unavailable(server: RunningServer) -> None:
     s3 = boto_client(server.endpoint, server.access_key, server.secret_key)
     s3.create_bucket(Bucket="b-ucket")
     server.kill9()
-    server.environ = {**server.environ, "BLEEPSTORE_ENCRYPTION_KMS_ENDPOINT_URL": "http://127.0.0.1:9"}
+    server.environ = {**server.environ, "BLEEPSTORE_ENCRYPTION_KMS_ENDPOINT_URL": f"http://{nowhere.ADDRESS}"}
     server.start()
     with pytest.raises(ClientError, match="key management service does not answer"):
         s3.put_object(Bucket="b-ucket", Key="k", Body=b"k", **KMS)

@@ -12,6 +12,9 @@ from botocore.exceptions import ClientError
 
 from tests.emulators import vault
 from tests.servers import RunningServer, boto_client
+from tests.waiting import PATIENCE_S
+
+pytestmark = pytest.mark.full
 
 KMS = {"ServerSideEncryption": "aws:kms"}
 POLICY = "".join(
@@ -29,7 +32,9 @@ def service() -> Iterator[tuple[str, Ask]]:
     with vault() as (address, token):
 
         def ask(path: str, **document: Any) -> Any:
-            answer = requests.post(f"{address}/v1/{path}", json=document, headers={"X-Vault-Token": token}, timeout=10)
+            answer = requests.post(
+                f"{address}/v1/{path}", json=document, headers={"X-Vault-Token": token}, timeout=PATIENCE_S
+            )
             assert answer.ok, answer.text
             return answer.json() if answer.content else None
 

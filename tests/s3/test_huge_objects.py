@@ -81,6 +81,7 @@ def read(s3: Any, first: int, last: int, **options: Any) -> bytes:
     return data
 
 
+@pytest.mark.full
 def test_an_object_of_50_tb(server: RunningServer, etags: list[str]) -> None:
     s3 = server.client(read_timeout=120)
     (upload,) = s3.list_multipart_uploads(Bucket=NAMED["Bucket"])["Uploads"]

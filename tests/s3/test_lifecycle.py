@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name
 from tests.servers import RunningServer, boto_client
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually
 
 WAIT_MAX_S = 120.0  # for the server's next pass over the rules
 
@@ -148,9 +148,9 @@ def test_answers_say_when_an_object_expires(crowd: Crowd) -> None:
         s3.get_object(Bucket=bucket, Key="k"),
         s3.head_object(Bucket=bucket, Key="k"),
         s3.get_object(Bucket=bucket, Key="k", Range="bytes=0-0"),
-        s3.copy_object(Bucket=bucket, Key="copy", CopySource=f"{bucket}/k"),
     ):
         assert answer["Expiration"] == stored["Expiration"]
+    copied = s3.copy_object(Bucket=bucket, Key="copy", CopySource=f"{bucket}/k")
     assert "Expiration" not in s3.head_object(Bucket=bucket, Key="before")
     upload = s3.create_multipart_upload(Bucket=bucket, Key="parts", Tagging="tmp=1")
     assert upload["AbortRuleId"] == "versions"
@@ -159,7 +159,9 @@ def test_answers_say_when_an_object_expires(crowd: Crowd) -> None:
     part = s3.upload_part(Bucket=bucket, Key="parts", UploadId=upload["UploadId"], PartNumber=1, Body=b"p")
     parts = {"Parts": [{"PartNumber": 1, "ETag": part["ETag"]}]}
     done = s3.complete_multipart_upload(Bucket=bucket, Key="parts", UploadId=upload["UploadId"], MultipartUpload=parts)
-    assert done["Expiration"] == stored["Expiration"]
+    last = s3.put_object(Bucket=bucket, Key="last", Body=b"k", Tagging="tmp=1")
+    # The first and the last differ only if midnight has passed in between.
+    assert {copied["Expiration"], done["Expiration"]} <= {stored["Expiration"], last["Expiration"]}
 
 
 # -- with days of a second ---------------------------------------------------------------------------------------
@@ -205,8 +207,15 @@ def test_objects_versions_markers_and_uploads_go(hasty: RunningServer) -> None:
 
 
 @pytest.mark.beside_the_server
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-@pytest.mark.parametrize("form", ["json", "xml"])
+@pytest.mark.parametrize(
+    ("form", "encoding"),
+    [
+        ("json", "utf-8"),
+        ("xml", "utf-16"),
+        *(pytest.param("json", encoding, marks=pytest.mark.full) for encoding in ("utf-8-sig", "utf-16")),
+        *(pytest.param("xml", encoding, marks=pytest.mark.full) for encoding in ("utf-8", "utf-8-sig")),
+    ],
+)
 def test_a_preview_says_what_a_file_of_rules_would_do(crowd: Crowd, tmp_path: Path, encoding: str, form: str) -> None:
     s3, bucket = crowd.root.s3, fresh_name()
     s3.create_bucket(Bucket=bucket)
@@ -247,15 +256,18 @@ def test_a_preview_needs_rules(crowd: Crowd, tmp_path: Path) -> None:
 
 def preview(server: RunningServer, *arguments: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "bleepstore", "lifecycle", "preview", "--data-dir", str(server.data_dir)]
-    return subprocess.run([*command, *arguments], env=server.environment(), capture_output=True, text=True, timeout=60)
+    return subprocess.run(
+        [*command, *arguments], env=server.environment(), capture_output=True, text=True, timeout=PATIENCE_S
+    )
 
 
+@pytest.mark.parametrize(("objects", "kills"), [(30, 1), pytest.param(300, 3, marks=pytest.mark.full)])
 def test_nothing_that_is_not_due_goes_when_the_server_is_killed(
-    hasty: RunningServer, metadata_engine: str | None
+    hasty: RunningServer, metadata_engine: str | None, objects: int, kills: int
 ) -> None:
     s3, bucket = boto_client(hasty.endpoint, hasty.access_key, hasty.secret_key), fresh_name()
     s3.create_bucket(Bucket=bucket)
-    for number in range(300):
+    for number in range(objects):
         s3.put_object(Bucket=bucket, Key=f"due/{number}", Body=b"x")
         s3.put_object(Bucket=bucket, Key=f"kept/{number}", Body=b"x")
     put(s3, bucket, {"ID": "1", "Status": "Enabled", "Filter": {"Prefix": "due/"}, "Expiration": {"Days": 1}})
@@ -263,11 +275,12 @@ def test_nothing_that_is_not_due_goes_when_the_server_is_killed(
     def count(prefix: str) -> int:
         return s3.list_objects_v2(Bucket=bucket, Prefix=prefix)["KeyCount"]
 
-    kills = 3 if metadata_engine is None else 1  # a database keeps the lease of a dead server for a minute
+    if metadata_engine is not None:
+        kills = 1  # a database keeps the lease of a dead server for a minute
     for _ in range(kills):
         before = count("due/")
         assert eventually(lambda before=before: count("due/") < before or not before, WAIT_MAX_S)
         hasty.kill9()
         hasty.start()
     assert eventually(lambda: count("due/") == 0, WAIT_MAX_S)
-    assert count("kept/") == 300
+    assert count("kept/") == objects

@@ -15,6 +15,7 @@ import pytest
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
+from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
 from tests.servers import RunningServer, boto_client
 
@@ -176,6 +177,7 @@ def test_tokens_hold_any_key_and_need_no_escaping(s3: Any, bucket: str) -> None:
     assert len(tokens) == len(AWKWARD)
 
 
+@own_server_only
 def test_owners_are_shown_when_asked_for(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a"])
     assert "Owner" not in s3.list_objects_v2(Bucket=bucket)["Contents"][0]
@@ -191,7 +193,11 @@ def test_an_entry_describes_its_object(s3: Any, bucket: str) -> None:
 
 
 def test_optional_attributes_are_tolerated(s3: Any, bucket: str) -> None:
-    s3.list_objects_v2(Bucket=bucket, OptionalObjectAttributes=["RestoreStatus"])
+    """An object that was never restored has no restore status, so it is listed as without the attribute."""
+    fill(s3, bucket, ["a"])
+    (entry,) = s3.list_objects_v2(Bucket=bucket, OptionalObjectAttributes=["RestoreStatus"])["Contents"]
+    assert (entry["Key"], "RestoreStatus" in entry) == ("a", False)
+    assert [entry] == s3.list_objects_v2(Bucket=bucket)["Contents"]
 
 
 # -- version 1 ---------------------------------------------------------------------------------------------------
@@ -213,6 +219,7 @@ def test_the_next_marker_comes_only_with_a_delimiter(s3: Any, bucket: str) -> No
     assert "NextMarker" not in last
 
 
+@own_server_only
 def test_version_one_always_shows_owners(s3: Any, bucket: str) -> None:
     fill(s3, bucket, ["a"])
     assert s3.list_objects(Bucket=bucket)["Contents"][0]["Owner"]["DisplayName"] == "root"
@@ -316,14 +323,17 @@ def test_version_pages_continue_after_versions_that_were_deleted(s3: Any, bucket
     assert version_entries(s3.list_object_versions(Bucket=bucket, **markers)) == entries[2:]
 
 
-@pytest.mark.parametrize("engine", ["sqlite", "memory"])
-def test_boto3_deletes_all_versions_of_a_bucket_page_by_page(start_server: StartServer, engine: str) -> None:
+@pytest.mark.parametrize("engine", ["sqlite", pytest.param("memory", marks=pytest.mark.full)])
+@pytest.mark.parametrize(("count", "page_size"), [(24, 10), pytest.param(1_200, 1_000, marks=pytest.mark.full)])
+def test_boto3_deletes_all_versions_of_a_bucket_page_by_page(
+    start_server: StartServer, engine: str, count: int, page_size: int
+) -> None:
     """Its collection asks for the next page when all of the last one is deleted."""
     server = start_server("--metadata.engine", engine, "--storage.backend", "memory")
     s3 = boto_client(server.endpoint, server.access_key, server.secret_key)
     s3.create_bucket(Bucket="bucket")
     s3.put_bucket_versioning(Bucket="bucket", VersioningConfiguration={"Status": "Enabled"})
-    for number in range(1_200):
+    for number in range(count):
         s3.put_object(Bucket="bucket", Key="one" if number % 3 else "other", Body=b"x")
     resource = boto3.resource(
         "s3",
@@ -332,7 +342,7 @@ def test_boto3_deletes_all_versions_of_a_bucket_page_by_page(start_server: Start
         aws_secret_access_key=server.secret_key,
         region_name="us-east-1",
     )
-    resource.Bucket("bucket").object_versions.delete()
+    resource.Bucket("bucket").object_versions.page_size(page_size).delete()
     assert version_entries(s3.list_object_versions(Bucket="bucket")) == []
     s3.delete_bucket(Bucket="bucket")
 

@@ -6,10 +6,10 @@ import base64
 import hashlib
 import itertools
 import json
-import time
 from collections import Counter
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,6 +17,8 @@ from botocore.exceptions import ClientError
 
 from bleepstore.s3.rule import Level, Rule
 from bleepstore.s3.views import BLUEPRINTS
+from tests.conftest import StartServer
+from tests.s3 import clock_ahead
 from tests.s3.conftest import Crowd, Person
 from tests.s3.naming import fresh_name
 
@@ -260,7 +262,7 @@ def attacks(rule: Rule, bucket: str, versions: dict[str, str]) -> Iterator[tuple
             yield rule.method, f"/{bucket}/{key}" + (f"?{query}" if query else ""), body
 
 
-@pytest.mark.parametrize("who", ["bob", "root"])
+@pytest.mark.parametrize("who", [pytest.param("bob", marks=pytest.mark.full), "root"])
 def test_no_operation_bypasses_a_lock(crowd: Crowd, locked: str, who: str) -> None:
     """S-25. Asked by the bucket's owner, and by a user who may do everything but bypass governance.
 
@@ -303,12 +305,15 @@ def test_no_operation_bypasses_a_lock(crowd: Crowd, locked: str, who: str) -> No
 MAY_BYPASS = {"DeleteObject", "DeleteObjects", "PutObjectRetention"}
 
 
-def test_a_lock_ends_in_its_time(crowd: Crowd, locked: str) -> None:
-    s3 = crowd.root.s3
-    until = datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=6)
+def test_a_lock_ends_in_its_time(start_server: StartServer, tmp_path: Path) -> None:
+    jump = tmp_path / "jump"
+    s3 = start_server(module="tests.s3.clock_ahead", environ={clock_ahead.VARIABLE: str(jump)}).client()
+    s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+    until = datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=clock_ahead.AHEAD_S - 2)
     version = s3.put_object(
-        Bucket=locked, Key="k", Body=b"k", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=until
+        Bucket="locked", Key="k", Body=b"k", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=until
     )["VersionId"]
-    assert code(s3.delete_object, Bucket=locked, Key="k", VersionId=version) == "AccessDenied"
-    time.sleep(max(0.0, (until - datetime.now(UTC)).total_seconds()) + 1.1)  # to the end of that second
-    s3.delete_object(Bucket=locked, Key="k", VersionId=version)
+    assert code(s3.delete_object, Bucket="locked", Key="k", VersionId=version) == "AccessDenied"
+    jump.touch()
+    s3.delete_object(Bucket="locked", Key="k", VersionId=version)
+    assert "Versions" not in s3.list_object_versions(Bucket="locked")

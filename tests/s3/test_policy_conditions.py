@@ -93,17 +93,15 @@ def test_only_what_creates_an_object_has_to_be_conditional(crowd: Crowd, bucket:
     ],
 )
 def test_a_trusted_proxy_says_whether_the_client_uses_tls(
-    start_server: StartServer, trusted: str, said: str, is_secure: bool
+    shared_server: StartServer, trusted: str, said: str, is_secure: bool
 ) -> None:
-    server = start_server("--server.trusted_proxies", trusted)
-    s3 = server.client()
-    s3.create_bucket(Bucket="bucket")
-    s3.put_object(Bucket="bucket", Key="k", Body=b"x")
+    server = shared_server("--server.trusted_proxies", trusted)
+    s3, name = server.client(), fresh_name()
+    s3.create_bucket(Bucket=name)
+    s3.put_object(Bucket=name, Key="k", Body=b"x")
     insecure = {"Bool": {"aws:SecureTransport": "false"}}
-    s3.put_bucket_policy(
-        Bucket="bucket", Policy=policy(statement("bucket", "GetObject", effect="Deny", condition=insecure))
-    )
-    answer = request(server, "GET", "/bucket/k", headers={"X-Forwarded-Proto": said})
+    s3.put_bucket_policy(Bucket=name, Policy=policy(statement(name, "GetObject", effect="Deny", condition=insecure)))
+    answer = request(server, "GET", f"/{name}/k", headers={"X-Forwarded-Proto": said})
     assert answer.status == (200 if is_secure else 403)
 
 

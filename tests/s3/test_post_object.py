@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import base64
 import datetime as dt
-import http.client
 import json
-import time
 import urllib.parse
 from collections.abc import Sequence
 from typing import Any
@@ -15,8 +13,10 @@ import pytest
 
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
+from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer, boto_client
+from tests.servers import RunningServer
+from tests.waiting import wait_until
 
 BOUNDARY = "----8f6e3b"
 
@@ -42,7 +42,7 @@ def form(fields: Sequence[tuple[str, str]], data: bytes | None = b"the file", fi
 
 
 def send(server: RunningServer, bucket: str, body: bytes, content_type: str | None = None) -> raw.Reply:
-    connection = http.client.HTTPConnection(server.host, server.port, timeout=20)
+    connection = raw.connect(server)
     headers = {"Content-Type": content_type or f"multipart/form-data; boundary={BOUNDARY}"}
     try:
         connection.request("POST", f"/{bucket}", body, headers)
@@ -56,13 +56,13 @@ def signed(
     crowd: Crowd, bucket: str, fields: dict[str, str], conditions: list[Any], key: str = "k", **options: Any
 ) -> list[tuple[str, str]]:
     """The fields of a form as boto3 signs them, in alice's name."""
-    signer = boto_client(crowd.server.endpoint, *crowd.alice.keys, signature_version="s3v4")
+    signer = crowd.signer(crowd.alice)
     made = signer.generate_presigned_post(bucket, key, fields, conditions, **options)["fields"]
     return list(made.items())
 
 
 def signed_policy(crowd: Crowd, policy: bytes, fields: dict[str, str]) -> list[tuple[str, str]]:
-    """Fields with a policy of any kind, rightly signed."""
+    """Fields with a policy of any kind, rightly signed. Not for real keys: such a form may be valid for any bucket."""
     from bleepstore.auth.canonical import sign, signing_key
 
     now = dt.datetime.now(dt.UTC)
@@ -254,6 +254,7 @@ LATER = "2999-01-01T00:00:00Z"
         (None, 400, "InvalidPolicyDocument"),
     ],
 )  # fmt: skip
+@own_server_only
 def test_a_policy_that_does_not_allow_the_form(crowd: Crowd, bucket: str, policy: Any, status: int, code: str) -> None:
     text = b"{" if policy is None else json.dumps(policy).encode()
     ours = {"x-amz-algorithm", "x-amz-credential", "x-amz-date"}
@@ -269,6 +270,7 @@ def test_a_policy_that_does_not_allow_the_form(crowd: Crowd, bucket: str, policy
     assert keys(crowd, bucket) == []
 
 
+@own_server_only
 def test_what_a_policy_allows(crowd: Crowd, bucket: str) -> None:
     """Names in any case, lengths as texts, and fields that need no condition."""
     conditions = [["starts-with", "$KEY", "user/"], ["content-length-range", "8", 8]]
@@ -330,15 +332,6 @@ def test_a_field_cannot_smuggle_a_header(crowd: Crowd, bucket: str) -> None:
 def test_who_and_what_are_in_the_log(crowd: Crowd, bucket: str) -> None:
     send(crowd.server, bucket, form(signed(crowd, bucket, {}, [], key="logged")))
     expected = f"operation=PostObject bucket={bucket} key=logged status=204"
-    line = _logged(crowd, expected)
-    assert "principal=alice" in line
-
-
-def _logged(crowd: Crowd, text: str) -> str:
-    """The line, which is written behind the answer."""
-    for _ in range(500):
-        found = [line for line in crowd.server.log().splitlines() if text in line]
-        if found:
-            return found[0]
-        time.sleep(0.01)
-    raise AssertionError(f"nobody logged {text}")
+    # The line is written after the answer.
+    lines = wait_until(lambda: [line for line in crowd.server.log().splitlines() if expected in line], expected)
+    assert "principal=alice" in lines[0]

@@ -68,7 +68,7 @@ def refused(reply: raw.Reply, status: int, code: str) -> str:
 
 
 @pytest.mark.parametrize("headers", [{}, {"Access-Control-Request-Method": "GET"}, {"Origin": ""}])
-@pytest.mark.parametrize("target", ["/{}", "/{}/k", "/absent-bucket/k"])
+@pytest.mark.parametrize("target", ["/{}", "/{}/k", "/{}-absent/k"])
 def test_a_question_of_no_origin_is_a_bad_request(
     server: RunningServer, configure: Configure, headers: dict[str, str], target: str
 ) -> None:

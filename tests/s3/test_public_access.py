@@ -12,7 +12,6 @@ from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 from tests.s3.test_bucket_policy import put, statement, status_of
 from tests.s3.test_public_access_settings import deletes, post_form
-from tests.servers import boto_client
 
 pytestmark = pytest.mark.any_storage
 
@@ -135,7 +134,7 @@ def test_blocked_acls_are_refused_in_documents_and_forms(crowd: Crowd, bucket: s
 
 def test_a_presigned_write_cannot_give_a_blocked_acl(crowd: Crowd, bucket: str) -> None:
     parameters = {"Bucket": bucket, "Key": "signed", "ACL": "public-read"}
-    signer = boto_client(crowd.server.endpoint, *crowd.alice.keys, signature_version="s3v4")
+    signer = crowd.signer(crowd.alice)
     url, acl = signer.generate_presigned_url("put_object", Params=parameters), {"x-amz-acl": "public-read"}
     assert status_of(url, acl, body=b"1") == 200
     block(crowd, bucket, "BlockPublicAcls")

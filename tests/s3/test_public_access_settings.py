@@ -12,7 +12,6 @@ from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
 from tests.s3.test_bucket_policy import put, statement, status_of
-from tests.servers import boto_client
 
 pytestmark = pytest.mark.any_storage
 
@@ -115,7 +114,7 @@ def test_who_pays_is_in_a_presigned_url(crowd: Crowd, bucket: str) -> None:
     assert status_of(crowd.bob.s3.generate_presigned_url("get_object", Params=parameters)) == 403
     assert status_of(crowd.bob.s3.generate_presigned_url("get_object", Params={**parameters, **PAYS})) == 200
     # With Signature V4, boto3 signs the header and leaves it to the URL's user to send it.
-    newer = boto_client(crowd.server.endpoint, *crowd.bob.keys, signature_version="s3v4")
+    newer = crowd.signer(crowd.bob)
     url = newer.generate_presigned_url("get_object", Params={**parameters, **PAYS})
     assert status_of(url) == 403
     assert status_of(url, {"x-amz-request-payer": "requester"}) == 200

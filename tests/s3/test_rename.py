@@ -38,7 +38,7 @@ def body(s3: Any, bucket: str, key: str) -> bytes:
     return read
 
 
-@pytest.mark.parametrize("content", [SMALL, LARGE])
+@pytest.mark.parametrize("content", [SMALL, LARGE], ids=["small", "large"])
 def test_an_object_keeps_all_but_its_name(crowd: Crowd, bucket: str, content: bytes) -> None:
     s3, source = crowd.root.s3, {"Bucket": bucket, "Key": "a b/ü+%"}
     s3.put_object(
@@ -163,7 +163,8 @@ def test_it_needs_what_a_copy_and_a_deletion_need(crowd: Crowd, bucket: str) -> 
     assert keys(s3, bucket) == ["to/k"]
 
 
-def test_no_request_sees_both_or_neither(crowd: Crowd, bucket: str) -> None:
+@pytest.mark.parametrize("rounds", [8, pytest.param(30, marks=pytest.mark.full)])
+def test_no_request_sees_both_or_neither(crowd: Crowd, bucket: str, rounds: int) -> None:
     s3 = crowd.root.s3
     s3.put_object(Bucket=bucket, Key="a", Body=LARGE)
     is_done = threading.Event()
@@ -177,7 +178,7 @@ def test_no_request_sees_both_or_neither(crowd: Crowd, bucket: str) -> None:
     with ThreadPoolExecutor(3) as pool:
         looks = [pool.submit(look) for _ in range(3)]
         try:
-            for _ in range(30):
+            for _ in range(rounds):
                 s3.rename_object(Bucket=bucket, Key="b", RenameSource="a")
                 assert body(s3, bucket, "b") == LARGE
                 assert refusal(s3.get_object, Bucket=bucket, Key="a") == ABSENT

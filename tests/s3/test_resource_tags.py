@@ -136,7 +136,7 @@ def test_errors_are_wrapped_as_the_sdk_for_go_needs_it(server: RunningServer, bu
         assert reply.xml.findtext(f"{NAMESPACE}RequestId") == reply.headers["x-amz-request-id"]
 
 
-@pytest.mark.parametrize("short_way", ["true", "false"])
+@pytest.mark.parametrize("short_way", ["true", pytest.param("false", marks=pytest.mark.full)])
 def test_a_bucket_may_have_the_name_of_the_interface_or_of_the_account(
     start_server: StartServer, short_way: str
 ) -> None:

@@ -16,6 +16,7 @@ from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S
 
 # AWS's operations without a rule of ours, and why.
 pytestmark = pytest.mark.any_storage
@@ -182,7 +183,7 @@ def test_a_refused_change_does_not_wait_for_its_body(server: RunningServer, buck
     headers = raw.signed(server, "PUT", target, {"x-amz-content-sha256": "UNSIGNED-PAYLOAD"})
     lines = [f"PUT {target} HTTP/1.1", f"Host: {server.host}:{server.port}", "Content-Length: 1073741824"]
     lines += [f"{name}: {value}" for name, value in headers.items()]
-    with socket.create_connection((server.host, server.port), timeout=10) as connection:
+    with socket.create_connection((server.host, server.port), timeout=PATIENCE_S) as connection:
         connection.sendall(("\r\n".join(lines) + "\r\n\r\n").encode())
         assert b" 501 " in connection.recv(4096).partition(b"\r\n")[0]
 

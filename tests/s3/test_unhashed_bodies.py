@@ -6,6 +6,7 @@ import http.client
 import socket
 import subprocess
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -17,8 +18,10 @@ from botocore.credentials import Credentials
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.domain.errors import RequestTimeout, SlowDown
 from bleepstore.s3.unhashed import BODIES_MAX_BYTES, BODY_MAX_BYTES, TIME_MAX_S, UnhashedBodies
+from tests.components import require
 from tests.s3.raw import Reply
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S
 
 NAME = "unhashed"
 
@@ -45,10 +48,11 @@ def signed(place: RunningServer, method: str, target: str, body: bytes, **keys: 
 
 def ask(place: RunningServer, method: str, target: str, body: bytes = b"", sent: Any = None, **keys: str) -> Reply:
     """Sign `body`, and send it, or `sent` if that is given. An iterable is sent in HTTP chunks."""
-    connection = http.client.HTTPConnection(place.host, place.port, timeout=20)
+    connection = http.client.HTTPConnection(place.host, place.port, timeout=PATIENCE_S)
     try:
         headers = signed(place, method, target, body, **keys)
-        connection.request(method, target, body if sent is None else sent, headers)
+        with suppress(BrokenPipeError, ConnectionResetError):  # a refusal may come before the body's end
+            connection.request(method, target, body if sent is None else sent, headers)
         answer = connection.getresponse()
         return Reply(answer.status, {name.lower(): value for name, value in answer.getheaders()}, answer.read())
     finally:
@@ -90,17 +94,27 @@ def test_nothing_is_received_from_those_who_know_no_access_key(place: RunningSer
         }
         head = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
         host = "" if "Host" in headers else f"Host: {place.host}:{place.port}\r\n"
-        with socket.create_connection((place.host, place.port), timeout=20) as client:
+        with socket.create_connection((place.host, place.port), timeout=PATIENCE_S) as client:
             client.sendall(f"PUT /{NAME}/k HTTP/1.1\r\n{host}{head}\r\n".encode())
             assert client.recv(len(line), socket.MSG_WAITALL) == line
 
 
+@pytest.mark.full
 def test_curl_can_do_without_other_tools(place: RunningServer, tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"from a file")
 
     def curl(*arguments: str) -> str:
         signs = ("--aws-sigv4", "aws:amz:us-east-1:s3", "--user", f"{place.access_key}:{place.secret_key}")
-        command = ["curl", "--silent", "--show-error", "--fail", "--max-time", "20", *signs, *arguments]
+        command = [
+            require("curl"),
+            "--silent",
+            "--show-error",
+            "--fail",
+            "--max-time",
+            str(PATIENCE_S),
+            *signs,
+            *arguments,
+        ]
         return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
     url = f"{place.endpoint}/{NAME}"

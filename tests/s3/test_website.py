@@ -16,6 +16,7 @@ from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S
 
 DOMAIN = "web.test"
 LARGE = bytes(range(256)) * 4096 * 3  # a file of its own, not a row
@@ -74,7 +75,7 @@ class Sites:
         port: int | None = None,
         host: str = "",
     ) -> raw.Reply:
-        connection = http.client.HTTPConnection("127.0.0.1", port or self.server.port, timeout=20)
+        connection = http.client.HTTPConnection("127.0.0.1", port or self.server.port, timeout=PATIENCE_S)
         try:
             connection.request(method, path, headers={"Host": host or f"{site}.{DOMAIN}", **(headers or {})})
             answer = connection.getresponse()

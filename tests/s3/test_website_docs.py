@@ -7,13 +7,17 @@ import re
 import shlex
 from pathlib import Path
 
+import pytest
+
 from tests.clients.drivers import AwsCli
 from tests.conftest import StartServer
 from tests.servers import ROOT
+from tests.waiting import PATIENCE_S
 
 PAGE = (ROOT / "docs/websites.md").read_text()
 
 
+@pytest.mark.full
 def test_the_commands_of_the_manual_make_a_site(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server("--server.website_domain", "web.example.com")
     public = tmp_path / "public"
@@ -28,7 +32,7 @@ def test_the_commands_of_the_manual_make_a_site(start_server: StartServer, tmp_p
     assert len(commands) == 5
     for command in commands:
         aws.run(*shlex.split(command.replace("\\\n", " ")))
-    connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=10)
+    connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=PATIENCE_S)
     for path, status, body, where in (
         ("/", 200, b"index", None),
         ("/missing", 403, b"error", None),

@@ -5,10 +5,14 @@ from __future__ import annotations
 import http.client
 from pathlib import Path
 
+import pytest
+
 from tests.s3.access_log_records import wait_for
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S
 
 
+@pytest.mark.full
 def test_visits_are_in_the_access_log(tmp_path: Path) -> None:
     args = ("--server.website_domain", "web.test")
     server = RunningServer(tmp_path / "data", args, module="tests.s3.access_logs_often").start()
@@ -20,7 +24,7 @@ def test_visits_are_in_the_access_log(tmp_path: Path) -> None:
         s3.put_bucket_website(Bucket="shop", WebsiteConfiguration={"IndexDocument": {"Suffix": "index.html"}})
         target = {"TargetBucket": "logs", "TargetPrefix": ""}
         s3.put_bucket_logging(Bucket="shop", BucketLoggingStatus={"LoggingEnabled": target})
-        connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=10)
+        connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=PATIENCE_S)
         for method, path in (("GET", "/"), ("HEAD", "/"), ("GET", "/missing?a=b")):
             connection.request(method, path, headers={"Host": "shop.web.test"})
             connection.getresponse().read()

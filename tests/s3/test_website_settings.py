@@ -14,6 +14,7 @@ from tests.conftest import StartServer
 from tests.ports import free_port
 from tests.server.certificates import self_signed
 from tests.servers import boto_client
+from tests.waiting import PATIENCE_S
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
 
@@ -50,7 +51,9 @@ def test_each_port_answers_what_it_is_for(start_server: StartServer) -> None:
     client.put_bucket_website(Bucket="shop", WebsiteConfiguration={"IndexDocument": {"Suffix": "index.html"}})
 
     def ask(port: int, host: str, path: str = "/") -> tuple[int, bytes]:
-        return _ask(connections.setdefault(port, http.client.HTTPConnection("127.0.0.1", port, timeout=10)), host, path)
+        return _ask(
+            connections.setdefault(port, http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)), host, path
+        )
 
     connections: dict[int, http.client.HTTPConnection] = {}
     for _ in range(3):  # on one connection for each port, which remembers requests that come again
@@ -88,7 +91,7 @@ def test_redirects_know_whether_the_visitor_uses_tls(start_server: StartServer, 
     client.put_bucket_website(Bucket="shop", WebsiteConfiguration=everything)
     context = ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=10, context=context)
+    connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=PATIENCE_S, context=context)
     for headers, where in (({}, "https://example.com/a"), ({"X-Forwarded-Proto": "http"}, "http://example.com/a")):
         connection.request("GET", "/a", headers={"Host": "shop", **headers})
         answer = connection.getresponse()
@@ -99,7 +102,7 @@ def test_redirects_know_whether_the_visitor_uses_tls(start_server: StartServer, 
 def test_the_websites_port_holds_as_many_visitors_as_that_of_s3(start_server: StartServer) -> None:
     port = free_port()
     start_server(*IN_MEMORY, "--server.website_bind", f"127.0.0.1:{port}")
-    visitors = [http.client.HTTPConnection("127.0.0.1", port, timeout=10) for _ in range(150)]
+    visitors = [http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S) for _ in range(150)]
     for visitor in visitors:
         assert _ask(visitor, "nobody", "/")[0] == 404
     kept = [visitor.sock for visitor in visitors]

@@ -13,6 +13,8 @@ import pytest
 from tests.conftest import StartServer
 from tests.exchange import exchange
 from tests.s3.conftest import Crowd
+from tests.s3.endpoint import own_server_only
+from tests.s3.naming import fresh_name
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer, boto_client
 from tests.signing import Draft, Keys, Sign, anonymous, presign, sign
@@ -80,6 +82,7 @@ def test_a_refusal_names_the_region_of_an_existing_bucket_to_everybody(crowd: Cr
         assert missing.header("x-amz-bucket-region") is None, name
 
 
+@own_server_only
 def test_a_client_of_another_region_finds_the_right_one(server: RunningServer, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     for ask_first in ("head_object", "get_object"):
@@ -89,6 +92,7 @@ def test_a_client_of_another_region_finds_the_right_one(server: RunningServer, s
     assert other.head_bucket(Bucket=bucket)["BucketRegion"] == "us-east-1"
 
 
+@pytest.mark.full
 def test_the_region_told_is_the_one_that_is_accepted(start_server: StartServer) -> None:
     """A bucket keeps the region that it was made in; the server may have been given another since."""
     server = start_server("--server.region", "eu-north-1")
@@ -165,11 +169,11 @@ def test_metadata_come_back_in_ascii(server: RunningServer, bucket: str, sent: b
         assert str(make_header(decode_header(found))) == text
 
 
-def test_an_empty_region_is_accepted_where_any_is(start_server: StartServer) -> None:
+def test_an_empty_region_is_accepted_where_any_is(shared_server: StartServer) -> None:
     """Apache Libcloud's driver for MinIO signs for none."""
-    server = start_server("--server.region", "")
+    server, target = shared_server("--server.region", ""), f"/{fresh_name()}"
     keys = Keys(server.access_key, server.secret_key)
-    drafts = [Draft("PUT", "/bucket", region=""), Draft("GET", "/bucket", region="")]
+    drafts = [Draft("PUT", target, region=""), Draft("GET", target, region="")]
     requests = [(draft.method, by(draft, keys).wire()) for draft in drafts for by in (sign, presign)]
     assert [answer.status for answer in exchange(server.port, requests, lanes=1)] == [200, 200, 200, 200]
 

@@ -1,0 +1,24 @@
+"""The server that stops unpacking an archive at the file named HELD, so that a kill always comes before the end."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+from tests.waiting import NEVER_S
+
+HELD = "held"
+
+if __name__ == "__main__":
+    from bleepstore import cli, runtime
+    from bleepstore.core import unpacking
+
+    put = unpacking._put
+
+    def put_or_wait(store: Any, new: Any, *rest: Any) -> Any:
+        if new.key == HELD:
+            runtime.sleep(NEVER_S)
+        return put(store, new, *rest)
+
+    unpacking._put = put_or_wait  # type: ignore[assignment]
+    sys.exit(cli.main(sys.argv[1:]))
