@@ -1,14 +1,11 @@
-"""R-09 as a function of a server: a body that stops early is refused in time, wherever it stops, and stores nothing."""
+"""R-09 as a function of a server: a body that stops early is refused, wherever it stops, and stores nothing."""
 
 from __future__ import annotations
 
-import os
 import secrets
 import socket
-import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 from tests.inventory import blob_files, inventory
@@ -25,15 +22,11 @@ from tests.signing import (
     sign,
 )
 
-ANSWER_MAX_S = 2.0
-CPU_MAX_S = 1.0
 PIECES = (b"first", b"the second one", b"3rd")
 SIZE = sum(map(len, PIECES))
 CRC32 = "T2R2Fw=="  # of the pieces together
 LARGE_BYTES = 300_000
 LARGE_CUTS = 12
-
-_TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
 @dataclass(frozen=True)
@@ -58,60 +51,64 @@ class Place:
 
 
 def check_cut_bodies(server: RunningServer, client: Any) -> None:
-    """Each body cut at each byte: by the end of the connection, and, where the framing inside says more than the length
-    outside, by a length that fits what comes.
-    """
-    place = _place(client)
+    """Each is refused, and nothing of it stays."""
+    cuts = cut_bodies(server, make_place(client))
     before, blobs = inventory(client), blob_files(server.data_dir)
+    for name, request in cuts:
+        check_refused(server.port, name, request)
+    assert inventory(client) == before, "a body that was cut was stored"
+    assert blob_files(server.data_dir) == blobs, "a body that was cut left a file"
+
+
+def cut_bodies(server: RunningServer, place: Place) -> Iterator[tuple[str, bytes]]:
+    """Yield (name, request) for each body cut at each byte.
+
+    The end of the connection cuts every kind of body. An aws-chunked one is also cut by a Content-Length that fits what
+    is sent.
+    """
     keys = Keys(server.access_key, server.secret_key)
-    pids = server.worker_pids()
     for target in place.targets:
         for whole in _wholes(target, keys):
             for cut in range(len(whole.body)):
-                _check_refused(server.port, pids, whole, whole.head + whole.body[:cut], f"{whole.name} cut at {cut}")
+                yield f"{whole.name} cut at {cut}", whole.head + whole.body[:cut]
         for whole in _framed(target, keys):
             for cut in range(len(whole.body)):
                 head = whole.head.replace(b"Content-Length: %d" % len(whole.body), b"Content-Length: %d" % cut)
-                _check_refused(server.port, pids, whole, head + whole.body[:cut], f"{whole.name}, whole at {cut}")
+                yield f"{whole.name}, whole at {cut}", head + whole.body[:cut]
         for whole in _large(target, keys):
             step = len(whole.body) // LARGE_CUTS
             for cut in (*range(0, len(whole.body), step), len(whole.body) - 1):
-                _check_refused(server.port, pids, whole, whole.head + whole.body[:cut], f"{whole.name} cut at {cut}")
-    assert inventory(client) == before, "a body that was cut was stored"
-    assert blob_files(server.data_dir) == blobs, "a body that was cut left a file"
+                yield f"{whole.name} cut at {cut}", whole.head + whole.body[:cut]
 
 
 def check_whole_bodies(server: RunningServer, client: Any) -> None:
     """Uncut, each is accepted: so it is the cut that is refused."""
     keys = Keys(server.access_key, server.secret_key)
-    for target in _place(client).targets:
+    for target in make_place(client).targets:
         for whole in (*_wholes(target, keys), *_large(target, keys)):
-            answer, _ = _ask(server.port, whole.head + whole.body)
+            answer = _ask(server.port, whole.head + whole.body)
             assert answer.status == 200, f"{whole.name}: {answer.status} {answer.code}"
 
 
-def _place(client: Any) -> Place:
+def make_place(client: Any) -> Place:
     bucket = f"cut-{secrets.token_hex(8)}"
     client.create_bucket(Bucket=bucket)
     client.put_object(Bucket=bucket, Key="there", Body=b"as it was")
     return Place(bucket, client.create_multipart_upload(Bucket=bucket, Key="there")["UploadId"])
 
 
-def _check_refused(port: int, pids: Sequence[int], whole: Whole, request: bytes, name: str) -> None:
-    before = _cpu_s(pids)
-    answer, seconds = _ask(port, request)
+def check_refused(port: int, name: str, request: bytes) -> None:
+    answer = _ask(port, request)
     assert 400 <= answer.status < 500, f"{name}: {answer.status}"
-    assert seconds < ANSWER_MAX_S, f"{name}: {seconds:.1f} s"
-    assert _cpu_s(pids) - before < CPU_MAX_S, f"{name}: more than {CPU_MAX_S} s of CPU"
+    assert answer.code != "RequestTimeout", f"{name}: the server waited for more"
 
 
-def _ask(port: int, request: bytes) -> tuple[Answer, float]:
-    """The answer to a request behind which the connection ends, and how long it took."""
+def _ask(port: int, request: bytes) -> Answer:
+    """Send a request, end the connection behind it, and return the answer."""
     with Wire(port) as wire:
-        begun = time.monotonic()
         wire.send(request)
         wire.sock.shutdown(socket.SHUT_WR)
-        return wire.answer("PUT"), time.monotonic() - begun
+        return wire.answer("PUT")
 
 
 def _wholes(target: str, keys: Keys) -> Iterator[Whole]:
@@ -155,12 +152,3 @@ def _http_chunked(body: bytes) -> bytes:
     third = len(body) // 3
     pieces = (body[:third], body[third : 2 * third], body[2 * third :])
     return b"".join(b"%x\r\n%b\r\n" % (len(piece), piece) for piece in pieces) + b"0\r\n\r\n"
-
-
-def _cpu_s(pids: Sequence[int]) -> float:
-    """What the processes have computed so far."""
-    ticks = 0
-    for pid in pids:
-        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
-        ticks += int(fields[11]) + int(fields[12])
-    return ticks / _TICKS_PER_S

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+import sys
 from collections.abc import Callable
 from typing import Any
 
@@ -259,11 +260,15 @@ class ServerAndModel(RuleBasedStateMachine):
         ]
         assert found == [
             (key, each.id, latest, each.etag, len(each.body)) for key, each, latest in rows if each.body is not None
-        ]
-        assert markers == [(key, each.id, latest) for key, each, latest in rows if each.body is None]
+        ], f"the versions differ: the server lists {found}"
+        assert markers == [(key, each.id, latest) for key, each, latest in rows if each.body is None], (
+            f"the versions differ: the server lists the delete markers {markers}"
+        )
 
     def teardown(self) -> None:
         """Every version's bytes, and the parts of open uploads, after a last kill."""
+        if isinstance(sys.exc_info()[1], AssertionError):
+            return  # a step has failed, and a second failure would hide it
         self.server.restart()
         for key, versions in self.model.keys.items():
             for version in versions:

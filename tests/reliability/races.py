@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import hashlib
+import itertools
 import random
 import secrets
 import threading
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
 from tests.exchange import exchange
-from tests.reliability.racing import Volley, volley, wire_of_each_worker
+from tests.reliability.racing import volley, wire_of_each_worker
 from tests.reliability.register import Operation, violations
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
@@ -59,67 +59,67 @@ class Arena:
 
 @dataclass
 class _Register:
-    """One key under writers and readers, and what each of them saw."""
+    """One key under writers and readers, and what each of them saw. Only order matters, so a counter is the clock."""
 
     arena: Arena
-    until_s: float
-    operations_min: int
     history: list[Operation] = field(default_factory=list)
-    faults: list[str] = field(default_factory=list)
+    clock: Iterator[int] = field(default_factory=itertools.count)
 
-    def goes_on(self) -> bool:
-        return time.monotonic() < self.until_s or len(self.history) <= self.operations_min
-
-    def write(self, writer: int) -> None:
-        dice, number = random.Random(writer), 0
+    def write(self, writer: int, count: int) -> None:
+        dice = random.Random(writer)
         with Wire(self.arena.server.port) as wire:
-            while self.goes_on():
-                number += 1
-                body = f"{writer}/{number} ".encode().ljust(dice.choice(SIZES), b".")
-                start, answer, end = _timed(wire, self.arena.request("PUT", "/register", body))
-                etag = hashlib.md5(body).hexdigest()
-                if (answer.status, answer.header("etag")) != (200, f'"{etag}"'):
-                    self.faults.append(f"a write was answered {answer.status} {answer.header('etag')}")
-                self.history.append(Operation(True, etag, start, end))
+            for number in range(count):
+                self.put(wire, f"{writer}/{number} ".encode().ljust(dice.choice(SIZES), b"."))
 
-    def read(self, reader: int) -> None:
+    def read(self, is_over: threading.Event) -> None:
         with Wire(self.arena.server.port) as wire:
-            while self.goes_on():
-                start, answer, end = _timed(wire, self.arena.request("GET", "/register"))
-                etag = (answer.header("etag") or "").strip('"')
-                if answer.status != 200 or hashlib.md5(answer.body).hexdigest() != etag:
-                    self.faults.append(
-                        f"a read was answered {answer.status}, {len(answer.body)} bytes that are not {etag}"
-                    )
-                self.history.append(Operation(False, etag, start, end))
+            while not is_over.is_set():
+                self.get(wire)
+
+    def put(self, wire: Wire, body: bytes) -> None:
+        request, etag = self.arena.request("PUT", "/register", body), hashlib.md5(body).hexdigest()
+        start, answer, end = next(self.clock), _ask(wire, request), next(self.clock)
+        assert (answer.status, answer.header("etag")) == (200, f'"{etag}"'), (
+            f"a write was answered {answer.status} {answer.header('etag')}"
+        )
+        self.history.append(Operation(True, etag, start, end))
+
+    def get(self, wire: Wire) -> None:
+        request = self.arena.request("GET", "/register")
+        start, answer, end = next(self.clock), _ask(wire, request), next(self.clock)
+        etag = (answer.header("etag") or "").strip('"')
+        assert (answer.status, hashlib.md5(answer.body).hexdigest()) == (200, etag), (
+            f"a read was answered {answer.status}, {len(answer.body)} bytes that are not {etag}"
+        )
+        self.history.append(Operation(False, etag, start, end))
 
 
-def check_one_key(server: RunningServer, client: Any, seconds: float, *, writers: int = 16, readers: int = 16) -> int:
+def check_one_key(server: RunningServer, client: Any, writes: int, *, writers: int = 16, readers: int = 16) -> int:
     """Every body matches its ETag, and the history is that of one register. Return the number of operations.
 
-    On a slow machine it goes on until there were a hundred for each of the seconds.
+    The readers go on until all writes are done. The key is also read before the first write and after the last.
     """
-    arena = Arena.fresh(server, client)
-    first = b"before anybody else"
-    arena.one("PUT", "/register", first)
-    register = _Register(arena, time.monotonic() + seconds, int(100 * seconds))
-    register.history.append(Operation(True, hashlib.md5(first).hexdigest(), 0.0, 0.0))
-    threads = [threading.Thread(target=register.write, args=(number,)) for number in range(writers)]
-    threads += [threading.Thread(target=register.read, args=(number,)) for number in range(readers)]
-    for thread in threads:
-        thread.start()
-    for thread in threads:
-        thread.join()
-    assert not register.faults, register.faults[:5]
-    assert not (found := violations(register.history)), found[:5]
+    register, is_over = _Register(Arena.fresh(server, client)), threading.Event()
+    with Wire(server.port) as wire:
+        register.put(wire, b"before anybody else")
+        register.get(wire)
+    with ThreadPoolExecutor(writers + readers) as pool:
+        reading = [pool.submit(register.read, is_over) for _ in range(readers)]
+        try:
+            list(pool.map(register.write, range(writers), itertools.repeat(writes // writers)))
+        finally:
+            is_over.set()
+        for reader in reading:
+            reader.result()
+    with Wire(server.port) as wire:
+        register.get(wire)
+    assert not (found := violations(register.history)), f"not linearizable: {found[:5]}"
     return len(register.history)
 
 
-def _timed(wire: Wire, request: Request) -> tuple[float, Answer, float]:
-    start = time.monotonic()
+def _ask(wire: Wire, request: Request) -> Answer:
     wire.send(request[1])
-    answer = wire.answer(request[0])
-    return start, answer, time.monotonic()
+    return wire.answer(request[0])
 
 
 # -- R-22: who comes first ---------------------------------------------------------------------------------------
@@ -169,24 +169,40 @@ def check_one_winner(server: RunningServer, client: Any, racers: Racers, rounds:
 # -- R-23: one upload --------------------------------------------------------------------------------------------
 
 
-def check_upload_ends_once(server: RunningServer, client: Any, rounds: int) -> dict[str, int]:
-    """Completes of two lists and Aborts at once have one outcome, and it stays; how often which."""
+Fire = Callable[[list[Request], list[Request]], list[Answer]]  # sends Completes and Aborts
+
+
+def check_upload_ends_once(server: RunningServer, client: Any, rounds: int) -> None:
+    """Completes of two lists and Aborts have one outcome, and it stays.
+
+    Two rounds force each outcome, since a race may always end the same way. In the others all are sent at once.
+    """
     arena, dice = Arena.fresh(server, client), random.Random(23)
-    outcomes = {"completed": 0, "aborted": 0}
     with volley(server.port, 8) as shots:
+
+        def completes_first(completes: list[Request], aborts: list[Request]) -> list[Answer]:
+            return shots.fire(completes) + shots.fire(aborts)
+
+        def aborts_first(completes: list[Request], aborts: list[Request]) -> list[Answer]:
+            return shots.fire(aborts) + shots.fire(completes)
+
+        def at_once(completes: list[Request], aborts: list[Request]) -> list[Answer]:
+            # An Abort has less to do than a Complete: without headway it would always come first.
+            return shots.fire(completes, aborts, dice.choice(HEADWAYS_S))
+
+        assert _one_upload(arena, "completes-first", completes_first) == "completed"
+        assert _one_upload(arena, "aborts-first", aborts_first) == "aborted"
         for number in range(rounds):
-            outcomes[_one_upload(arena, shots, f"key{number}", dice)] += 1
-    return outcomes
+            _one_upload(arena, f"key{number}", at_once)
 
 
-def _one_upload(arena: Arena, shots: Volley, key: str, dice: random.Random) -> str:
+def _one_upload(arena: Arena, key: str, fire: Fire) -> str:
     ((upload_id, etags),) = new_uploads(arena, key, 1, parts=2)
     target = f"/{key}?uploadId={upload_id}"
     lists = [completion({part: etags[part - 1]}) for part in (1, 2)]
     completes = [arena.request("POST", target, lists[at % 2]) for at in range(5)]
     aborts = [arena.request("DELETE", target)] * 3
-    # An Abort has less to do than a Complete: without headway it would always come first.
-    answers = shots.fire(completes, aborts, dice.choice(HEADWAYS_S))
+    answers = fire(completes, aborts)
     made = {_text(answer, "ETag") for answer in answers if answer.status == 200 and not answer.code}
     aborted = [answer for answer in answers if answer.status == 204]
     refused = {answer.code for answer in answers if answer.status >= 400}
@@ -255,9 +271,9 @@ def _walk(arena: Arena, number: int, steps: int) -> None:
                 method, body = "PUT", f"step {step}".encode()
                 there[key] = f'"{hashlib.md5(body).hexdigest()}"'
             writer, reader = dice.sample(range(len(wires)), 2) if len(wires) > 1 else (0, 0)
-            _, answer, _ = _timed(wires[writer], arena.request(method, f"/{quote(key)}", body))
+            answer = _ask(wires[writer], arena.request(method, f"/{quote(key)}", body))
             assert answer.status in (200, 204), answer.code
-            _, listed, _ = _timed(wires[reader], dice.choice(listings))
+            listed = _ask(wires[reader], dice.choice(listings))
             found = dict(zip(_texts(listed, "Key"), _texts(listed, "ETag"), strict=True))
             assert found == {key: etag.replace('"', "&quot;") for key, etag in there.items()}, (
                 f"step {step}, {method} {key}"

@@ -10,8 +10,7 @@ from pathlib import Path
 
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
-
-WORKER_TRIES = 40  # connections that are opened until every worker has one
+from tests.waiting import attempts
 
 
 class Volley:
@@ -56,12 +55,14 @@ def wire_of_each_worker(server: RunningServer) -> Iterator[list[Wire]]:
     opened: list[Wire] = []
     by_worker: dict[int, Wire] = {}
     try:
-        while len(by_worker) < len(pids):
-            assert len(opened) < WORKER_TRIES, f"only {set(by_worker)} of {pids} took a connection"
+        for _ in attempts():
             opened.append(Wire(server.port))
             opened[-1].send(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
             opened[-1].answer()
             by_worker.setdefault(_worker_of(opened[-1], server.port, pids), opened[-1])
+            if len(by_worker) == len(pids):
+                break
+        assert len(by_worker) == len(pids), f"only {set(by_worker)} of {pids} took a connection"
         yield [by_worker[pid] for pid in pids]
     finally:
         for wire in opened:

@@ -38,7 +38,9 @@ def check_wrong_bodies(server: RunningServer) -> None:
         for row in wrong:
             answer = _ask(server.port, row.make(target, keys))
             assert row.expected is not None
-            assert (answer.status, answer.code) == (row.expected.status, row.expected.code), row.name
+            assert (answer.status, answer.code) == (row.expected.status, row.expected.code), (
+                f"{row.name}: {answer.status}"
+            )
     assert inventory(client) == before
     assert blob_files(server.data_dir) == blobs
     assert client.get_object(Bucket=bucket, Key="there")["Body"].read() == b"as it was"

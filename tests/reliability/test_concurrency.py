@@ -16,10 +16,10 @@ from tests.servers import RunningServer
 NIGHTLY = pytest.mark.nightly
 
 
-@pytest.mark.parametrize("seconds", [8, pytest.param(60, marks=NIGHTLY)])
-def test_sixteen_writers_and_sixteen_readers_share_one_register(server: RunningServer, s3: Any, seconds: int) -> None:
+@pytest.mark.parametrize("writes", [1_600, pytest.param(16_000, marks=NIGHTLY)])
+def test_sixteen_writers_and_sixteen_readers_share_one_register(server: RunningServer, s3: Any, writes: int) -> None:
     """R-21: every body matches its ETag, and the history is linearizable."""
-    assert races.check_one_key(server, s3, seconds) > 100 * seconds
+    races.check_one_key(server, s3, writes)
 
 
 @pytest.mark.parametrize(
@@ -40,8 +40,7 @@ def test_if_none_match_star_has_exactly_one_winner(
 @pytest.mark.parametrize("rounds", [40, pytest.param(200, marks=NIGHTLY)])
 def test_an_upload_that_eight_end_at_once_ends_once(server: RunningServer, s3: Any, rounds: int) -> None:
     """R-23: one outcome, which stays; who repeats the Complete gets the same ETag."""
-    outcomes = races.check_upload_ends_once(server, s3, rounds)
-    assert min(outcomes.values()) > 0, f"the race was none: {outcomes}"
+    races.check_upload_ends_once(server, s3, rounds)
 
 
 @pytest.mark.parametrize("steps", [2_000, pytest.param(20_000, marks=NIGHTLY)])

@@ -18,7 +18,10 @@ PHASES = (Phase.explicit, Phase.reuse, Phase.generate)
 
 
 def compare(server: RunningServer, runs: int, steps: int) -> None:
-    """Do random steps on the server and the model. Raises: AssertionError, with the steps that led to a difference."""
+    """Do generated steps on the server and the model. They are the same in every run, unless the profile is a random one.
+
+    Raises: AssertionError, with the steps that led to a difference.
+    """
     client = server.client()
     rules = settings(
         max_examples=runs, stateful_step_count=steps, phases=PHASES, deadline=None, database=None,
@@ -31,7 +34,11 @@ def compare(server: RunningServer, runs: int, steps: int) -> None:
 
 
 @pytest.mark.parametrize(
-    ("runs", "steps"), [(6, 40), pytest.param(300, 50, marks=[pytest.mark.nightly, pytest.mark.timeout(7_200)])]
+    ("runs", "steps"),
+    [
+        pytest.param(18, 40, marks=pytest.mark.ci),
+        pytest.param(300, 50, marks=[pytest.mark.nightly, pytest.mark.timeout(7_200)]),
+    ],
 )
 def test_a_server_does_what_the_model_does(start_server: StartServer, runs: int, steps: int) -> None:
     """R-01."""

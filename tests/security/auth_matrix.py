@@ -39,6 +39,10 @@ from tests.signing import (
 )
 
 RULES: tuple[Rule, ...] = tuple(rule for blueprint in BLUEPRINTS for rule in blueprint.rules)
+# One of each kind of route.
+SOME_RULES = tuple(
+    rule for rule in RULES if rule.operation in ("GetObject", "PutObject", "UploadPart", "DeleteBucketCors")
+)
 
 BODY = b"what must not be stored"
 CRC32_OF_BODY = "/MkRjw=="

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import secrets
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from bleepstore.domain.names import canonical_id
+from tests.conftest import StartServer
 from tests.security.auth_matrix import Scene
 from tests.servers import RunningServer
 from tests.signing import Keys
@@ -29,24 +29,20 @@ def users_setting() -> str:
     ])  # fmt: skip
 
 
-@pytest.fixture(scope="package")
-def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
+@pytest.fixture(scope="session")
+def guarded(shared_server: StartServer) -> RunningServer:
     """Two workers, and the users alice and bob beside root."""
     # No sweep takes away what tests count before and after.
     environ = {"BLEEPSTORE_AUTH_USERS": users_setting(), "BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "86400"}
-    server = RunningServer(tmp_path_factory.mktemp("guarded") / "data", workers=2, environ=environ)
-    try:
-        yield server.start()
-    finally:
-        server.kill9()
+    return shared_server(workers=2, environ=environ)
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="session")
 def root(guarded: RunningServer) -> Keys:
     return Keys(guarded.access_key, guarded.secret_key)
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="session")
 def client(guarded: RunningServer) -> Any:
     return guarded.client()
 

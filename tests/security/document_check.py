@@ -7,21 +7,17 @@ import hashlib
 import os
 import socket
 import threading
-import time
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.footprint import MIB, growth
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.xml_attacks import ATTACKS, ROOTS
 from tests.server.wire import Answer, Wire
 from tests.signing import sign
+from tests.waiting import POLL_S
 
-REFUSAL_MAX_S = 0.1
-GROWTH_MAX_BYTES = 10 * MIB
-TRIES = 4  # the machine may have had something else to do
 CODES = frozenset(
     {"MalformedXML", "MalformedACLError", "MaxMessageLengthExceeded", "IllegalVersioningConfigurationException"}
 )
@@ -44,7 +40,7 @@ def bait(directory: Path) -> Iterator[Bait]:
     os.mkfifo(pipe)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         laid = Bait(str(pipe), f"http://127.0.0.1:{listener.getsockname()[1]}/x.dtd")
-        listener.settimeout(0.02)
+        listener.settimeout(POLL_S)
         is_over = threading.Event()
         watcher = threading.Thread(target=_watch, args=(laid, listener, is_over))
         watcher.start()
@@ -56,44 +52,27 @@ def bait(directory: Path) -> Iterator[Bait]:
 
 
 def _watch(bait: Bait, listener: socket.socket, is_over: threading.Event) -> None:
+    """Note each visitor before letting it go on, so that the note is there when its request is answered."""
     while not is_over.is_set():
-        try:
-            listener.accept()[0].close()
+        with suppress(TimeoutError), listener.accept()[0]:
             bait.visitors.append(bait.url)
-        except TimeoutError:
-            pass
-        try:
+        with suppress(OSError):
             # Opening to write succeeds only while somebody has it open to read.
-            os.close(os.open(bait.file, os.O_WRONLY | os.O_NONBLOCK))
+            pipe = os.open(bait.file, os.O_WRONLY | os.O_NONBLOCK)
             bait.visitors.append(bait.file)
-        except OSError:
-            pass
+            os.close(pipe)
 
 
-def check_hostile_documents(scene: Scene, worker_pids: Iterable[int], bait: Bait, operation: str) -> None:
-    """Each is refused by 400 in time, in little memory, and nobody takes the bait."""
-    _send(scene, operation, b"<warm/>")
-    with growth(worker_pids) as grown:
-        for name, attack in ATTACKS.items():
-            _check_refused(scene, operation, name, attack(ROOTS[operation], bait.file, bait.url))
-    assert not bait.visitors, f"somebody opened {set(bait.visitors)}"
-    assert grown.peak_bytes < GROWTH_MAX_BYTES
-
-
-def _check_refused(scene: Scene, operation: str, name: str, document: bytes) -> None:
-    seconds = []
-    for _ in range(TRIES):
-        begun = time.monotonic()
-        answer = _send(scene, operation, document)
-        seconds.append(time.monotonic() - begun)
+def check_hostile_documents(scene: Scene, bait: Bait, operation: str) -> None:
+    """Each is refused by 400, and nobody takes the bait."""
+    for name, attack in ATTACKS.items():
+        answer = send_document(scene, operation, attack(ROOTS[operation], bait.file, bait.url))
+        assert not bait.visitors, f"{name}: somebody opened {set(bait.visitors)}"
         assert answer.status == 400, f"{name}: {answer.status} {answer.code}"
         assert answer.code in CODES, f"{name}: {answer.code}"
-        if seconds[-1] < REFUSAL_MAX_S:
-            return
-    raise AssertionError(f"{name}: refused after {min(seconds):.3f} s")
 
 
-def _send(scene: Scene, operation: str, document: bytes) -> Answer:
+def send_document(scene: Scene, operation: str, document: bytes) -> Answer:
     rule = next(rule for rule in RULES if rule.operation == operation)
     draft = draft_of(rule, scene, HASHED).copy(body=document)
     if operation == "DeleteObjects":

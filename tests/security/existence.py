@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import random
 import re
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from statistics import median
@@ -14,7 +12,7 @@ from bleepstore.s3.rule import Level
 from tests.exchange import exchange
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.conftest import user_keys
-from tests.server.wire import Answer, Wire
+from tests.server.wire import Answer
 from tests.signing import Draft, Keys, Signed, anonymous, sign
 
 THERE, HIDDEN, ABSENT = "key-that-exists", "key-with-marker", "key-that-is-not"  # of one length
@@ -60,38 +58,10 @@ def check_answers_are_alike(scene: Scene, own_bucket: str) -> None:
             assert alike[0] == alike[1] == alike[2], f"{caller}, {draft.method} {draft.target}: {alike}"
 
 
-def check_times_are_alike(client: Any, scene: Scene) -> None:
-    """Keys that nobody has asked for before, in pairs, in random order."""
-    bucket = f"/{scene.bucket}"
-    there, absent = ([f"{bucket}/{kind}-{number:04}" for number in range(PAIRS)] for kind in ("one", "two"))
-    drafts = [Draft("PUT", target, body=b"body") for target in there]
-    exchange(scene.port, [(draft.method, sign(draft, scene.keys).wire()) for draft in drafts])
-    rng = random.Random(1)
-    times: dict[bool, list[float]] = {True: [], False: []}
-    with Wire(scene.port) as wire:
-        for pair in zip(there, absent, strict=True):
-            for exists in rng.sample((True, False), 2):
-                times[exists].append(_time_s(wire, pair[0] if exists else pair[1]))
-    difference, advantage = compare(times[True], times[False])
-    assert abs(difference) < DIFFERENCE_MAX or abs(advantage) < ADVANTAGE_MAX, (
-        f"a key that exists takes {difference:+.1%}, and longer in {advantage:+.1%} more than half of all pairs"
-    )
-
-
 def compare(there: Sequence[float], absent: Sequence[float]) -> tuple[float, float]:
     """By how much the medians differ, and the share of pairs in which the first is longer, less one half."""
     longer = sum(one > other for one, other in zip(there, absent, strict=True))
     return median(there) / median(absent) - 1, longer / len(there) - 0.5
-
-
-def _time_s(wire: Wire, target: str) -> float:
-    request = sign(Draft("GET", target), user_keys("alice")).wire()
-    began_s = time.perf_counter()
-    wire.send(request)
-    answer = wire.answer()
-    taken_s = time.perf_counter() - began_s
-    assert answer.status == 403
-    return taken_s
 
 
 def _without_key(answer: Answer, key: str) -> tuple[int, list[tuple[str, str]], bytes]:

@@ -5,15 +5,13 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
-import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
 from tests.components import require
 from tests.servers import ROOT
-
-ATTACH_TRIES = 1_000
+from tests.waiting import wait_until
 
 # What may lie in the data directory (app/bleepstore/storage/local.py, app/bleepstore/metadata/sql). Nothing in it was chosen by a client.
 LAYOUT = re.compile(
@@ -38,7 +36,7 @@ def watched_files(pids: Sequence[int], trace: Path) -> Iterator[None]:
     command = [require("strace"), "-f", "-qq", "-s", "4096", "-e", "trace=%file", "-e", "signal=none", "-o", str(trace)]
     watching = subprocess.Popen([*command, *attached])
     try:
-        _wait_until_attached(watching, pids)
+        wait_until(lambda: _is_attached(watching, pids), f"strace to attach to {pids}")
         yield
     finally:
         watching.terminate()
@@ -69,10 +67,9 @@ def _is_own(path: str, line: str, data_dir: Path) -> bool:
     return not _CHANGES.search(line) and (path == "" or is_above or path.startswith(CODE))
 
 
-def _wait_until_attached(watching: subprocess.Popen[bytes], pids: Sequence[int]) -> None:
-    for _ in range(ATTACH_TRIES):
+def _is_attached(watching: subprocess.Popen[bytes], pids: Sequence[int]) -> bool:
+    try:
         tasks = [task.read_text() for pid in pids for task in Path(f"/proc/{pid}/task").glob("*/status")]
-        if all(f"TracerPid:\t{watching.pid}\n" in status for status in tasks):
-            return
-        time.sleep(0.01)  # the other side of a process boundary: there is no clock to pass
-    raise AssertionError(f"strace did not attach to {pids}")
+    except (FileNotFoundError, ProcessLookupError):  # a thread has just ended
+        return False
+    return all(f"TracerPid:\t{watching.pid}\n" in status for status in tasks)

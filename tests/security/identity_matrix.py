@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import secrets
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -232,12 +232,12 @@ def _is_allowed_in_account(who: Who, operation: str, place: Place, everywhere: M
     return operation == "ListBuckets" and any(may(who, Question(it, each), STORE) for each in seen for it in SEEING)
 
 
-def check_identities(server: RunningServer, identities: Identities, spied: Any) -> int:
-    """Ask everything; then once more what was refused, and see that nothing of it reaches the storage.
+def check_identities(server: RunningServer, identities: Identities, spied: Any, kinds: Iterable[str]) -> int:
+    """Ask everything in these `kinds` of `places`; then once more what was refused, and see that nothing of it reaches the storage.
 
     `spied` returns what the spy has noted. Return the number of cells.
     """
-    everybody, everywhere = callers(server, identities), places()
+    everybody, everywhere = callers(server, identities), {kind: places()[kind] for kind in kinds}
     uploads = {name: _build(server, place, len(everybody)) for name, place in everywhere.items()}
     wrong, count, refused = [], 0, []
     for where, place in everywhere.items():

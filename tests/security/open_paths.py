@@ -43,8 +43,8 @@ def sweep(port: int) -> dict[str, Answer]:
 
 def check_only_these_answer(answers: dict[str, Answer], expected: Collection[str], secrets: Iterable[str]) -> None:
     """200 for what the configuration shows to everybody, a refusal for all else, and none of the secrets anywhere."""
-    shown = {path for path, answer in answers.items() if answer.status == 200}
-    assert {path.partition("?")[0] for path in shown} == set(expected)
+    shown = {path.partition("?")[0] for path, answer in answers.items() if answer.status == 200}
+    assert shown == set(expected), f"strangers see other paths: {shown ^ set(expected)}"
     odd = {path: answer.status for path, answer in answers.items() if answer.status not in (200, 400, 401, 403, 404)}
     assert not odd
     for path, answer in answers.items():

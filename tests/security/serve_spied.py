@@ -24,15 +24,15 @@ def _spied(call: Callable[..., Any], name: str, file: int) -> Callable[..., Any]
 
 
 def main() -> int:
-    from bleepstore import cli
     from bleepstore.metadata.sql.sqlite import SqliteStore
     from bleepstore.storage.local import LocalStorage
+    from tests.reliability import patient
 
     file = os.open(os.environ["SPY_FILE"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     for owner, names in ((LocalStorage, _BYTES), (SqliteStore, ("submit",))):
         for name in names:
             setattr(owner, name, _spied(getattr(owner, name), name, file))
-    return cli.main(sys.argv[1:])
+    return patient.main()
 
 
 if __name__ == "__main__":

@@ -5,24 +5,33 @@ Seen to fail: tests/mutants/test_security_mutants.py.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 import pytest
 
+from bleepstore.s3.rule import Rule
 from tests.inventory import blob_files, inventory
-from tests.security.auth_matrix import MODES, RULES, Scene, check_right_is_let_in, check_wrong_is_denied
-from tests.security.flaws import FLAWS
+from tests.security.auth_matrix import MODES, RULES, SOME_RULES, Scene, check_right_is_let_in, check_wrong_is_denied
+from tests.security.flaws import FLAWS, Flaw
 from tests.servers import RunningServer
 
 
-@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("rules", "flaws"),
+    [
+        pytest.param(RULES, [flaw for flaw in FLAWS if flaw.name == "wrong secret"], id="one flaw"),
+        pytest.param(SOME_RULES, FLAWS, id="some routes"),
+        pytest.param(RULES, FLAWS, id="each with each", marks=pytest.mark.full),
+    ],
+)
 def test_every_wrong_signature_is_denied_on_every_route_and_nothing_is_stored(
-    guarded: RunningServer, client: Any, scene: Scene
+    guarded: RunningServer, client: Any, scene: Scene, rules: Sequence[Rule], flaws: Sequence[Flaw]
 ) -> None:
     """S-01."""
     before, blobs = inventory(client, scene.bucket), blob_files(guarded.data_dir)
-    count = check_wrong_is_denied(scene)
-    assert count == len(RULES) * len(MODES) * (1 + 2 * len(FLAWS))
+    count = check_wrong_is_denied(scene, rules, flaws)
+    assert count == len(rules) * len(MODES) * (1 + 2 * len(flaws))
     assert inventory(client, scene.bucket) == before
     assert blob_files(guarded.data_dir) == blobs
 

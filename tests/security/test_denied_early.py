@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Callable
 from typing import Any
 
@@ -52,4 +53,9 @@ def _first_answer(scene: Scene, rule: Rule, caller: Caller) -> Answer:
     signed.headers.append(("Expect", "100-continue"))
     with Wire(scene.port) as wire:
         wire.send(signed.head(length=DECLARED_BYTES))
-        return wire.answer(rule.method)
+        first = wire.answer(rule.method)
+        if first.status == 100:
+            # Wait until the server has given up the upload, or another test would count its temporary file.
+            wire.sock.shutdown(socket.SHUT_WR)
+            assert wire.answer(rule.method).code == "IncompleteBody"
+        return first

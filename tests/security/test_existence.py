@@ -1,6 +1,6 @@
 """S-11: whoever is denied learns nothing about which keys exist.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+The time of a denial: tests/limits/test_timing_leaks.py. Seen to fail: tests/mutants/test_security_mutants.py.
 """
 
 from __future__ import annotations
@@ -18,7 +18,6 @@ from tests.security.existence import (
     DIFFERENCE_MAX,
     PAIRS,
     check_answers_are_alike,
-    check_times_are_alike,
     compare,
     prepare,
 )
@@ -37,11 +36,6 @@ def test_a_denial_is_the_same_whether_the_key_exists_or_not(client: Any, scene: 
     """S-11: status, headers and body."""
     prepare(client, scene)
     check_answers_are_alike(scene, own_bucket)
-
-
-def test_a_denial_takes_the_same_time_whether_the_key_exists_or_not(client: Any, scene: Scene) -> None:
-    """S-11."""
-    check_times_are_alike(client, scene)
 
 
 def test_the_comparison_of_times_passes_over_noise_and_sees_a_tenth() -> None:

@@ -12,7 +12,12 @@ from tests.security.fuzz import check_nothing_hurts
 
 
 @pytest.mark.parametrize(
-    "count", [6_000, pytest.param(100_000, marks=[pytest.mark.nightly, pytest.mark.timeout(3_600)])]
+    "count",
+    [
+        600,
+        pytest.param(6_000, marks=pytest.mark.full),
+        pytest.param(100_000, marks=[pytest.mark.nightly, pytest.mark.timeout(3_600)]),
+    ],
 )
 def test_no_request_hurts_the_server(start_server: StartServer, count: int) -> None:
     """S-24: 0 worker exits, 0 HTTP 500, over requests changed before and after they were signed."""

@@ -1,26 +1,27 @@
-"""S-22: who guesses keys is slowed down, and learns nothing from how long an answer takes.
+"""S-22: who guesses keys is slowed down. The time of an answer: tests/limits/test_timing_leaks.py.
 
-Seen to fail: without `FailureLimit.judge`. That an unknown key costs as little as a known one is held more strictly by
-tests/unit/core/test_identity_directory.py: on a busy machine, the difference of one read is lost in the noise.
+Workers count failures without a lock, so tests that expect an exact number send one request at a time.
+Seen to fail: without `FailureLimit.judge`.
 """
 
 from __future__ import annotations
 
 import json
-import random
 import time
 from collections import Counter
 from collections.abc import Iterator
+from itertools import cycle
 from typing import Any
 
 import boto3
 import pytest
 
 from tests.exchange import exchange
-from tests.security.existence import ADVANTAGE_MAX, DIFFERENCE_MAX, PAIRS, compare
+from tests.reliability.racing import wire_of_each_worker
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, presign, sign
+from tests.waiting import wait_until
 
 PER_MIN = 30
 WRONG = "no secret of anybody"
@@ -31,7 +32,9 @@ def strict(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
     environ = {"BLEEPSTORE_SERVER_LIMITS_ADDRESS_FAILURES_PER_MIN": str(PER_MIN)}
     place = tmp_path_factory.mktemp("strict")
     args = ("--server.trusted_proxies", "127.0.0.1", "--observability.audit_file", str(place / "audit.log"))
-    server = RunningServer(place / "data", args=args, workers=2, environ=environ)
+    server = RunningServer(
+        place / "data", args=args, workers=2, environ=environ, module="tests.security.serve_frozen_limits"
+    )
     try:
         yield server.start()
     finally:
@@ -67,11 +70,13 @@ def root(server: RunningServer) -> Keys:
 def test_an_address_that_guesses_is_told_to_slow_down(strict: RunningServer, signing: Any) -> None:
     """S-22: however many workers answer it."""
     address = f"203.0.113.{1 if signing is sign else 2}"
-    guesses = [Keys(strict.access_key, f"guess {number}") for number in range(100)]
-    answers = exchange(strict.port, [each for keys in guesses for each in requests_of(keys, address, 1, signing)])
-    found = codes(answers)
-    assert PER_MIN <= found["SignatureDoesNotMatch"] <= PER_MIN + 20
-    assert found["SlowDown"] == len(answers) - found["SignatureDoesNotMatch"]
+    answers = []
+    with wire_of_each_worker(strict) as wires:
+        for number, wire in zip(range(100), cycle(wires)):
+            ((_, guess),) = requests_of(Keys(strict.access_key, f"guess {number}"), address, 1, signing)
+            wire.send(guess)
+            answers.append(wire.answer())
+    assert [answer.code for answer in answers] == ["SignatureDoesNotMatch"] * PER_MIN + ["SlowDown"] * (100 - PER_MIN)
     slowed = next(answer for answer in answers if answer.code == "SlowDown")
     assert slowed.status == 503
     assert int(slowed.header("retry-after") or "") >= 1
@@ -84,7 +89,7 @@ def test_valid_requests_from_the_same_address_go_on(strict: RunningServer, store
     stale = requests_of(Keys("an-old-key", WRONG), address, 100) + requests_of(
         Keys(stored.access_key, WRONG), address, 50
     )
-    assert codes(exchange(strict.port, stale))["SlowDown"] > 0
+    assert codes(exchange(strict.port, stale, lanes=1))["SlowDown"] == len(stale) - PER_MIN
     for keys in (root(strict), stored):
         assert {answer.status for answer in exchange(strict.port, requests_of(keys, address, 50))} == {200}
 
@@ -98,43 +103,22 @@ def test_other_mistakes_are_no_guesses(strict: RunningServer) -> None:
 
 def test_failures_are_counted_by_reason_and_logged_without_guesses(strict: RunningServer) -> None:
     before = metrics(strict)
-    exchange(strict.port, requests_of(Keys(strict.access_key, WRONG), "203.0.113.5", 50))
-    exchange(strict.port, requests_of(Keys("my-secret-by-mistake", WRONG), "203.0.113.5", 50))
+    exchange(strict.port, requests_of(Keys(strict.access_key, WRONG), "203.0.113.5", 50), lanes=1)
+    exchange(strict.port, requests_of(Keys("my-secret-by-mistake", WRONG), "203.0.113.5", 50), lanes=1)
     after = metrics(strict)
     grown = {name: after[name] - before[name] for name in after if after[name] != before[name]}
-    assert grown.pop('limited_requests_total{limit="failures"}') >= 100 - PER_MIN - 20
+    assert grown.pop('limited_requests_total{limit="failures"}') == 100 - PER_MIN
     assert grown == {
         'auth_failures_total{reason="wrong_signature"}': 50,
         'auth_failures_total{reason="unknown_key"}': 50,
     }
     audit = strict.data_dir.parent / "audit.log"
-    text = wait_for_lines(audit, '"remote_address": "203.0.113.5"', 100)
+    wait_until(lambda: audit.read_text().count('"remote_address": "203.0.113.5"') >= 100, "the audit log")
+    text = audit.read_text()
     lines = [each for each in map(json.loads, text.splitlines()) if each.get("remote_address") == "203.0.113.5"]
     assert Counter(each.get("access_key") for each in lines) == {strict.access_key: 50, None: 50}
     assert not any("principal" in each for each in lines)
     assert "my-secret-by-mistake" not in text + strict.log()
-
-
-def test_the_time_does_not_tell_which_keys_exist(strict: RunningServer, stored: Keys) -> None:
-    """S-22: an unknown key, and a wrong secret of a user in the configuration or in the store."""
-    address = "203.0.113.6"
-    exchange(
-        strict.port, requests_of(Keys("unknown", WRONG), address, 4 * PER_MIN)
-    )  # from here on all answers are alike
-    unknown = "x" * len(stored.access_key)
-    rng = random.Random(1)
-    times: dict[str, list[float]] = {stored.access_key: [], unknown: []}
-    with Wire(strict.port) as wire:
-        for _ in range(PAIRS):
-            for access_key in rng.sample(sorted(times), 2):
-                ((_, data),) = requests_of(Keys(access_key, WRONG), address, 1)
-                began_s = time.perf_counter()
-                wire.send(data)
-                status = wire.answer().status
-                times[access_key].append(time.perf_counter() - began_s)
-                assert status in (403, 503)
-    difference, advantage = compare(times[stored.access_key], times[unknown])
-    assert abs(difference) < DIFFERENCE_MAX or abs(advantage) < ADVANTAGE_MAX, (difference, advantage)
 
 
 def metrics(server: RunningServer) -> dict[str, float]:
@@ -143,11 +127,3 @@ def metrics(server: RunningServer) -> dict[str, float]:
         lines = wire.answer().body.decode().splitlines()
     found = [line.removeprefix("bleepstore_").rpartition(" ") for line in lines if not line.startswith("#")]
     return {name: float(value) for name, _, value in found if name.startswith(("auth_failures", "limited_requests"))}
-
-
-def wait_for_lines(path: Any, text: str, count: int) -> str:
-    give_up_s = time.monotonic() + 10
-    while (found := path.read_text()).count(text) < count:
-        assert time.monotonic() < give_up_s
-        time.sleep(0.01)
-    return str(found)

@@ -59,12 +59,18 @@ def ann(server: RunningServer, root: Key) -> Iterator[Key]:
     ask(server, root, "DELETE", "remove-user?accessKey=ann")
 
 
+@pytest.fixture(scope="module")
+def promotion(ann: Key) -> bytes:
+    """A body that would make ann an administrator. Encrypting it is slow on purpose."""
+    return minio_sealing.seal(b'{"user":"ann","policies":["consoleAdmin"]}', ann.secret)
+
+
 @pytest.mark.parametrize("path", [*OPERATIONS, "set-config-kv", "no-such-operation", ""])
-def test_a_user_of_s3_is_refused_everywhere(server: RunningServer, ann: Key, path: str) -> None:
+def test_a_user_of_s3_is_refused_everywhere(server: RunningServer, ann: Key, promotion: bytes, path: str) -> None:
     operation = OPERATIONS.get(path)
     methods = ("GET", "PUT", "POST", "DELETE") if operation is None else (operation.method,)
     for method in methods:
-        body = minio_sealing.seal(b'{"user":"ann","policies":["consoleAdmin"]}', ann.secret) if method != "GET" else b""
+        body = promotion if method != "GET" else b""
         status, error = ask(server, ann, method, path + QUERY, body)
         assert (status, error["Code"]) == (403, "AccessDenied")
 

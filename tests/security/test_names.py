@@ -9,6 +9,8 @@ import re
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.exchange import exchange
 from tests.inventory import inventory
 from tests.security.auth_matrix import Scene
@@ -25,6 +27,7 @@ def test_no_two_keys_are_taken_for_each_other(guarded: RunningServer, client: An
     check_keys_are_opaque(guarded, client)
 
 
+@pytest.mark.full
 def test_no_path_is_made_of_a_key(guarded: RunningServer, client: Any, tmp_path: Path) -> None:
     """S-05: by strace, and by the files that lie there before and after."""
     check_no_path_is_made_of_a_key(guarded, client, tmp_path)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 from urllib.parse import quote
 
@@ -51,7 +51,7 @@ def check_copy_sources(client: Any, scene: Scene, stored: str, spelling: Callabl
         assert client.get_object(Bucket=scene.bucket, Key=str(at))["Body"].read() == body_of(key), repr(key)
 
 
-@pytest.mark.parametrize("spelling", [escaped, escaped_whole])
+@pytest.mark.parametrize("spelling", [escaped, pytest.param(escaped_whole, marks=pytest.mark.full)])
 def test_a_copy_source_names_exactly_one_key(
     client: Any, scene: Scene, stored: str, spelling: Callable[[str], str]
 ) -> None:
@@ -95,9 +95,10 @@ def test_a_document_deletes_exactly_the_key_it_holds(
     assert left
 
 
-def test_a_prefix_is_compared_byte_by_byte(client: Any, stored: str) -> None:
+@pytest.mark.parametrize("prefixes", [KEYS[::8], pytest.param(KEYS, marks=pytest.mark.full)], ids=["some", "all"])
+def test_a_prefix_is_compared_byte_by_byte(client: Any, stored: str, prefixes: Sequence[str]) -> None:
     """S-06."""
-    for prefix in KEYS:
+    for prefix in prefixes:
         expected = sorted((key for key in KEYS if key.startswith(prefix)), key=str.encode)
         assert listed(client, stored, Prefix=prefix) == expected, repr(prefix)
         later = sorted((key for key in KEYS if key.encode() > prefix.encode()), key=str.encode)

@@ -26,8 +26,8 @@ def filled(server: RunningServer) -> RunningServer:
     ("options", "expected"),
     [
         ({"metrics_token": TOKEN}, {*HEALTH, *DOCS}),
-        ({"metrics": "false"}, {*HEALTH, *DOCS}),
-        ({"metrics": "false", "health_check": "false"}, {*DOCS}),
+        pytest.param({"metrics": "false"}, {*HEALTH, *DOCS}, marks=pytest.mark.full),
+        pytest.param({"metrics": "false", "health_check": "false"}, {*DOCS}, marks=pytest.mark.full),
     ],
 )
 def test_strangers_see_what_the_configuration_opens(
@@ -46,6 +46,7 @@ def test_by_default_strangers_see_metrics_too(start_server: StartServer) -> None
     check_only_these_answer(sweep(server.port), {*HEALTH, *DOCS, *METRICS}, secrets)
 
 
+@pytest.mark.full
 def test_metrics_on_a_port_of_their_own_are_not_on_that_of_s3(start_server: StartServer) -> None:
     """S-19."""
     port = free_port()
@@ -56,8 +57,9 @@ def test_metrics_on_a_port_of_their_own_are_not_on_that_of_s3(start_server: Star
     check_only_these_answer(sweep(port), {*HEALTH, *METRICS}, secrets)
 
 
+@pytest.mark.full
 def test_a_server_without_authentication_is_found(start_server: StartServer) -> None:
     """S-19: the knob turned the wrong way."""
     server = filled(start_server("--auth.enabled", "false", "--observability.metrics", "false"))
-    with pytest.raises(AssertionError):
+    with pytest.raises(AssertionError, match="^strangers see other paths"):
         check_only_these_answer(sweep(server.port), {*HEALTH, *DOCS}, secrets_of(server))

@@ -1,19 +1,19 @@
 """S-04: what is too long, too many, or not as long as it says is refused without being taken in.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+Memory: tests/limits/test_hostile_requests.py. Seen to fail: tests/mutants/test_security_mutants.py.
 """
 
 from __future__ import annotations
 
 import base64
 import hashlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 import pytest
 
-from tests.footprint import MIB, growth
+from tests.footprint import MIB
 from tests.inventory import blob_files, inventory
 from tests.security.auth_matrix import RULES, Scene, draft_of
 from tests.security.document_check import HASHED
@@ -29,7 +29,6 @@ from tests.signing import (
     sign,
 )
 
-GROWTH_MAX_BYTES = 20 * MIB
 GIB = 1 << 30
 
 
@@ -46,10 +45,10 @@ class Oversized:
 Make = Callable[[Scene], Iterator[Oversized]]
 
 
-def long_documents(scene: Scene) -> Iterator[Oversized]:
+def long_documents(scene: Scene, operations: Collection[str] = ROOTS) -> Iterator[Oversized]:
     """10 MiB of well-formed XML, with a length and in chunks without one."""
     for rule in RULES:
-        if rule.operation not in ROOTS:
+        if rule.operation not in operations:
             continue
         root = ROOTS[rule.operation]
         document = f"<{root}>{' ' * (10 * MIB)}</{root}>".encode()
@@ -60,6 +59,11 @@ def long_documents(scene: Scene) -> Iterator[Oversized]:
         yield Oversized(f"{rule.operation}, 10 MiB", rule.method, sign(draft, scene.keys).wire(), codes)
         chunked = sign(draft.copy(is_chunked=True), scene.keys)
         yield Oversized(f"{rule.operation}, 10 MiB in chunks", rule.method, chunked.wire(_in_chunks(document)), codes)
+
+
+def some_long_documents(scene: Scene) -> Iterator[Oversized]:
+    """One operation for each of the three bounds on a document's length."""
+    return long_documents(scene, ("PutBucketTagging", "DeleteObjects", "CompleteMultipartUpload"))
 
 
 def long_lists(scene: Scene) -> Iterator[Oversized]:
@@ -138,28 +142,33 @@ def long_descriptions(scene: Scene) -> Iterator[Oversized]:
         yield Oversized(name, "PUT", sign(draft, scene.keys).wire(), codes)
 
 
+OVERSIZED = (long_documents, long_lists, chunk_sizes, decoded_lengths, declared_lengths, long_descriptions)
+
+
 @pytest.mark.parametrize(
-    "make", [long_documents, long_lists, chunk_sizes, decoded_lengths, declared_lengths, long_descriptions]
+    "make",
+    [
+        some_long_documents,
+        *(pytest.param(each, marks=pytest.mark.full) if each is long_documents else each for each in OVERSIZED),
+    ],
 )
 def test_what_passes_a_bound_is_refused_and_nothing_is_done(
     guarded: RunningServer, client: Any, scene: Scene, make: Make
 ) -> None:
-    """S-04: 400 or 413, under 20 MiB of memory, nothing executed."""
+    """S-04: 400 or 413, and nothing executed."""
     before, blobs = inventory(client, scene.bucket), blob_files(guarded.data_dir)
-    check_bounds(guarded, list(make(scene)), scene)
+    check_bounds(scene, list(make(scene)))
     assert inventory(client, scene.bucket) == before
     assert blob_files(guarded.data_dir) == blobs
 
 
-def check_bounds(server: RunningServer, cases: Sequence[Oversized], scene: Scene) -> None:
-    """Each is refused by its own name, and little memory is taken."""
+def check_bounds(scene: Scene, cases: Sequence[Oversized]) -> None:
+    """Each is refused by its own name."""
     assert cases
-    with growth(server.worker_pids()) as grown:
-        for case in cases:
-            answer = _ask(scene, case)
-            assert answer.status in (400, 411, 413), f"{case.name}: {answer.status} {answer.code}"
-            assert answer.code in case.codes, f"{case.name}: {answer.code}"
-    assert grown.peak_bytes < GROWTH_MAX_BYTES
+    for case in cases:
+        answer = _ask(scene, case)
+        assert answer.status in (400, 411, 413), f"{case.name}: {answer.status} {answer.code}"
+        assert answer.code in case.codes, f"{case.name}: {answer.code}"
 
 
 def _ask(scene: Scene, case: Oversized) -> Answer:

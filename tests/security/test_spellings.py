@@ -66,7 +66,7 @@ def check_spellings(scene: Scene, stored: str, by: Sign) -> None:
             assert (answer.status, answer.code) == (403, "SignatureDoesNotMatch"), f"{signed_for} sent as {sent_as}"
 
 
-@pytest.mark.parametrize("by", [sign, presign])
+@pytest.mark.parametrize("by", [sign, pytest.param(presign, marks=pytest.mark.full)])
 def test_a_signature_is_good_for_the_other_spellings_of_its_key_and_for_no_other_key(
     scene: Scene, stored: str, by: Sign
 ) -> None:

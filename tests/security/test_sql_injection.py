@@ -13,7 +13,7 @@ from tests.security.sql_injection import check_text_is_no_sql
 from tests.security.sql_sources import composed_at_run_time, sources
 
 
-@pytest.mark.parametrize("engine", ["sqlite", "memory"])
+@pytest.mark.parametrize("engine", ["sqlite", pytest.param("memory", marks=pytest.mark.full)])
 def test_no_text_of_a_client_is_taken_for_sql(start_server: StartServer, engine: str) -> None:
     """S-27."""
     server = start_server("--metadata.engine", engine, workers=1)
@@ -21,6 +21,7 @@ def test_no_text_of_a_client_is_taken_for_sql(start_server: StartServer, engine:
     check_text_is_no_sql(client, make_scene(server, client))
 
 
+@pytest.mark.full
 def test_statements_are_put_together_when_modules_are_loaded() -> None:
     """S-27: before there is a request. What a request brings is bound to parameters."""
     assert composed_at_run_time(sources()) == []

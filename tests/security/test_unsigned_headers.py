@@ -59,7 +59,7 @@ def check_unsigned_headers(scene: Scene, by: Sign) -> None:
     drafts = [_draft(scene, *case) for case in cases]
     requests = [(each.method, by(each, scene.keys, unsigned=[each.headers[0][0]]).wire()) for each in drafts]
     for case, answer in zip(cases, exchange(scene.port, requests), strict=True):
-        assert (answer.status, answer.code) == (403, "AccessDenied"), case
+        assert (answer.status, answer.code) == (403, "AccessDenied"), f"{case}: {answer.status}"
         assert f"<HeadersNotSigned>{case[2][0].lower()}</HeadersNotSigned>".encode() in answer.body, case
 
 

@@ -1,6 +1,6 @@
-"""S-03 over HTTP: what is made to hurt a parser is refused at once, opens nothing and changes nothing.
+"""S-03 over HTTP: what is made to hurt a parser is refused, opens nothing and changes nothing.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+Time and memory: tests/limits/test_hostile_requests.py. Seen to fail: tests/mutants/test_security_mutants.py.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from tests.inventory import inventory
 from tests.security.auth_matrix import RULES, Scene
 from tests.security.document_check import bait, check_hostile_documents
 from tests.security.xml_attacks import READ_NO_DOCUMENT, ROOTS
-from tests.servers import RunningServer
+
+# All operations share one parser. These stand for the others in the quick suite.
+TYPICAL = ("CreateBucket", "PutObjectTagging", "DeleteObjects", "CompleteMultipartUpload")
 
 
 def test_every_operation_with_a_body_is_known_to_read_a_document_or_not() -> None:
@@ -24,12 +26,14 @@ def test_every_operation_with_a_body_is_known_to_read_a_document_or_not() -> Non
     assert with_body - refused - READ_NO_DOCUMENT == set(ROOTS)
 
 
-@pytest.mark.parametrize("operation", ROOTS)
-def test_a_hostile_document_is_refused_at_once_and_changes_nothing(
-    guarded: RunningServer, client: Any, scene: Scene, tmp_path: Path, operation: str
+@pytest.mark.parametrize(
+    "operation", [each if each in TYPICAL else pytest.param(each, marks=pytest.mark.full) for each in ROOTS]
+)
+def test_a_hostile_document_is_refused_and_changes_nothing(
+    client: Any, scene: Scene, tmp_path: Path, operation: str
 ) -> None:
-    """S-03: 400 in under 100 ms, under 10 MiB of memory, no file and no address opened."""
+    """S-03: 400, and no file and no address opened."""
     before = inventory(client, scene.bucket)
     with bait(tmp_path) as laid:
-        check_hostile_documents(scene, guarded.worker_pids(), laid, operation)
+        check_hostile_documents(scene, laid, operation)
     assert inventory(client, scene.bucket) == before

@@ -1,0 +1,16 @@
+"""R-21: a key that many clients write and read at once is still served."""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+from tests.limits.conftest import Figure
+from tests.reliability.races import check_one_key
+from tests.servers import RunningServer
+
+
+def test_sixteen_writers_and_sixteen_readers(server: RunningServer, s3: Any, figure: Figure) -> None:
+    began_s = time.monotonic()
+    operations = check_one_key(server, s3, 400)
+    figure("requests of 32 clients for one key", operations / (time.monotonic() - began_s), "1/s", at_least=100)

@@ -1,0 +1,82 @@
+"""The time of a refusal does not tell which objects (S-11) or access keys (S-22) exist."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Collection, Iterable
+
+from tests.exchange import exchange
+from tests.limits.conftest import Figure
+from tests.mutants.conftest import StartMutant, start_mutant  # noqa: F401 - a fixture
+from tests.security.conftest import guarded, make_scene, user_keys, users_setting  # noqa: F401 - a fixture
+from tests.security.existence import ADVANTAGE_MAX, DIFFERENCE_MAX, PAIRS, compare
+from tests.security.test_guessing import PER_MIN, WRONG, requests_of, stored, strict  # noqa: F401 - fixtures
+from tests.server.wire import Wire
+from tests.servers import RunningServer
+from tests.signing import Draft, Keys, sign
+
+PERCENT_MAX = 100 * DIFFERENCE_MAX
+
+
+def test_objects_that_exist(guarded: RunningServer, figure: Figure) -> None:  # noqa: F811
+    """S-11."""
+    figure(
+        "denial of an existing and a missing object: time difference beyond noise",
+        _of_objects(guarded),
+        "%",
+        at_most=PERCENT_MAX,
+    )
+
+
+def test_a_server_whose_time_tells_is_found(start_mutant: StartMutant, figure: Figure) -> None:  # noqa: F811
+    """S-11: the measurement can fail."""
+    server = start_mutant("denials_take_longer_where_a_key_exists", environ={"BLEEPSTORE_AUTH_USERS": users_setting()})
+    figure("control: the same difference in a server made to leak", _of_objects(server), "%", at_least=PERCENT_MAX)
+
+
+def test_access_keys_that_exist(strict: RunningServer, stored: Keys, figure: Figure) -> None:  # noqa: F811
+    """S-22: an unknown key, and a wrong secret of a user in the store.
+
+    One more read would be lost in the noise, so tests/unit/core/test_identity_directory.py counts the reads.
+    """
+    address = "203.0.113.6"
+    exchange(strict.port, requests_of(Keys("unknown", WRONG), address, 4 * PER_MIN))  # now all answers are alike
+    known, unknown = (
+        requests_of(Keys(key, WRONG), address, 1)[0][1] for key in (stored.access_key, "x" * len(stored.access_key))
+    )
+    difference = _difference_percent(strict.port, [(known, unknown)] * PAIRS, (403, 503))
+    figure(
+        "refusal of a known and an unknown access key: time difference beyond noise",
+        difference,
+        "%",
+        at_most=PERCENT_MAX,
+    )
+
+
+def _of_objects(server: RunningServer) -> float:
+    """Compare denials for keys that nobody has asked for before."""
+    scene = make_scene(server, server.client())
+    targets = [(f"/{scene.bucket}/one-{number:04}", f"/{scene.bucket}/two-{number:04}") for number in range(PAIRS)]
+    exchange(scene.port, [("PUT", sign(Draft("PUT", there, body=b"body"), scene.keys).wire()) for there, _ in targets])
+
+    def denied(target: str) -> bytes:
+        return sign(Draft("GET", target), user_keys("alice")).wire()
+
+    return _difference_percent(scene.port, [(denied(there), denied(absent)) for there, absent in targets], (403,))
+
+
+def _difference_percent(port: int, pairs: Iterable[tuple[bytes, bytes]], statuses: Collection[int]) -> float:
+    """Send each pair in random order. Return how far the median times differ, or 0 if chance explains that."""
+    rng = random.Random(1)
+    times_s: tuple[list[float], list[float]] = [], []
+    with Wire(port) as wire:
+        for pair in pairs:
+            for side in rng.sample((0, 1), 2):
+                began_s = time.perf_counter()
+                wire.send(pair[side])
+                status = wire.answer().status
+                times_s[side].append(time.perf_counter() - began_s)
+                assert status in statuses
+    difference, advantage = compare(*times_s)
+    return 100 * abs(difference) if abs(advantage) >= ADVANTAGE_MAX else 0.0
