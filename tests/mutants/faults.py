@@ -12,8 +12,8 @@ import json
 import os
 import posixpath
 import re
-import time
 import unicodedata
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -27,7 +27,7 @@ from bleepstore.core import intake, objects
 from bleepstore.domain.errors import IncompleteBody, PreconditionFailed
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.principals import Principal
-from bleepstore.metadata.sql import reading
+from bleepstore.metadata.sql import objects as mutations, reading
 from bleepstore.metadata.sql.slots import Slots
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from bleepstore.observe import health
@@ -36,10 +36,9 @@ from bleepstore.s3.request import Query, Target
 from bleepstore.s3.views import common, listing
 from bleepstore.s3.xml import read, tree
 from bleepstore.server import body as wire
+from tests.waiting import POLL_S
 
 ROOT = Principal(canonical_id("root"), "root", "", is_root=True)
-
-REMEMBERED_S = 0.02
 
 
 def _put(owner: Any, **changed: Any) -> None:
@@ -297,7 +296,6 @@ def chunked_bodies_end_quietly() -> None:
 
 def aws_chunks_need_no_end() -> None:
     """An aws-chunked body may stop anywhere."""
-    bodies_are_not_counted()
     _put(chunked.ChunkedDecoder, finish=lambda self: self._trailers)
 
 
@@ -310,48 +308,60 @@ def digests_are_not_compared() -> None:
 
 
 def conditions_are_looked_at_first() -> None:
-    """Read, then written: between the two another request may write."""
+    """A condition is checked before the commit. The first request to pass waits there until a second one has passed."""
     publish = SqliteStore.publish
+    passed: Counter[tuple[str, str]] = Counter()
 
     def look_then_publish(self: Any, new: Any, condition: Any, op_id: str) -> Any:
         if condition is not None:
             version = self.look_up(new.bucket, new.key).version
             if version is not None and not version.is_delete_marker:
                 raise PreconditionFailed
+            passed[new.bucket, new.key] += 1
+            while passed[new.bucket, new.key] < 2:
+                runtime.sleep(POLL_S)
         return publish(self, new, None, op_id)
 
     _put(SqliteStore, publish=look_then_publish)
 
 
 def completes_are_not_fenced() -> None:
-    """An upload's end is not part of the commit that publishes the object."""
+    """The commit of a Complete does not ask whether its upload is still open. Each waits until one of another list is there."""
     publish = SqliteStore.publish
+    etags: defaultdict[str, set[str]] = defaultdict(set)
 
-    def publish_beside(self: Any, new: Any, condition: Any, op_id: str) -> Any:
-        return publish(self, new._replace(completes=None), condition, op_id)
+    def publish_together(self: Any, new: Any, condition: Any, op_id: str) -> Any:
+        if new.completes is not None:
+            etags[new.completes.upload_id].add(new.etag)
+            while len(etags[new.completes.upload_id]) < 2:
+                runtime.sleep(POLL_S)
+        return publish(self, new, condition, op_id)
 
-    _put(SqliteStore, publish=publish_beside)
+    _put(SqliteStore, publish=publish_together)
+    _put(mutations, PUBLISH_UPLOAD=replace(mutations.PUBLISH_UPLOAD, plan=mutations._publish_plan("")))
 
 
-def _remembering(call: Callable[..., Any]) -> Callable[..., Any]:
-    """The same answer to the same question for a while, in each process by itself."""
-    remembered: dict[str, tuple[float, Any]] = {}
+def _remembering(call: Callable[..., Any], is_kept: Callable[[Any], object]) -> Callable[..., Any]:
+    """Repeat for ever the first answer to each question for which `is_kept` holds."""
+    remembered: dict[str, Any] = {}
 
     def answer(self: Any, *question: Any, **options: Any) -> Any:
-        name, now_s = repr((question, options)), time.monotonic()
-        if name not in remembered or now_s - remembered[name][0] > REMEMBERED_S:
-            remembered[name] = (now_s, call(self, *question, **options))
-        return remembered[name][1]
+        name = repr((question, options))
+        if name in remembered:
+            return remembered[name]
+        found = call(self, *question, **options)
+        return remembered.setdefault(name, found) if is_kept(found) else found
 
     return answer
 
 
 def reads_are_remembered() -> None:
-    _put(SqliteStore, look_up=_remembering(SqliteStore.look_up))
+    look_up = _remembering(SqliteStore.look_up, lambda found: found.version)
+    _put(SqliteStore, look_up=look_up, known=lambda *_, **__: None)
 
 
 def listings_are_remembered() -> None:
-    _put(SqliteStore, list_current=_remembering(SqliteStore.list_current))
+    _put(SqliteStore, list_current=_remembering(SqliteStore.list_current, lambda _: True))
 
 
 def nobody_makes_the_caches_stale() -> None:

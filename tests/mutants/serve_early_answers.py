@@ -1,5 +1,6 @@
-"""A server that answers a write 50 ms before it commits it: what I9 forbids. Its command line is that of `app`.
+"""A server that answers a write before it commits it: what I9 forbids. Its command line is that of `app`.
 
+The commit is put off for longer than any test runs, so every kill falls between the answer and the commit.
 R-02 must find writes that it lost, and R-05 answers that no commit went before.
 """
 
@@ -11,15 +12,14 @@ from bleepstore import runtime
 from bleepstore.cli import main
 from bleepstore.domain.types import Condition, NewVersion, Published, Removal, Removed, Versioning
 from bleepstore.metadata.sql.sqlite import SqliteStore
-
-EARLY_S = 0.05
+from tests.waiting import NEVER_S
 
 _publish, _remove = SqliteStore.publish, SqliteStore.remove
 
 
 def publish(self: SqliteStore, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
     def commit() -> None:
-        runtime.sleep(EARLY_S)
+        runtime.sleep(NEVER_S)
         _publish(self, new, condition, op_id)
 
     runtime.spawn(commit)
@@ -28,7 +28,7 @@ def publish(self: SqliteStore, new: NewVersion, condition: Condition | None, op_
 
 def remove(self: SqliteStore, removal: Removal, condition: Condition | None, op_id: str) -> Removed:
     def commit() -> None:
-        runtime.sleep(EARLY_S)
+        runtime.sleep(NEVER_S)
         _remove(self, removal, condition, op_id)
 
     runtime.spawn(commit)

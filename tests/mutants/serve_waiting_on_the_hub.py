@@ -10,15 +10,15 @@ import apsw
 from bleepstore.cli import main
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.sqlite import SqliteStore
-
-WAIT_MS = 500
+from bleepstore.server import settings
+from tests.waiting import NEVER_S
 
 _submit = SqliteStore.submit
 
 
 def submit(self: SqliteStore, request: Request) -> Any:
     connection = apsw.Connection(self.path)
-    connection.set_busy_timeout(WAIT_MS)
+    connection.set_busy_timeout(NEVER_S * 1_000)
     try:
         connection.execute("BEGIN IMMEDIATE")
         connection.execute("ROLLBACK")
@@ -31,4 +31,5 @@ def submit(self: SqliteStore, request: Request) -> Any:
 
 if __name__ == "__main__":
     setattr(SqliteStore, "submit", submit)  # noqa: B010  # an assignment is no business of the type checker
+    settings.HEARTBEAT_TIMEOUT_S = NEVER_S  # or the master would end the standstill
     sys.exit(main())

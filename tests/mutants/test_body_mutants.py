@@ -9,11 +9,18 @@ from tests.reliability.body_check import check_cut_bodies
 from tests.reliability.test_bodies import check_wrong_bodies
 
 
-@pytest.mark.parametrize("mutant", ["bodies_are_not_counted", "chunked_bodies_end_quietly", "aws_chunks_need_no_end"])
-def test_a_server_that_does_not_count_stores_what_was_cut(start_mutant: StartMutant, mutant: str) -> None:
+@pytest.mark.parametrize(
+    ("mutant", "stored"),
+    [
+        ("bodies_are_not_counted", "a body with a length"),
+        ("chunked_bodies_end_quietly", "a chunked body"),
+        ("aws_chunks_need_no_end", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"),
+    ],
+)
+def test_a_server_that_does_not_count_stores_what_was_cut(start_mutant: StartMutant, mutant: str, stored: str) -> None:
     """R-09."""
     server = start_mutant(mutant)
-    with pytest.raises(AssertionError, match="cut at|whole at"):
+    with pytest.raises(AssertionError, match=rf"^{stored}( cut|, whole) at \d+: 200"):
         check_cut_bodies(server, server.client())
 
 
@@ -25,5 +32,6 @@ def test_counting_holds_whatever_the_wire_believes(start_mutant: StartMutant) ->
 
 def test_a_server_that_compares_no_digest_is_found(start_mutant: StartMutant) -> None:
     """R-10."""
-    with pytest.raises(AssertionError, match="a longer body"):
-        check_wrong_bodies(start_mutant("digests_are_not_compared"))
+    server = start_mutant("digests_are_not_compared")
+    with pytest.raises(AssertionError, match="^a longer body: 200"):
+        check_wrong_bodies(server)

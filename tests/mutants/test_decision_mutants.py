@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 from hypothesis import HealthCheck, Phase, given, settings
@@ -12,8 +12,8 @@ from bleepstore.auth import access, members, rights
 from bleepstore.auth.members import Member
 from bleepstore.auth.rights import Rights
 from bleepstore.domain.policy import Principals, Statement, Verdict
-from tests.security.aws_rules import Question, Who
-from tests.security.decisions import check_decision, questions
+from tests.security.aws_rules import Place, Question, Thing, Who
+from tests.security.decisions import ALICE, BUCKET, IAM, STORE, check_decision, questions
 
 Seed = Callable[[pytest.MonkeyPatch], None]
 # The rarest fault shows in one of about 2,000 examples, and Hypothesis draws others whenever constants in our code change.
@@ -132,40 +132,99 @@ def judges_many_keys_by_the_bucket_alone(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(members.Member, "_judged", lambda _, __, bucket: access.without_policy(bucket))
 
 
-# With the actions in which each fault shows; without any, in all.
-MUTANTS: dict[Seed, tuple[str, ...]] = {
-    forgets_denials_of_identities: (),
-    forgets_denials_in_answers_from_memory: (),
-    forgets_conditions_in_answers_from_memory: (),
-    forgets_denials_of_buckets: (),
-    adds_limits_to_what_is_allowed: (),
-    lets_buckets_pass_limits: (),
-    takes_an_account_for_all_its_users: (),
-    denies_an_account_and_not_its_users: (),
-    takes_others_for_those_who_are_named: (),
-    asks_one_side_across_accounts: (),
-    gives_users_all_that_their_account_may: (),
-    gives_what_others_own: (),
+def rule(effect: str, action: str = "s3:*", **more: Any) -> dict[str, Any]:
+    return {"Effect": effect, "Action": [action], "Resource": ["*"], **more}
+
+
+def policy(*statements: dict[str, Any]) -> dict[str, Any]:
+    return {"Version": "2012-10-17", "Statement": list(statements)}
+
+
+def ann(*statements: dict[str, Any], limit: dict[str, Any] | None = None) -> Who:
+    """A user of the store's account."""
+    return Who(
+        STORE, "ann", policies=[policy(*statements)] if statements else [], limits=[[policy(limit)]] if limit else []
+    )
+
+
+def ask(action: str, *statements: dict[str, Any], owner: str = STORE, writer: str = STORE) -> Question:
+    """A request in a bucket of `owner` whose policy has these statements. Its object belongs to `writer`."""
+    place = Place(BUCKET, owner, policy(*statements) if statements else None)
+    return Question(action, place) if "Bucket" in action else Question(action, place, "k", Thing(writer))
+
+
+class Case(NamedTuple):
+    """A request that shows a fault, and how the comparison's complaint begins."""
+
+    who: Who
+    question: Question
+    complaint: str = "expected False"
+
+
+ALLOW, DENY = rule("Allow"), rule("Deny")
+ALLOW_ALL, DENY_ALL = rule("Allow", Principal="*"), rule("Deny", Principal="*")
+ROOT, ACCOUNT = Who(STORE, "root"), {"AWS": f"{IAM}:root"}
+RED = {"StringEquals": {"aws:PrincipalTag/team": "red"}}
+
+MUTANTS: dict[Seed, Case] = {
+    forgets_denials_of_identities: Case(ann(ALLOW, DENY), ask("ListBucket")),
+    forgets_denials_in_answers_from_memory: Case(ann(ALLOW, DENY), ask("GetObject")),
+    forgets_conditions_in_answers_from_memory: Case(ann(rule("Allow", Condition=RED)), ask("GetObject")),
+    forgets_denials_of_buckets: Case(ROOT, ask("GetObject", DENY_ALL)),
+    adds_limits_to_what_is_allowed: Case(ann(limit=ALLOW), ask("GetObject")),
+    lets_buckets_pass_limits: Case(ann(limit=rule("Allow", "s3:PutObject")), ask("GetObject", ALLOW_ALL)),
+    takes_an_account_for_all_its_users: Case(ann(), ask("GetObject", rule("Allow", Principal=ACCOUNT))),
+    denies_an_account_and_not_its_users: Case(ann(ALLOW), ask("GetObject", rule("Deny", Principal=ACCOUNT))),
+    takes_others_for_those_who_are_named: Case(
+        ann(ALLOW), ask("GetObject", rule("Deny", NotPrincipal={"AWS": f"{IAM}:user/alice"}))
+    ),
+    asks_one_side_across_accounts: Case(ann(), ask("ListBucket", ALLOW_ALL, owner=ALICE)),
+    gives_users_all_that_their_account_may: Case(ann(), ask("GetObject", owner=ALICE)),
+    gives_what_others_own: Case(ROOT, ask("GetObject", writer=ALICE)),
+    reads_attributes_without_the_object: Case(ann(rule("Allow", "s3:GetObjectAttributes")), ask("GetObjectAttributes")),
+    lets_no_policy_speak_of_itself: Case(ann(ALLOW), ask("GetBucketPolicy", DENY_ALL)),
+    lets_owners_lock_themselves_out: Case(ROOT, ask("GetBucketPolicy", DENY_ALL), "expected True"),
+    judges_many_keys_by_the_bucket_alone: Case(
+        ann(ALLOW), ask("DeleteObject", rule("Allow", Principal=ACCOUNT), owner=ALICE), "expected True"
+    ),
+}
+# A search finds these faults in time only among the requests for one action.
+ACTIONS: dict[Seed, tuple[str, ...]] = {
     reads_attributes_without_the_object: ("GetObjectAttributes",),
     lets_no_policy_speak_of_itself: ("GetBucketPolicy",),
     lets_owners_lock_themselves_out: ("GetBucketPolicy",),
     judges_many_keys_by_the_bucket_alone: ("DeleteObject",),
 }
+COMMON = (forgets_denials_of_buckets, gives_what_others_own, lets_owners_lock_themselves_out)
 
 
-@pytest.mark.timeout(900)
 @pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
 def test_a_wrong_decision_is_found(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
     """S-09."""
+    who, question, complaint = MUTANTS[seed]
+    check_decision(who, question)
+    seed(monkeypatch)
+    with pytest.raises(AssertionError, match=f"^{complaint}: "):
+        check_decision(who, question)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(
+    "seed",
+    [seed if seed in COMMON else pytest.param(seed, marks=pytest.mark.nightly) for seed in MUTANTS],
+    ids=lambda seed: seed.__name__,
+)
+def test_generated_requests_reach_a_wrong_decision(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
+    """S-09. The search ends with the first find, which takes minutes for the rare faults together."""
     seed(monkeypatch)
 
     @settings(
         max_examples=EXAMPLES_MAX, phases=[Phase.generate], derandomize=True, database=None, deadline=None,
         report_multiple_bugs=False, suppress_health_check=list(HealthCheck),
     )  # fmt: skip
-    @given(questions(*MUTANTS[seed]))
+    @given(questions(*ACTIONS.get(seed, ())))
     def compare(question: tuple[Who, Question]) -> None:
         check_decision(*question)
 
-    with pytest.raises(AssertionError, match="expected|from memory|of many keys"):
+    with pytest.raises(AssertionError, match="^(expected (True|False)|from memory|of many keys): "):
         compare()

@@ -3,20 +3,26 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis.errors import Flaky
 
 from tests.conftest import StartServer
 from tests.mutants.conftest import StartMutant
+from tests.reliability.model_machine import ServerAndModel
 from tests.reliability.test_reference_model import compare
 
 
 def test_a_server_that_mixes_up_keys_is_found(start_mutant: StartMutant) -> None:
     """R-01."""
-    with pytest.raises(AssertionError):
-        compare(start_mutant("slashes_are_merged"), runs=20, steps=30)
+    server = start_mutant("slashes_are_merged")
+    machine = ServerAndModel(server, server.client())
+    machine.put(key="a/b/c", body=b"one", metadata={})
+    machine.versions_are_listed()
+    machine.put(key="a//b", body=b"two", metadata={})
+    with pytest.raises(AssertionError, match=r"^the versions differ: the server lists \[\('a/b', "):
+        machine.versions_are_listed()
 
 
 def test_a_server_that_acknowledges_too_early_is_found(start_server: StartServer) -> None:
-    """R-01. A difference that depends on time may be gone when Hypothesis repeats the run: it calls that flaky."""
-    with pytest.raises((AssertionError, Flaky)):
-        compare(start_server(module="tests.mutants.serve_early_answers"), runs=20, steps=30)
+    """R-01: by generated steps. The first write shows it, whichever that is."""
+    server = start_server(module="tests.mutants.serve_early_answers")
+    with pytest.raises(AssertionError, match=r"^the versions differ: the server lists (the delete markers )?\[\]"):
+        compare(server, runs=20, steps=30)

@@ -1,20 +1,20 @@
-"""R-02, R-05, R-13 and R-35 can fail: each check is let loose on a server that breaks what it guards, and says what is broken."""
+"""R-02, R-05 and R-13 can fail: each check is run on a server that breaks what it guards, and says what is broken.
+
+The mutants of R-35 are found by a measurement of time, in tests/limits/test_long_work_mutants.py.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from tests.conftest import StartServer
-from tests.mutants.conftest import StartMutant
-from tests.reliability.heavy_requests import Heavy, attributes, check_nobody_waits, wildcards
 from tests.reliability.storm import Plan, Storm
 from tests.reliability.test_durability_order import watch_server
 from tests.reliability.test_locked_database import complaints, filled
 
-BRIEF = Plan(uptime_s=(0.7, 1.0), cycles_min=2, writes_min=100, cycles_max=10)
+BRIEF = Plan(uptime_s=(0.0, 0.0), cycles_min=1, writes_min=100)
 
 
 def test_the_storm_finds_what_a_server_lost_that_answers_before_it_commits(start_server: StartServer) -> None:
@@ -39,16 +39,6 @@ def test_the_order_of_durability_is_seen_to_be_broken(
 
 
 def test_a_hub_that_waits_for_the_database_is_seen_to_stand_still(start_server: StartServer) -> None:
+    """It stands still for as long as the database is held, so this takes until the client gives up."""
     wrong = complaints(filled(start_server(module="tests.mutants.serve_waiting_on_the_hub")))
     assert [sentence for sentence in wrong if "the hub stood still" in sentence], wrong
-
-
-@pytest.mark.parametrize(
-    ("mutant", "heavy"), [("nobody_else_has_a_turn", wildcards), ("markup_may_be_long", attributes)]
-)
-def test_a_worker_that_does_long_work_in_one_go_is_found(
-    start_mutant: StartMutant, mutant: str, heavy: Callable[[], Heavy]
-) -> None:
-    """R-35."""
-    with pytest.raises(AssertionError, match="another client waited"):
-        check_nobody_waits(start_mutant(mutant), heavy())

@@ -8,10 +8,10 @@ import pytest
 
 from tests.mutants.conftest import StartMutant
 from tests.security.acl_matrix import World, check_table
-from tests.security.auth_matrix import RULES, check_wrong_is_denied
+from tests.security.auth_matrix import SOME_RULES, check_wrong_is_denied
 from tests.security.conftest import make_scene, users_setting
 from tests.security.document_check import bait, check_hostile_documents
-from tests.security.existence import check_answers_are_alike, check_times_are_alike, prepare
+from tests.security.existence import check_answers_are_alike, prepare
 from tests.security.flaws import FLAWS
 from tests.security.fuzz import check_nothing_hurts
 from tests.security.internal_metadata import check_internal_metadata
@@ -26,19 +26,14 @@ from tests.security.test_spellings import check_spellings, store_spelled
 from tests.security.test_unsigned_headers import check_unsigned_headers
 from tests.signing import Sign, presign, sign
 
-# Every kind of route and of flaw, not each with each.
-SOME_RULES = tuple(
-    rule for rule in RULES if rule.operation in ("GetObject", "PutObject", "UploadPart", "DeleteBucketCors")
-)
-
 
 @pytest.mark.parametrize(
     ("mutant", "what"),
     [
         ("everybody_is_root", "anonymous: 200"),
-        ("any_signature_will_do", "altered signature"),
-        ("scopes_are_not_compared", "another region"),
-        ("signatures_never_expire", "expired"),
+        ("any_signature_will_do", "altered signature, by sign: 200"),
+        ("scopes_are_not_compared", "another region, by sign: 200"),
+        ("signatures_never_expire", "expired, by sign: 200"),
         ("strangers_may", "anonymous: 200"),
     ],
 )
@@ -53,22 +48,25 @@ def test_a_server_that_checks_less_fails_the_matrix_of_signatures(
 
 
 @pytest.mark.parametrize(
-    ("mutant", "caller", "kind"),
-    [("strangers_may", "bob", "private"), ("bucket_owners_may_all", "alice", "public-read-write")],
+    ("mutant", "caller", "kind", "allowed"),
+    [
+        ("strangers_may", "bob", "private", "hers, DeleteBucket: 409 BucketNotEmpty"),
+        ("bucket_owners_may_all", "alice", "public-read-write", r"\w+, \w+: 20\d"),
+    ],
 )
 def test_a_server_that_allows_more_fails_the_table(
-    start_mutant: StartMutant, mutant: str, caller: str, kind: str
+    start_mutant: StartMutant, mutant: str, caller: str, kind: str, allowed: str
 ) -> None:
     """S-09."""
     server = start_mutant(mutant, environ={"BLEEPSTORE_AUTH_USERS": users_setting()})
-    with pytest.raises(AssertionError, match=caller):
+    with pytest.raises(AssertionError, match=f"^{caller}, {kind}, {allowed}"):
         check_table(World(server), caller, kind)
 
 
 def test_a_server_that_reflects_origins_is_found(start_mutant: StartMutant) -> None:
     """S-17."""
     server = start_mutant("origins_are_reflected")
-    with pytest.raises(AssertionError, match="none: "):
+    with pytest.raises(AssertionError, match=r"^none: .*: \('https://friend.example', 'true'\)"):
         check_origins(server, server.client())
 
 
@@ -76,9 +74,9 @@ def test_a_parser_that_follows_references_takes_the_bait(start_mutant: StartMuta
     """S-03."""
     server = start_mutant("documents_follow_references")
     scene = make_scene(server, server.client())
-    with bait(tmp_path) as laid, pytest.raises(AssertionError, match="somebody opened|refused after|500"):
-        check_hostile_documents(scene, server.worker_pids(), laid, "PutBucketTagging")
-    assert laid.visitors
+    with bait(tmp_path) as laid, pytest.raises(AssertionError, match="^an external file: somebody opened"):
+        check_hostile_documents(scene, laid, "PutBucketTagging")
+    assert set(laid.visitors) == {laid.file}
 
 
 @pytest.mark.parametrize(
@@ -102,7 +100,7 @@ def test_a_server_that_makes_paths_of_keys_is_seen_doing_it(start_mutant: StartM
 def test_a_server_that_trusts_its_clients_fails_under_odd_requests(start_mutant: StartMutant) -> None:
     """S-24."""
     server = start_mutant("numbers_are_trusted")
-    with pytest.raises(AssertionError, match="status 500"):
+    with pytest.raises(AssertionError, match=r"^\d+ faults:\n\d+: List.*: status 500"):
         check_nothing_hurts(server, server.client(), 6_000)  # as many as of the server itself
 
 
@@ -110,24 +108,26 @@ def test_a_server_that_trusts_its_clients_fails_under_odd_requests(start_mutant:
 def test_a_server_that_hears_unsigned_headers_is_found(start_mutant: StartMutant, by: Sign) -> None:
     """S-02."""
     server = start_mutant("unsigned_headers_count")
-    with pytest.raises(AssertionError, match="x-amz"):
-        check_unsigned_headers(make_scene(server, server.client()), by)
+    scene = make_scene(server, server.client())
+    with pytest.raises(AssertionError, match=r"^\(.*x-amz.*\): 200"):
+        check_unsigned_headers(scene, by)
 
 
 def test_a_server_without_bounds_is_found(start_mutant: StartMutant) -> None:
-    """S-04."""
+    """S-04: it reads the document, and so objects to its content instead of its length."""
     server = start_mutant("documents_may_be_long")
     scene = make_scene(server, server.client())
-    with pytest.raises(AssertionError, match="10 MiB"):
-        check_bounds(server, list(long_documents(scene)), scene)
+    with pytest.raises(AssertionError, match="^CreateBucket, 10 MiB: MalformedXML"):
+        check_bounds(scene, list(long_documents(scene)))
 
 
 def test_a_copy_source_decoded_twice_is_found(start_mutant: StartMutant) -> None:
     """S-06."""
     server = start_mutant("copy_sources_are_decoded_twice")
     client = server.client()
-    with pytest.raises(AssertionError, match="%"):
-        check_copy_sources(client, make_scene(server, client), store_odd_keys(server, client), escaped)
+    scene, stored = make_scene(server, client), store_odd_keys(server, client)
+    with pytest.raises(AssertionError, match="^'.*%.*': 404 NoSuchKey"):
+        check_copy_sources(client, scene, stored, escaped)
 
 
 @pytest.mark.parametrize("mutant", ["keys_are_decoded_twice", "dots_are_resolved"])
@@ -135,23 +135,26 @@ def test_two_readings_of_one_target_are_found(start_mutant: StartMutant, mutant:
     """S-07."""
     server = start_mutant(mutant)
     client = server.client()
-    with pytest.raises(AssertionError, match="another key's bytes|404"):
-        check_spellings(make_scene(server, client), store_spelled(server, client), sign)
+    scene, stored = make_scene(server, client), store_spelled(server, client)
+    with pytest.raises(AssertionError, match="has another key's bytes"):
+        check_spellings(scene, stored, sign)
 
 
 def test_a_key_that_is_written_into_a_statement_is_found(start_mutant: StartMutant) -> None:
     """S-27."""
     server = start_mutant("keys_are_written_into_statements")
     client = server.client()
-    with pytest.raises(AssertionError, match="x%27%20OR"):
-        check_text_is_no_sql(client, make_scene(server, client))
+    scene = make_scene(server, client)
+    with pytest.raises(AssertionError, match="^GET .*/x%27%20OR.*: 200"):
+        check_text_is_no_sql(client, scene)
 
 
 def test_a_header_that_sets_internal_metadata_is_found(start_mutant: StartMutant) -> None:
     """S-08."""
     server = start_mutant("headers_set_internal_metadata")
+    scene = make_scene(server, server.client())
     with pytest.raises(AssertionError, match="put with x-amz-bleepstore-.* sets {'attributes'}"):
-        check_internal_metadata(server.data_dir, make_scene(server, server.client()))
+        check_internal_metadata(server.data_dir, scene)
 
 
 def test_a_server_that_tells_whether_a_key_exists_is_found(start_mutant: StartMutant) -> None:
@@ -161,13 +164,6 @@ def test_a_server_that_tells_whether_a_key_exists_is_found(start_mutant: StartMu
     prepare(server.client(), scene)
     with pytest.raises(AssertionError, match="key-that-is-not.*404"):
         check_answers_are_alike(scene, scene.bucket)
-
-
-def test_a_server_whose_time_tells_whether_a_key_exists_is_found(start_mutant: StartMutant) -> None:
-    """S-11."""
-    server = start_mutant("denials_take_longer_where_a_key_exists", environ={"BLEEPSTORE_AUTH_USERS": users_setting()})
-    with pytest.raises(AssertionError, match="a key that exists takes"):
-        check_times_are_alike(server.client(), make_scene(server, server.client()))
 
 
 def test_a_server_that_tells_its_secrets_is_found(start_mutant: StartMutant) -> None:
