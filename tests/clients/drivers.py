@@ -219,12 +219,12 @@ class NodeSdk:
 
 def run(
     command: Sequence[str], *, environ: Mapping[str, str] | None = None, cwd: Path | None = None, stdin: bytes = b"",
-    expect: int = 0,
+    expect: int = 0, timeout_s: float = TIMEOUT_S,
 ) -> str:  # fmt: skip
     """Standard output of a program that must end with this code; the message of a failure holds what it said."""
     done = subprocess.run(
         list(command), env=None if environ is None else dict(environ), cwd=cwd, input=stdin, capture_output=True,
-        timeout=TIMEOUT_S,
+        timeout=timeout_s,
     )  # fmt: skip
     output = done.stdout.decode(errors="replace")
     said = f"{' '.join(command)} ended with {done.returncode}:\n{output[-4000:]}{done.stderr.decode(errors='replace')[-4000:]}"

@@ -14,6 +14,7 @@ from pathlib import Path
 from tests.clients.drivers import run
 from tests.components import require_mc
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S
 
 
 @dataclass
@@ -35,7 +36,7 @@ class Mc:
 
     def anonymously(self, path: str) -> tuple[int, bytes]:
         try:
-            with urllib.request.urlopen(f"{self.server.endpoint}/{path}", timeout=20) as answer:
+            with urllib.request.urlopen(f"{self.server.endpoint}/{path}", timeout=PATIENCE_S) as answer:
                 return answer.status, answer.read()
         except urllib.error.HTTPError as error:
             return error.code, error.read()

@@ -43,6 +43,7 @@ def run(server: RunningServer, heading: str) -> str:
     return done.stdout
 
 
+@pytest.mark.ci
 def test_the_commands(server: RunningServer, tmp_path: Path) -> None:
     (script,) = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
     script = script.replace("127.0.0.1:9000", f"127.0.0.1:{server.port}")

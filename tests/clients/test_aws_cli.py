@@ -11,8 +11,11 @@ import pytest
 
 from tests.clients import DOMAIN
 from tests.clients.drivers import AwsCli, resolving
-from tests.clients.scenarios import ODD_KEY, RECENT_SCENARIOS, SCENARIOS, Refused, Scenario
+from tests.clients.scenarios import ODD_KEY, RECENT_SCENARIOS, SCENARIOS, Refused, Scenario, deletion_of_many, objects
 from tests.servers import RunningServer
+from tests.waiting import NEVER_S, PATIENCE_S
+
+IN_CI = (objects, deletion_of_many)  # only a few scenarios, because each call is a process
 
 
 @pytest.fixture
@@ -20,7 +23,13 @@ def aws(service: RunningServer, tmp_path: Path) -> AwsCli:
     return AwsCli(service, tmp_path)
 
 
-@pytest.mark.parametrize("scenario", [*SCENARIOS, *RECENT_SCENARIOS], ids=lambda scenario: scenario.__name__)
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        pytest.param(each, id=each.__name__, marks=[pytest.mark.ci] if each in IN_CI else [])
+        for each in (*SCENARIOS, *RECENT_SCENARIOS)
+    ],
+)
 def test_scenario(scenario: Scenario, aws: AwsCli, bucket: str) -> None:
     scenario(aws, bucket)
 
@@ -33,6 +42,7 @@ def listed(aws: AwsCli, *arguments: str) -> list[str]:
     return [line.split(maxsplit=3)[-1] for line in aws.run("s3", "ls", *arguments).decode().splitlines()]
 
 
+@pytest.mark.ci
 def test_buckets_are_made_listed_and_removed(aws: AwsCli, bucket: str) -> None:
     name = f"{bucket}-own"
     assert b"make_bucket" in aws.run("s3", "mb", f"s3://{name}")
@@ -44,6 +54,7 @@ def test_buckets_are_made_listed_and_removed(aws: AwsCli, bucket: str) -> None:
     assert name not in aws.run("s3", "ls").decode()
 
 
+@pytest.mark.ci
 def test_files_are_copied_both_ways_and_on_the_server(aws: AwsCli, bucket: str, tmp_path: Path) -> None:
     body = secrets.token_bytes(20 * 1024 * 1024 + 1)  # the CLI sends 8 MiB a part
     (tmp_path / "large").write_bytes(body)
@@ -60,12 +71,14 @@ def test_files_are_copied_both_ways_and_on_the_server(aws: AwsCli, bucket: str, 
         aws.run("s3", "cp", f"s3://{bucket}/copy", "received")
 
 
+@pytest.mark.ci
 def test_pipes(aws: AwsCli, bucket: str) -> None:
     body = secrets.token_bytes(9 * 1024 * 1024)  # two parts
     aws.run("s3", "cp", "-", f"s3://{bucket}/k", stdin=body)
     assert aws.run("s3", "cp", f"s3://{bucket}/k", "-") == body
 
 
+@pytest.mark.ci
 def test_trees_are_synchronised(aws: AwsCli, bucket: str, tmp_path: Path) -> None:
     tree = {"a.txt": b"a", "dir/b c.txt": b"b", "dir/deep/ü.txt": b"", "x.log": b"log"}
     for name, content in tree.items():
@@ -97,11 +110,16 @@ def configured(home: Path, setting: str) -> dict[str, str]:
     return {"AWS_CONFIG_FILE": str(home / "config")}
 
 
+@pytest.mark.ci
 def test_presigned_urls(aws: AwsCli, bucket: str, tmp_path: Path) -> None:
     aws.run("s3", "cp", "-", f"s3://{bucket}/{ODD_KEY}", stdin=b"x")
     environ = configured(tmp_path, "signature_version = s3v4")  # the CLI's version 1 would choose the oldest
-    url = aws.run("s3", "presign", f"s3://{bucket}/{ODD_KEY}", "--expires-in", "60", environ=environ).decode().strip()
-    with urllib.request.urlopen(url, timeout=10) as answer:
+    url = (
+        aws.run("s3", "presign", f"s3://{bucket}/{ODD_KEY}", "--expires-in", str(NEVER_S), environ=environ)
+        .decode()
+        .strip()
+    )
+    with urllib.request.urlopen(url, timeout=PATIENCE_S) as answer:
         assert answer.read() == b"x"
 
 

@@ -19,6 +19,9 @@ from tests.clients import DOMAIN
 from tests.clients.drivers import Boto3Call
 from tests.clients.scenarios import ODD_KEY, RECENT_SCENARIOS, SCENARIOS, Scenario
 from tests.servers import RunningServer, boto_client
+from tests.waiting import NEVER_S, PATIENCE_S
+
+pytestmark = pytest.mark.ci
 
 
 @pytest.mark.parametrize("scenario", [*SCENARIOS, *RECENT_SCENARIOS], ids=lambda scenario: scenario.__name__)
@@ -154,7 +157,7 @@ def fetch(
     """Without boto3, as whoever was sent the URL."""
     request = urllib.request.Request(url, data=body, method=method, headers=headers or {})
     try:
-        with urllib.request.urlopen(request, timeout=10) as response:
+        with urllib.request.urlopen(request, timeout=PATIENCE_S) as response:
             return response.status, response.read()
     except urllib.error.HTTPError as error:
         with error:
@@ -168,9 +171,11 @@ def signer(service: RunningServer) -> Any:
 
 def test_presigned_urls(signer: Any, bucket: str) -> None:
     where = {"Bucket": bucket, "Key": ODD_KEY}
-    put = signer.generate_presigned_url("put_object", Params=where, ExpiresIn=60)
+    put = signer.generate_presigned_url("put_object", Params=where, ExpiresIn=NEVER_S)
     assert fetch(put, "PUT", b"through a URL")[0] == 200  # urllib adds a Content-Type: it is not signed
-    get = signer.generate_presigned_url("get_object", Params=where | {"ResponseContentType": "text/x"}, ExpiresIn=60)
+    get = signer.generate_presigned_url(
+        "get_object", Params=where | {"ResponseContentType": "text/x"}, ExpiresIn=NEVER_S
+    )
     assert fetch(get) == (200, b"through a URL")
     assert fetch(get, headers={"Range": "bytes=0-6"}) == (206, b"through")
     assert fetch(signer.generate_presigned_url("head_object", Params=where), "HEAD")[0] == 200

@@ -14,6 +14,8 @@ from tests.clients.scenarios import ODD_KEY, PART_BYTES
 from tests.components import require_python
 from tests.servers import RunningServer
 
+pytestmark = pytest.mark.ci
+
 IN_PARTS = TransferConfig(multipart_threshold=PART_BYTES, multipart_chunksize=PART_BYTES, max_concurrency=4)
 CHECKSUM_TYPES = [
     ("CRC32", "COMPOSITE"),

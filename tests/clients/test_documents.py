@@ -19,6 +19,7 @@ from tests.clients.drivers import run
 from tests.components import require, require_aws_cli, require_node_module, require_path, require_python, require_root
 from tests.s3.naming import refusal
 from tests.servers import ROOT, RunningServer, boto_client
+from tests.waiting import PATIENCE_S
 
 README, CLIENTS, USERS = ((ROOT / name).read_text() for name in ("README.md", "docs/clients.md", "docs/users.md"))
 ADDRESS = "127.0.0.1:9000"
@@ -97,6 +98,7 @@ def test_every_client_that_is_named_is_run() -> None:
     assert named == TESTED | NOT_IN_DEBIAN
 
 
+@pytest.mark.ci
 def test_every_aws_command_names_the_server() -> None:
     """Releases before 2.13 ignore AWS_ENDPOINT_URL, and would send the reader's keys and data to Amazon."""
     texts = [README, *(page.read_text() for page in (ROOT / "docs").glob("*.md"))]
@@ -105,6 +107,7 @@ def test_every_aws_command_names_the_server() -> None:
     assert [each for each in commands if not each.startswith("--endpoint-url http")] == []
 
 
+@pytest.mark.ci
 def test_quick_start(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
     """The blocks between the two that start a server."""
     _empty(s3)
@@ -113,7 +116,7 @@ def test_quick_start(fresh: RunningServer, environ: dict[str, str], s3: Any) -> 
     commands = _fence(README, skip=2)
     assert commands.count("\nbleepstore ") == 3
     said = shell(commands, environ)
-    with urllib.request.urlopen(said.splitlines()[0], timeout=10) as answer:
+    with urllib.request.urlopen(said.splitlines()[0], timeout=PATIENCE_S) as answer:
         assert answer.read().decode() == README
     assert f"port: {fresh.port} " in said
     assert list(Path(environ["HOME"], "backups").iterdir())
@@ -122,7 +125,7 @@ def test_quick_start(fresh: RunningServer, environ: dict[str, str], s3: Any) -> 
 def test_aws_cli(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
     _empty(s3)
     url = shell(snippet(fresh, "AWS CLI"), environ).splitlines()[-1]
-    with urllib.request.urlopen(url, timeout=10) as answer:
+    with urllib.request.urlopen(url, timeout=PATIENCE_S) as answer:
         assert answer.read() == b"miaow"
 
 
@@ -180,6 +183,7 @@ def test_s3cmd(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
     assert "s3://photos/cat.jpg" in run([require("s3cmd"), "ls", "s3://photos"], environ=environ)
 
 
+@pytest.mark.ci
 def test_rclone(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
     s3.put_object(Bucket="photos", Key="cat.jpg", Body=b"miaow")
     config = Path(environ["HOME"], ".config/rclone/rclone.conf")
@@ -211,7 +215,7 @@ def test_s3fs(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
 def test_without_a_client(environ: dict[str, str], s3: Any) -> None:
     s3.put_object(Bucket="photos", Key="cat.jpg", Body=b"miaow")
     (command,) = re.findall(r"`(bleepstore presign [^`]+)`", CLIENTS)
-    with urllib.request.urlopen(shell(f".venv/bin/{command}", environ).strip(), timeout=10) as answer:
+    with urllib.request.urlopen(shell(f".venv/bin/{command}", environ).strip(), timeout=PATIENCE_S) as answer:
         assert answer.read() == b"miaow"
 
 

@@ -13,6 +13,7 @@ import pytest
 from tests.clients.drivers import NodeSdk
 from tests.clients.scenarios import ODD_KEY, PART_BYTES, RECENT_SCENARIOS, SCENARIOS, Scenario
 from tests.servers import RunningServer
+from tests.waiting import NEVER_S, PATIENCE_S
 
 
 @pytest.fixture(scope="module")
@@ -47,7 +48,7 @@ def presigned(node: NodeSdk, operation: str, parameters: dict[str, Any], **optio
 
 def fetch(url: str, method: str = "GET", body: bytes | None = None, headers: dict[str, str] | None = None) -> bytes:
     request = urllib.request.Request(url, data=body, method=method, headers=headers or {})
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
         content: bytes = answer.read()
         return content
 
@@ -55,12 +56,12 @@ def fetch(url: str, method: str = "GET", body: bytes | None = None, headers: dic
 def test_presigned_urls(node: NodeSdk, bucket: str, admin: Any) -> None:
     where = {"Bucket": bucket, "Key": ODD_KEY}
     # This presigner moves x-amz-* headers into the query, and signs the checksum of a body that it has not seen.
-    url = presigned(node, "PutObject", where | {"Metadata": {"a": "1 & 2"}, "Tagging": "t=1"}, expiresIn=60)
+    url = presigned(node, "PutObject", where | {"Metadata": {"a": "1 & 2"}, "Tagging": "t=1"}, expiresIn=NEVER_S)
     fetch(url, "PUT", b"presigned", {"Content-Type": "text/x"})
     head = admin.head_object(**where)
     assert (head["ContentType"], head["Metadata"]) == ("text/x", {"a": "1 & 2"})
     assert admin.get_object_tagging(**where)["TagSet"] == [{"Key": "t", "Value": "1"}]
-    assert fetch(presigned(node, "GetObject", where, expiresIn=60)) == b"presigned"
+    assert fetch(presigned(node, "GetObject", where, expiresIn=NEVER_S)) == b"presigned"
     assert fetch(presigned(node, "DeleteObject", where), "DELETE") == b""
     with pytest.raises(urllib.error.HTTPError, match="404"):
         fetch(presigned(node, "GetObject", where))

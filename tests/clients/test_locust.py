@@ -1,4 +1,4 @@
-"""The Locust scenarios of loadtests/: each is run for a moment, and what goes wrong is seen in numbers and exit code."""
+"""The Locust scenarios of loadtests/: each makes some requests, and what goes wrong is seen in numbers and exit code."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import subprocess
 import sys
 import urllib.parse
 import urllib.request
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -19,15 +19,17 @@ from typing import Any
 import pytest
 
 from tests.clients.conftest import tls_flags
+from tests.clients.drivers import TIMEOUT_S
 from tests.components import require_python
 from tests.ports import free_port
 from tests.servers import ROOT, RunningServer
-from tests.waiting import eventually
+from tests.waiting import NEVER_S, PATIENCE_S, eventually
 
 KEYS = 250
 SIZES = ("--medium-size", "256KiB", "--large-size", "1MiB")
-RUN_S = 2
-LONGER_S = 15  # on a busy machine the first requests take that long to come round to every kind
+REQUESTS_MIN = 100
+LOCUSTFILE = ROOT / "loadtests/locustfile.py"
+COUNTER = Path(__file__).with_name("locust_count.py")
 
 SMALL = {"GET object 1 KiB", "PUT object 1 KiB"}
 REQUESTS = {
@@ -54,6 +56,15 @@ REQUESTS = {
 }  # fmt: skip
 
 
+def counting(wanted: Collection[str], requests_min: int = REQUESTS_MIN) -> dict[str, str]:
+    """Return the variables that tell locust_count.py when a run is complete. Users then finish their tasks."""
+    return {
+        "REQUESTS_WANTED": json.dumps(sorted(wanted)),
+        "REQUESTS_MIN": str(requests_min),
+        "LOCUST_STOP_TIMEOUT": str(NEVER_S),
+    }
+
+
 @dataclass(frozen=True)
 class Run:
     """`requests` and `failures` by method and name."""
@@ -70,8 +81,8 @@ class Locust:
     bucket: str
     directory: Path
 
-    def command(self, *arguments: str) -> list[str]:
-        where = ["-f", str(ROOT / "loadtests/locustfile.py"), "--host", self.server.endpoint, "--bucket", self.bucket]
+    def command(self, *arguments: str, files: str = str(LOCUSTFILE)) -> list[str]:
+        where = ["-f", files, "--host", self.server.endpoint, "--bucket", self.bucket]
         return [sys.executable, "-m", "locust", *where, "--keys", str(KEYS), *SIZES, *arguments]
 
     def environ(self, secret_key: str | None = None) -> dict[str, str]:
@@ -80,12 +91,18 @@ class Locust:
         named = dict(zip(("BLEEPSTORE_AUTH_ACCESS_KEY", "BLEEPSTORE_AUTH_SECRET_KEY"), keys, strict=True))
         return {"PATH": os.environ["PATH"], "HOME": str(self.directory)} | named
 
-    def __call__(self, *arguments: str, users: int = 4, secret_key: str | None = None, run_s: int = RUN_S) -> Run:
-        """A run without the web UI."""
-        load = ["--headless", "-u", str(users), "-r", str(users), "-t", str(run_s), "--only-summary", "--json"]
+    def __call__(
+        self,
+        *arguments: str,
+        wanted: Collection[str] = (),
+        requests_min: int = REQUESTS_MIN,
+        secret_key: str | None = None,
+    ) -> Run:
+        """A run without the web UI. It makes `requests_min` requests, and each of `wanted` unless a request fails."""
+        load = ["--headless", "-u", "4", "-r", "4", "--only-summary", "--json"]
         done = subprocess.run(
-            self.command(*load, *arguments), cwd=self.directory, env=self.environ(secret_key), capture_output=True,
-            text=True, timeout=120,
+            self.command(*load, *arguments, files=f"{LOCUSTFILE},{COUNTER}"), cwd=self.directory, capture_output=True,
+            text=True, env=self.environ(secret_key) | counting(wanted, requests_min), timeout=TIMEOUT_S,
         )  # fmt: skip
         documents = done.stdout.replace("]\n[", "]\0[").split("\0")  # one of each process; the master's has the counts
         rows: list[dict[str, Any]] = json.loads(max(documents, key=len) or "[]")
@@ -94,17 +111,6 @@ class Locust:
             for what in ("num_requests", "num_failures")
         ]
         return Run(done.returncode, done.stderr, counts[0], counts[1])
-
-    def until(self, is_enough: Callable[[Run], object], *arguments: str, secret_key: str | None = None) -> Run:
-        """A short run, or a longer one if the short one has not come far enough."""
-        run = self(*arguments, secret_key=secret_key)
-        return run if is_enough(run) else self(*arguments, secret_key=secret_key, run_s=LONGER_S)
-
-    def making(self, requests: set[str], *arguments: str) -> Run:
-        """A run that is long enough to make each of these requests, unless one fails."""
-        return self.until(
-            lambda run: run.code or any(run.failures.values()) or requests <= set(run.requests), *arguments
-        )
 
     def buckets(self) -> list[str]:
         return [bucket["Name"] for bucket in self.server.client().list_buckets()["Buckets"]]
@@ -119,7 +125,7 @@ def locust(service: RunningServer, tmp_path: Path) -> Locust:
 @pytest.mark.parametrize("scenario", REQUESTS)
 def test_every_request_of_a_scenario_is_made_and_answered(scenario: str, locust: Locust) -> None:
     more = ["--large-size", "6MiB"] if scenario == "Multipart" else []
-    run = locust.making(REQUESTS[scenario], scenario, *more)
+    run = locust(scenario, *more, wanted=REQUESTS[scenario])
     assert run.code == 0, run.output
     assert not any(run.failures.values()), run.output
     assert set(run.requests) == REQUESTS[scenario], run.output
@@ -129,7 +135,7 @@ def test_every_request_of_a_scenario_is_made_and_answered(scenario: str, locust:
 
 def test_scenarios_are_chosen_by_tags_and_run_in_several_processes(locust: Locust) -> None:
     requests = REQUESTS["ReadHeavy"] | REQUESTS["MLShuffle"]
-    run = locust.making(requests, "--processes", "2", "--tags", "read-heavy", "ml-shuffle")
+    run = locust("--processes", "2", "--tags", "read-heavy", "ml-shuffle", wanted=requests)
     assert (run.code, sum(run.failures.values())) == (0, 0), run.output
     assert set(run.requests) == requests
     assert locust.bucket not in locust.buckets()
@@ -139,7 +145,10 @@ def test_a_bucket_that_was_there_stays_with_what_is_in_it(locust: Locust) -> Non
     s3 = locust.server.client()
     s3.create_bucket(Bucket=locust.bucket)
     s3.put_object(Bucket=locust.bucket, Key="mine", Body=b"x")
-    assert locust("WriteHeavy").code == 0
+    for key in ("my-upload", "locust-load-test/interrupted"):
+        s3.create_multipart_upload(Bucket=locust.bucket, Key=key)
+    assert locust("WriteHeavy", wanted=REQUESTS["WriteHeavy"]).code == 0
+    assert [each["Key"] for each in s3.list_multipart_uploads(Bucket=locust.bucket)["Uploads"]] == ["my-upload"]
     assert [entry["Key"] for entry in s3.list_objects_v2(Bucket=locust.bucket)["Contents"]] == ["mine"]
 
 
@@ -151,7 +160,7 @@ def test_a_wrong_secret_ends_the_run_before_it_begins(locust: Locust) -> None:
 
 
 def test_failures_are_counted_with_their_code(locust: Locust) -> None:
-    run = locust.until(lambda run: "GET object 1 KiB" in run.requests, "ReadHeavy", "--no-setup", secret_key="another")
+    run = locust("ReadHeavy", "--no-setup", secret_key="another")
     assert run.code == 1, run.output
     assert run.failures == run.requests
     assert run.requests["GET object 1 KiB"] > 0
@@ -166,7 +175,7 @@ def test_wrong_content_is_a_failure(locust: Locust) -> None:
     body = bytearray(s3.get_object(Bucket=locust.bucket, Key=key)["Body"].read())
     body[-1] ^= 1
     s3.put_object(Bucket=locust.bucket, Key=key, Body=bytes(body))
-    run = locust.until(lambda run: any(run.failures.values()), "MLShuffle", "--no-setup")
+    run = locust("MLShuffle", "--no-setup", requests_min=KEYS)  # an epoch reads each object
     assert run.code == 1, run.output
     assert 0 < run.failures["GET sample 1 KiB"] < run.requests["GET sample 1 KiB"]
     assert "not the answer that was expected" in run.output
@@ -176,7 +185,7 @@ def test_a_server_with_tls(certificate: Path, tmp_path: Path) -> None:
     require_python("geventhttpclient", "locust")
     server = RunningServer(tmp_path / "data", args=tls_flags(certificate), scheme="https")
     try:
-        run = Locust(server.start(), "tls", tmp_path).making(REQUESTS["Mixed"], "Mixed")
+        run = Locust(server.start(), "tls", tmp_path)("Mixed", wanted=REQUESTS["Mixed"])
     finally:
         server.kill9()
     assert (run.code, sum(run.failures.values())) == (0, 0), run.output
@@ -206,7 +215,7 @@ def test_the_scenarios_need_only_locust_and_the_package() -> None:
     """So that they run beside an installed server, without this repository's other folders."""
     allowed = {*sys.stdlib_module_names, "locust", "gevent", "geventhttpclient"}
     ours = ("bleepstore.auth.", "bleepstore.domain.", "loadtests.scenarios.", "loadtests.presigner")
-    files = [ROOT / "loadtests/locustfile.py", ROOT / "loadtests/presigner.py", *ROOT.glob("loadtests/scenarios/*.py")]
+    files = [LOCUSTFILE, ROOT / "loadtests/presigner.py", *ROOT.glob("loadtests/scenarios/*.py")]
     assert len(files) > 5
     for path in files:
         for node in ast.walk(ast.parse(path.read_text())):
@@ -233,7 +242,7 @@ def web_page(locust: Locust) -> Iterator[str]:
         yield url
         process.send_signal(signal.SIGINT)
         try:
-            process.wait(20)
+            process.wait(PATIENCE_S)
         except subprocess.TimeoutExpired:
             raise AssertionError((locust.directory / "page.log").read_text()) from None
     finally:
@@ -243,7 +252,7 @@ def web_page(locust: Locust) -> Iterator[str]:
 
 def ask(url: str, method: str = "GET", **form: str) -> str:
     request = urllib.request.Request(url, urllib.parse.urlencode(form).encode() or None, method=method)
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
         return str(answer.read().decode())
 
 
@@ -252,10 +261,10 @@ def counted(url: str) -> dict[str, int]:
     return {f"{row['method']} {row['name']}": row["num_requests"] for row in rows}
 
 
-def wait_for(condition: Any, timeout_s: float = 30.0) -> None:
+def wait_for(condition: Any) -> None:
     def holds() -> bool:
         with contextlib.suppress(OSError):  # the page does not answer yet
             return bool(condition())
         return False
 
-    assert eventually(holds, timeout_s)
+    assert eventually(holds)

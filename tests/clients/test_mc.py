@@ -17,6 +17,7 @@ import pytest
 from tests.clients.drivers import run
 from tests.clients.mc import Mc, mc_and_server
 from tests.components import require
+from tests.waiting import PATIENCE_S
 
 
 @pytest.fixture(scope="module")
@@ -35,16 +36,23 @@ def tree(folder: Path) -> dict[str, str]:
 
 
 @pytest.fixture
-def files(mc: Mc, tmp_path: Path) -> Path:
-    """A small file, one in parts, and one in a folder with an odd name."""
+def small_files(tmp_path: Path) -> Path:
+    """A small file, and one in a folder with an odd name."""
     folder = tmp_path / "tree"
     (folder / "süb dir").mkdir(parents=True)
     (folder / "a.txt").write_text("one\ntwo\n")
-    (folder / "big.bin").write_bytes(secrets.token_bytes(1 << 20) * 80)
     (folder / "süb dir" / "b+c.txt").write_text("three")
     return folder
 
 
+@pytest.fixture
+def files(small_files: Path) -> Path:
+    """The small files, and one that mc sends in parts."""
+    (small_files / "big.bin").write_bytes(secrets.token_bytes(1 << 20) * 80)
+    return small_files
+
+
+@pytest.mark.ci
 def test_buckets(mc: Mc) -> None:
     name = mc.bucket()
     mc("mb", "--ignore-existing", f"b/{name}")
@@ -59,6 +67,7 @@ def test_buckets(mc: Mc) -> None:
     assert name not in mc("ls", "b")
 
 
+@pytest.mark.ci
 def test_copies_up_down_and_within(mc: Mc, files: Path, tmp_path: Path) -> None:
     name = mc.bucket()
     mc("cp", "--recursive", f"{files}/", f"b/{name}/t/")
@@ -79,6 +88,7 @@ def test_copies_up_down_and_within(mc: Mc, files: Path, tmp_path: Path) -> None:
     assert mc("ls", "--recursive", f"b/{name}") == ""
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("algorithm", ["CRC32C", "SHA256"])
 def test_copies_with_a_checksum(mc: Mc, files: Path, algorithm: str) -> None:
     """Of a file in one piece and of one in parts: the checksum comes behind the body."""
@@ -93,6 +103,7 @@ def test_copies_with_a_checksum(mc: Mc, files: Path, algorithm: str) -> None:
         assert f"Checksum{algorithm}" in head
 
 
+@pytest.mark.ci
 def test_mirrors(mc: Mc, files: Path, tmp_path: Path) -> None:
     name, back = mc.bucket(), tmp_path / "back"
     mc("mirror", str(files), f"b/{name}/m")
@@ -105,6 +116,7 @@ def test_mirrors(mc: Mc, files: Path, tmp_path: Path) -> None:
     assert tree(back) == tree(files)
 
 
+@pytest.mark.ci
 def test_what_is_there(mc: Mc, files: Path) -> None:
     name = mc.bucket()
     mc("cp", "--recursive", "--attr", "Cache-Control=no-cache;who=me", f"{files}/", f"b/{name}/")
@@ -122,12 +134,13 @@ def test_what_is_there(mc: Mc, files: Path) -> None:
     assert "v1" in mc("tag", "list", f"b/{name}/a.txt")
 
 
-def test_versions(mc: Mc, files: Path) -> None:
+@pytest.mark.ci
+def test_versions(mc: Mc, small_files: Path) -> None:
     name = mc.bucket()
     mc("version", "enable", f"b/{name}")
     for text in ("first", "second"):
-        (files / "a.txt").write_text(text)
-        mc("cp", f"{files}/a.txt", f"b/{name}/a.txt")
+        (small_files / "a.txt").write_text(text)
+        mc("cp", f"{small_files}/a.txt", f"b/{name}/a.txt")
     mc("rm", f"b/{name}/a.txt")
     assert mc("ls", f"b/{name}") == ""
     assert len(mc("ls", "--versions", f"b/{name}").splitlines()) == 3
@@ -152,19 +165,20 @@ def test_shares(mc: Mc, files: Path) -> None:
     run([require("curl"), "--silent", "--fail", *refused], environ=os.environ, cwd=files, expect=22)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(
     ("access", "reads", "writes"),
     [("download", 200, 403), ("upload", 403, 200), ("public", 200, 200), ("private", 403, 403)],
 )
-def test_access_for_everybody(mc: Mc, files: Path, access: str, reads: int, writes: int) -> None:
+def test_access_for_everybody(mc: Mc, small_files: Path, access: str, reads: int, writes: int) -> None:
     name = mc.bucket()
-    mc("cp", f"{files}/a.txt", f"b/{name}/a.txt")
+    mc("cp", f"{small_files}/a.txt", f"b/{name}/a.txt")
     mc("anonymous", "set", access, f"b/{name}")
     assert f"`{access}`" in mc("anonymous", "get", f"b/{name}")
     assert mc.anonymously(f"{name}/a.txt")[0] == reads
     request = urllib.request.Request(f"{mc.server.endpoint}/{name}/new", b"new", method="PUT")
     try:
-        status = urllib.request.urlopen(request, timeout=20).status
+        status = urllib.request.urlopen(request, timeout=PATIENCE_S).status
     except urllib.error.HTTPError as error:
         status = error.code
     assert status == writes
@@ -174,28 +188,32 @@ def test_access_for_everybody(mc: Mc, files: Path, access: str, reads: int, writ
         assert '"s3:GetObject"' in mc("anonymous", "get-json", f"b/{name}")
 
 
-def test_access_below_a_prefix(mc: Mc, files: Path) -> None:
+@pytest.mark.ci
+def test_access_below_a_prefix(mc: Mc, small_files: Path) -> None:
     name = mc.bucket()
-    mc("cp", f"{files}/a.txt", f"b/{name}/open/a.txt")
-    mc("cp", f"{files}/a.txt", f"b/{name}/a.txt")
+    mc("cp", f"{small_files}/a.txt", f"b/{name}/open/a.txt")
+    mc("cp", f"{small_files}/a.txt", f"b/{name}/a.txt")
     mc("anonymous", "set", "download", f"b/{name}/open/")
     assert mc.anonymously(f"{name}/open/a.txt")[0] == 200
     assert mc.anonymously(f"{name}/a.txt")[0] == 403
     assert "`download`" in mc("anonymous", "get", f"b/{name}/open/")
 
 
+@pytest.mark.ci
 def test_the_server_is_seen_to_be_well(mc: Mc) -> None:
-    assert "errors=0" in mc("ping", "b", "--count", "1")
+    assert "status=ok" in mc("ping", "b", "--count", "1")
     assert "is ready" in mc("ready", "b")
 
 
-def test_a_bucket_may_be_called_minio(mc: Mc, files: Path) -> None:
+@pytest.mark.ci
+def test_a_bucket_may_be_called_minio(mc: Mc, small_files: Path) -> None:
     mc("mb", "b/minio")
-    mc("cp", f"{files}/a.txt", "b/minio/admin/v3/info")
+    mc("cp", f"{small_files}/a.txt", "b/minio/admin/v3/info")
     assert mc("cat", "b/minio/admin/v3/info") == "one\ntwo\n"
     mc("rb", "--force", "b/minio")
 
 
+@pytest.mark.ci
 def test_lifecycle_rules(mc: Mc) -> None:
     bucket = mc.bucket()
     mc("ilm", "rule", "add", f"b/{bucket}", "--prefix", "logs/", "--expire-days", "30", "--noncurrent-expire-days", "7")
@@ -207,12 +225,13 @@ def test_lifecycle_rules(mc: Mc) -> None:
     assert len(json.loads(mc("ilm", "rule", "export", f"b/{bucket}"))["Rules"]) == 2
 
 
-def test_object_lock(mc: Mc, files: Path) -> None:
+@pytest.mark.ci
+def test_object_lock(mc: Mc, small_files: Path) -> None:
     bucket = f"mc-{secrets.token_hex(6)}"
     mc("mb", "--with-lock", f"b/{bucket}")
     mc("retention", "set", "--default", "GOVERNANCE", "2d", f"b/{bucket}")
     assert "GOVERNANCE" in mc("retention", "info", "--default", f"b/{bucket}")
-    mc("cp", str(files / "a.txt"), f"b/{bucket}/a.txt")
+    mc("cp", str(small_files / "a.txt"), f"b/{bucket}/a.txt")
     mc("legalhold", "set", f"b/{bucket}/a.txt")
     assert "ON" in mc("legalhold", "info", f"b/{bucket}/a.txt")
     mc("rm", "--versions", "--force", f"b/{bucket}/a.txt", expect=1)

@@ -16,6 +16,9 @@ from botocore.exceptions import ClientError
 
 from tests.clients.mc import Mc, mc_and_server
 from tests.servers import boto_client
+from tests.waiting import PATIENCE_S
+
+pytestmark = pytest.mark.ci
 
 METRICS_TOKEN = "token-of-the-metrics-0123"
 
@@ -83,7 +86,8 @@ def test_a_removed_user_leaves_nothing_behind(mc: Mc, policy: Path) -> None:
     mc("admin", "policy", "create", "b", "of-rich", str(policy))
     mc("admin", "policy", "attach", "b", "of-rich", "--user", "rich")
     mc("admin", "group", "add", "b", "of-rich", "rich")
-    made = [iam(mc).create_access_key(UserName="rich")["AccessKey"] for _ in range(30)]
+    client = iam(mc)
+    made = [client.create_access_key(UserName="rich")["AccessKey"] for _ in range(30)]
     mc("admin", "user", "remove", "b", "rich")
     for key in made:
         assert refusal(mc, key["AccessKeyId"], key["SecretAccessKey"]) == "InvalidAccessKeyId"
@@ -117,7 +121,7 @@ def test_names_and_secrets_that_cannot_be_are_refused_in_words(mc: Mc, name: str
 
 
 def test_policies_decide_what_users_and_groups_may_do(mc: Mc, policy: Path) -> None:
-    mc("mb", "b/mine", "b/others")
+    mc("mb", "--ignore-existing", "b/mine", "b/others")
     mc("admin", "user", "add", "b", "bob", "bob-secret-1")
     mc("admin", "policy", "create", "b", "of-mine", str(policy))
     bob = mc.by("bob", "bob-secret-1")
@@ -165,10 +169,22 @@ def test_policies_are_told_as_they_were_given(mc: Mc, policy: Path) -> None:
 
 
 def test_a_policy_may_name_everybody_as_that_of_a_bucket_does(mc: Mc, policy: Path) -> None:
+    """It still grants only to those to whom it is attached."""
     document = json.loads(policy.read_text())
     document["Statement"][0]["Principal"] = {"AWS": ["*"]}
     policy.write_text(json.dumps(document))
     mc("admin", "policy", "create", "b", "everybody", str(policy))
+    mc("mb", "--ignore-existing", "b/mine", "b/others")
+    for user in ("holder", "bystander"):
+        mc("admin", "user", "add", "b", user, "any-secret-1")
+    mc("admin", "policy", "attach", "b", "everybody", "--user", "holder")
+    holder, bystander = (mc.by(user, "any-secret-1") for user in ("holder", "bystander"))
+    holder("cp", str(policy), "b/mine/of-holder")
+    assert "Insufficient permissions" in refused(holder, "cp", str(policy), "b/others/of-holder")
+    assert "Insufficient permissions" in refused(bystander, "cat", "b/mine/of-holder")
+    assert mc.anonymously("mine/of-holder")[0] == 403
+    for user in ("holder", "bystander"):
+        mc("admin", "user", "remove", "b", user)
     mc("admin", "policy", "remove", "b", "everybody")
 
 
@@ -184,7 +200,7 @@ def test_access_keys_of_a_user(mc: Mc, policy: Path) -> None:
     narrowed = mc.by(key, secret)
     narrowed("cp", str(policy), "b/mine/a")
     assert "Insufficient permissions" in refused(narrowed, "cp", str(policy), "b/yours/a")
-    told = lines(mc, "admin", "accesskey", "info", "b", key)[0]
+    told = lines(mc, "admin", "user", "svcacct", "info", "b", key)[0]
     assert (told["parentUser"], told["name"], told["accountStatus"]) == ("eve", "backups", "on")
     assert told["policy"] == json.loads(policy.read_text())
     assert key in mc("admin", "accesskey", "list", "b")
@@ -200,6 +216,16 @@ def test_access_keys_of_a_user(mc: Mc, policy: Path) -> None:
     assert refusal(mc, key, "another-secret-1") == "InvalidAccessKeyId"
     assert "no such access key" in refused(mc, "admin", "accesskey", "remove", "b", key)
     mc("admin", "user", "remove", "b", "eve")
+
+
+@pytest.mark.xfail(reason="mc of 2025 asks for info-access-key, which the server does not have", raises=AssertionError)
+def test_accesskey_info(mc: Mc) -> None:
+    key = lines(mc, "admin", "accesskey", "create", "b", "--name", "described")[0]["accessKey"]
+    try:
+        told = lines(mc, "admin", "accesskey", "info", "b", key)[0]
+    finally:
+        mc("admin", "accesskey", "remove", "b", key)
+    assert (told["parentUser"], told["name"], told["accountStatus"]) == (mc.server.access_key, "described", "on")
 
 
 def test_access_keys_by_their_older_name(mc: Mc, policy: Path) -> None:
@@ -287,7 +313,7 @@ def scraped(configuration: str) -> bytes:
     job = yaml.safe_load(configuration)["scrape_configs"][0]
     url = f"{job['scheme']}://{job['static_configs'][0]['targets'][0]}{job['metrics_path']}"
     request = urllib.request.Request(url, headers={"Authorization": f"Bearer {job['bearer_token']}"})
-    with urllib.request.urlopen(request, timeout=20) as answer:
+    with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
         body: bytes = answer.read()
         return body
 

@@ -19,6 +19,8 @@ import yaml
 from tests.components import require_mc
 from tests.servers import ROOT, RunningServer
 
+pytestmark = pytest.mark.ci
+
 FILES = ROOT / "tests" / "image" / "minio"
 WAIT_MAX_S = 120
 

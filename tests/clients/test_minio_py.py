@@ -6,7 +6,6 @@ import datetime as dt
 import io
 import json
 import secrets
-import time
 import urllib.request
 from pathlib import Path
 from typing import Any
@@ -14,8 +13,11 @@ from typing import Any
 import pytest
 
 from tests.clients.scenarios import ODD_KEY, PART_BYTES
+from tests.clients.serve_later import JUMP_S, TRIGGER
 from tests.components import require_python
+from tests.conftest import StartServer
 from tests.servers import RunningServer, boto_client
+from tests.waiting import NEVER_S, PATIENCE_S
 
 
 @pytest.fixture
@@ -147,13 +149,13 @@ def test_versions_and_tags(client: Any, bucket: str) -> None:
 
 
 def test_presigned_urls(client: Any, bucket: str) -> None:
-    minute = dt.timedelta(minutes=1)
-    put_url = client.presigned_put_object(bucket_name=bucket, object_name=ODD_KEY, expires=minute)
+    valid_for = dt.timedelta(seconds=NEVER_S)
+    put_url = client.presigned_put_object(bucket_name=bucket, object_name=ODD_KEY, expires=valid_for)
     request = urllib.request.Request(put_url, data=b"presigned", method="PUT")
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
         assert answer.status == 200
-    url = client.presigned_get_object(bucket_name=bucket, object_name=ODD_KEY, expires=minute)
-    with urllib.request.urlopen(url, timeout=10) as answer:
+    url = client.presigned_get_object(bucket_name=bucket, object_name=ODD_KEY, expires=valid_for)
+    with urllib.request.urlopen(url, timeout=PATIENCE_S) as answer:
         assert answer.read() == b"presigned"
 
 
@@ -162,6 +164,10 @@ def test_presigned_urls(client: Any, bucket: str) -> None:
 
 @pytest.fixture
 def root(service: RunningServer) -> Any:
+    return administrator(service)
+
+
+def administrator(service: RunningServer) -> Any:
     """minio-py's client of MinIO's admin API."""
     require_python("minio")
     from minio import MinioAdmin
@@ -255,19 +261,21 @@ def test_service_accounts(root: Any, service: RunningServer) -> None:
         root.get_service_account(key)
 
 
-def test_an_access_key_ends_with_its_time(root: Any, service: RunningServer) -> None:
+def test_an_access_key_ends_with_its_time(start_server: StartServer, tmp_path: Path) -> None:
     from minio.error import MinioAdminException
 
+    trigger = tmp_path / "later"
+    server = start_server(module="tests.clients.serve_later", environ={TRIGGER: str(trigger)})
+    root = administrator(server)
     with pytest.raises(MinioAdminException, match="in the past"):
         root.add_service_account(expiration="2001-01-01T00:00:00Z")
     made = json.loads(root.add_service_account(expiration="2099-01-01T00:00:00Z"))["credentials"]
-    assert readwrite(service, made["accessKey"], made["secretKey"])
-    soon = (dt.datetime.now(dt.UTC) + dt.timedelta(seconds=10)).isoformat()
+    soon = (dt.datetime.now(dt.UTC) + dt.timedelta(seconds=JUMP_S / 2)).isoformat()
     root.update_service_account(access_key=made["accessKey"], expiration=soon)
-    give_up_s = time.monotonic() + 60
-    while readwrite(service, made["accessKey"], made["secretKey"]):
-        assert time.monotonic() < give_up_s
-        time.sleep(0.1)  # the server's clock is the real one
+    assert readwrite(server, made["accessKey"], made["secretKey"])
+    trigger.touch()
+    assert not readwrite(server, made["accessKey"], made["secretKey"])
+    assert readwrite(server, server.access_key, server.secret_key), "the jump alone refuses nobody"
     root.delete_service_account(made["accessKey"])
 
 

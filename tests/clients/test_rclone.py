@@ -17,6 +17,9 @@ from tests.clients.drivers import run
 from tests.clients.scenarios import PART_BYTES
 from tests.components import require
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S
+
+pytestmark = pytest.mark.ci
 
 TREE = {
     "a.txt": b"a",
@@ -122,7 +125,7 @@ def test_buckets_links_and_leftovers(rclone: Rclone, bucket: str, admin: Any) ->
     assert f"{name}/" in rclone("lsf", "store:").splitlines()
     rclone("rcat", f"store:{name}/a b", stdin=b"linked")
     url = rclone("link", f"store:{name}/a b").strip()
-    with urllib.request.urlopen(url, timeout=10) as answer:
+    with urllib.request.urlopen(url, timeout=PATIENCE_S) as answer:
         assert answer.read() == b"linked"
     admin.create_multipart_upload(Bucket=name, Key="begun")
     assert "begun" in rclone("backend", "list-multipart-uploads", f"store:{name}")

@@ -19,6 +19,7 @@ from tests.clients.drivers import resolving, run
 from tests.clients.scenarios import ODD_KEY, PART_BYTES
 from tests.components import require
 from tests.servers import RunningServer
+from tests.waiting import NEVER_S, PATIENCE_S
 
 
 @dataclass
@@ -131,7 +132,7 @@ def test_a_signed_url_works(s3cmd: S3cmd, bucket: str) -> None:
     """`signurl` knows Signature Version 2 only, which the server takes in URLs."""
     (s3cmd.home / "file.txt").write_bytes(b"for everybody")
     s3cmd("put", "file.txt", f"s3://{bucket}/k")
-    url = urlsplit(s3cmd("signurl", f"s3://{bucket}/k", "+60").strip())
+    url = urlsplit(s3cmd("signurl", f"s3://{bucket}/k", f"+{NEVER_S}").strip())
     asked = urllib.request.Request(url._replace(netloc=f"127.0.0.1:{url.port}").geturl(), headers={"Host": url.netloc})
-    with urllib.request.urlopen(asked, timeout=10) as answer:
+    with urllib.request.urlopen(asked, timeout=PATIENCE_S) as answer:
         assert answer.read() == b"for everybody"

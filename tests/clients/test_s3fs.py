@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import secrets
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -15,8 +14,7 @@ import pytest
 from tests.clients.drivers import run
 from tests.components import require, require_path, require_root
 from tests.servers import RunningServer
-
-READY_S = 20.0
+from tests.waiting import PATIENCE_S, wait_until
 
 
 @pytest.fixture
@@ -40,21 +38,14 @@ def mounted(service: RunningServer, bucket: str, tmp_path: Path) -> Iterator[Pat
         [program, bucket, str(where), "-f", "-o", ",".join(flags)], stdout=subprocess.PIPE, stderr=subprocess.STDOUT
     )
     try:
-        _await_mount(process, where)
+        wait_until(lambda: os.path.ismount(where) or process.poll() is not None, "s3fs to mount")
+        assert process.poll() is None, process.communicate()[0].decode()
         yield where
     finally:
         subprocess.run(["umount", "--lazy", str(where)], check=False, capture_output=True)
-        process.wait(READY_S)
+        process.wait(PATIENCE_S)
         assert process.stdout is not None
         process.stdout.close()
-
-
-def _await_mount(process: subprocess.Popen[bytes], where: Path) -> None:
-    until = time.monotonic() + READY_S
-    while not os.path.ismount(where):
-        assert process.poll() is None, process.communicate()[0].decode()
-        assert time.monotonic() < until, "s3fs does not mount"
-        time.sleep(0.02)  # another process: there is no clock to pass
 
 
 def test_files_live_in_a_bucket(mounted: Path, bucket: str, admin: Any) -> None:

@@ -5,7 +5,11 @@ from __future__ import annotations
 import ast
 import inspect
 
+import pytest
+
 from tests.clients import scenarios
+
+pytestmark = pytest.mark.ci
 
 
 def test_the_scenarios_use_every_operation() -> None:

@@ -17,6 +17,7 @@ from botocore.exceptions import ClientError
 
 from tests.components import require
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S
 
 
 @pytest.fixture(scope="module")
@@ -42,12 +43,13 @@ def client(server: RunningServer, style: str = "path", **options: Any) -> Any:
 def fetch(method: str, url: str, body: bytes | None = None, headers: dict[str, str] | None = None) -> tuple[int, bytes]:
     request = urllib.request.Request(url, data=body, headers=headers or {}, method=method)
     try:
-        with urllib.request.urlopen(request, timeout=10) as answer:
+        with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
             return answer.status, answer.read()
     except urllib.error.HTTPError as error:
         return error.code, error.read()
 
 
+@pytest.mark.ci
 def test_the_urls_that_boto3_makes_unless_told_otherwise(old: RunningServer) -> None:
     s3 = client(old)
     s3.create_bucket(Bucket="urls")
@@ -56,7 +58,7 @@ def test_the_urls_that_boto3_makes_unless_told_otherwise(old: RunningServer) -> 
     assert "AWSAccessKeyId=" in url
     assert fetch("GET", url) == (200, b"an object")
     shown = {"Bucket": "urls", "Key": "a b/é+.txt", "ResponseContentType": "text/x-odd; charset=utf-8"}
-    with urllib.request.urlopen(s3.generate_presigned_url("get_object", Params=shown), timeout=10) as answer:
+    with urllib.request.urlopen(s3.generate_presigned_url("get_object", Params=shown), timeout=PATIENCE_S) as answer:
         assert answer.headers["Content-Type"] == "text/x-odd; charset=utf-8"
     put = s3.generate_presigned_url("put_object", Params={"Bucket": "urls", "Key": "put", "ContentType": "text/plain"})
     assert fetch("PUT", put, b"put by a stranger", {"Content-Type": "text/plain"})[0] == 200
@@ -66,6 +68,7 @@ def test_the_urls_that_boto3_makes_unless_told_otherwise(old: RunningServer) -> 
     assert fetch("GET", url.replace("txt", "tx"))[0] == 403
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("style", ["path", "virtual"])
 def test_boto3_told_to(old: RunningServer, style: str, monkeypatch: pytest.MonkeyPatch) -> None:
     import socket
@@ -117,6 +120,7 @@ def test_s3cmd(old: RunningServer, tmp_path: Path) -> None:
     assert (tmp_path / "back.txt").read_bytes() == b"from s3cmd"
 
 
+@pytest.mark.ci
 def test_urls_and_forms_of_a_boto3_without_options_work(server: RunningServer, monkeypatch: pytest.MonkeyPatch) -> None:
     """Neither the client nor the server is told anything about signatures."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", server.access_key)
@@ -132,15 +136,20 @@ def test_urls_and_forms_of_a_boto3_without_options_work(server: RunningServer, m
     assert fetch("DELETE", get)[0] == 403
     form = s3.generate_presigned_post("by-default", "posted")
     assert "AWSAccessKeyId" in form["fields"]
-    assert requests.post(form["url"], data=form["fields"], files={"file": b"by a form"}, timeout=10).status_code == 204
+    assert (
+        requests.post(form["url"], data=form["fields"], files={"file": b"by a form"}, timeout=PATIENCE_S).status_code
+        == 204
+    )
     assert s3.get_object(Bucket="by-default", Key="posted")["Body"].read() == b"by a form"
 
 
+@pytest.mark.ci
 def test_headers_need_the_setting_and_the_refusal_says_so(server: RunningServer) -> None:
     with pytest.raises(ClientError, match="AWS4-HMAC-SHA256.*allow_v2: true"):
         client(server, signature_version="s3").list_buckets()
 
 
+@pytest.mark.ci
 def test_false_refuses_urls_and_forms_too(start_server: Callable[..., RunningServer]) -> None:
     server = start_server("--auth.allow_v2", "false")
     s3 = client(server)
@@ -148,5 +157,5 @@ def test_false_refuses_urls_and_forms_too(start_server: Callable[..., RunningSer
     status, text = fetch("GET", s3.generate_presigned_url("get_object", Params={"Bucket": "strict", "Key": "k"}))
     assert (status, b"AWS4-HMAC-SHA256" in text) == (400, True)
     form = s3.generate_presigned_post("strict", "posted")
-    answer = requests.post(form["url"], data=form["fields"], files={"file": b"x"}, timeout=10)
+    answer = requests.post(form["url"], data=form["fields"], files={"file": b"x"}, timeout=PATIENCE_S)
     assert (answer.status_code, b"AWS4-HMAC-SHA256" in answer.content) == (400, True)

@@ -1,7 +1,7 @@
 """The calls that Terraform's AWS provider makes for a bucket with everything: create, refresh, change and destroy.
 
-The provider compares what it reads with what it wrote, and reports each difference as drift. It cannot be run here,
-because its binary is not in any package registry. The order of the calls is that of its version 6.
+The provider compares what it reads with what it wrote, and reports each difference as drift. The order of the calls is
+that of its version 6. test_opentofu.py runs the provider itself, with fewer resources.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.servers import RunningServer
+
+pytestmark = pytest.mark.ci
 
 BUCKET, LOGS = "terraformed", "terraformed-logs"
 ACCOUNT = "123456789012"

@@ -43,11 +43,13 @@ def bucket(client: Any) -> str:
     return name
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("scenario", [*SCENARIOS, *RECENT_SCENARIOS], ids=lambda scenario: scenario.__name__)
 def test_boto3(scenario: Scenario, client: Any, bucket: str) -> None:
     scenario(Boto3Call(client), bucket)
 
 
+@pytest.mark.ci
 def test_boto3_sends_the_checksum_in_a_trailer(client: Any, bucket: str) -> None:
     sent: list[Any] = []
     client.meta.events.register("before-send.s3.PutObject", lambda request, **_: sent.append(request.headers))
@@ -61,6 +63,7 @@ def test_boto3_sends_the_checksum_in_a_trailer(client: Any, bucket: str) -> None
         assert "ContentEncoding" not in found, "aws-chunked is the transfer's, not the object's"
 
 
+@pytest.mark.ci
 def test_boto3_transfers_in_parts(client: Any, bucket: str) -> None:
     body = secrets.token_bytes(3 * PART_BYTES + 1)
     client.upload_fileobj(io.BytesIO(body), bucket, ODD_KEY, Config=IN_PARTS)
@@ -69,6 +72,7 @@ def test_boto3_transfers_in_parts(client: Any, bucket: str) -> None:
     assert received.getvalue() == body
 
 
+@pytest.mark.ci
 def test_files_are_read_side_by_side(client: Any, bucket: str) -> None:
     """Each reader gets its own file's bytes, over and over on the same connections."""
     bodies = {f"k{number}": secrets.token_bytes(100_000 + number) for number in range(8)}
@@ -87,6 +91,7 @@ def test_aws_cli(secure: RunningServer, certificate: Path, bucket: str, tmp_path
     objects(AwsCli(secure, tmp_path, ca_file=str(certificate)), bucket)
 
 
+@pytest.mark.ci
 def test_aws_cli_transfers(secure: RunningServer, certificate: Path, bucket: str, tmp_path: Path) -> None:
     aws = AwsCli(secure, tmp_path, ca_file=str(certificate))
     body = secrets.token_bytes(20 * 1024 * 1024 + 1)

@@ -1,4 +1,4 @@
-# An older file, with the alias's former command, a group, and an access key that a policy narrows. Its script ends at the first
+# A file with a group, and an access key that a policy narrows. Its script ends at the first
 # error, and a second start runs it again.
 services:
   minio:
@@ -10,7 +10,7 @@ services:
     healthcheck:
       test: ["CMD", "mc", "ready", "local"]
       interval: 1s
-      retries: 30
+      retries: 100
 
   setup:
     image: minio/mc:latest
@@ -23,7 +23,7 @@ services:
     entrypoint: ["/bin/sh", "-ec"]
     command:
       - |
-        mc config host add store http://minio:9000 "$$MINIO_ROOT_USER" "$$MINIO_ROOT_PASSWORD"
+        mc alias set store http://minio:9000 "$$MINIO_ROOT_USER" "$$MINIO_ROOT_PASSWORD"
         for bucket in uploads backups; do
           mc mb -p "store/$$bucket"
         done

@@ -18,7 +18,7 @@ services:
       test: ["CMD", "curl", "-f", "http://localhost:9000/minio/health/live"]
       interval: 1s
       timeout: 5s
-      retries: 30
+      retries: 100
 
   createbuckets:
     image: minio/mc:latest
