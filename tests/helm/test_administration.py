@@ -16,6 +16,7 @@ from tests.helm.charts import MAJORS, Rendered, rendered, with_values
 from tests.helm.conftest import SECRETS, PodServer
 from tests.helm.pods import Sandbox, image_environment
 from tests.servers import ROOT, boto_client
+from tests.waiting import PATIENCE_S
 
 TIMEOUT_S = 120
 
@@ -36,6 +37,7 @@ def apply(chart: Rendered, pod: PodServer, place: Path, secrets: dict[str, Any])
     return subprocess.run(command, env=environ, cwd=place, capture_output=True, text=True, timeout=TIMEOUT_S)
 
 
+@pytest.mark.ci
 def test_users_may_do_what_their_policies_say(start_pod: Any, secrets: dict[str, Any], tmp_path: Path) -> None:
     pod = start_pod("embedded-users")
     chart = pod.sandbox.chart
@@ -96,7 +98,7 @@ def test_other_pods_administer_with_the_token(start_pod: Any) -> None:
     request = urllib.request.Request(
         f"http://{pod.host}:{pod.admin_port}/admin/status", headers={"Authorization": f"Bearer {token}"}
     )
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
         assert json.load(answer)["status"] == "ok"
 
 

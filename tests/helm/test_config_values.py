@@ -16,6 +16,8 @@ from helm.config_schema import is_decided
 from tests.components import require_python
 from tests.helm.charts import CHART, MAJORS, ROOT, rendered, with_values
 
+pytestmark = pytest.mark.ci
+
 BUCKET_NAMES = (
     "abc", "ab", "a" * 63, "a" * 64, "a.b-c.d", "a..b", "a.-b", "a-.b", "Abc", "a_b", "-abc", "abc-", "10.0.0.1", "10.0.0",
     "1.2.3.4.5", "xn--abc", "axn--", "sthree-x", "amzn-s3-demo-x", "x-s3alias", "x--ol-s3", "x.mrap", "x--x-s3", "x--table-s3", "",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
 import yaml
 
 from bleepstore.config import all_settings
@@ -14,6 +15,8 @@ from helm.config_schema import DECIDED, is_decided
 from helm.values_table import rows
 from tests.helm.charts import CHART, ROOT, rendered
 from tests.helm.pods import image_environment
+
+pytestmark = pytest.mark.ci
 
 VALUES_LINES_MAX = 400
 

@@ -5,7 +5,11 @@ cert-manager.io/v1 Certificate; gateway.networking.k8s.io/v1 HTTPRoute; monitori
 
 from __future__ import annotations
 
+import pytest
+
 from tests.helm.charts import NAMESPACE, rendered
+
+pytestmark = pytest.mark.ci
 
 SERVER = {
     "app.kubernetes.io/name": "bleepstore",

@@ -6,6 +6,8 @@ import pytest
 
 from tests.helm.charts import MAJORS, Rendered, rendered
 
+pytestmark = pytest.mark.ci
+
 LABEL = "azure.workload.identity/use"
 
 

@@ -11,10 +11,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.clients.test_locust import COUNTER, counting
 from tests.components import require_python
 from tests.helm.charts import ROOT, Manifest, Rendered, rendered
 from tests.helm.pods import Sandbox
 from tests.servers import RunningServer, boto_client
+from tests.waiting import NEVER_S
 
 KEYS = ("admin", "a-long-random-text")
 TIMEOUT_S = 120
@@ -33,12 +35,12 @@ def server(start_server: Callable[..., RunningServer]) -> RunningServer:
     return start_server(access_key=KEYS[0], secret_key=KEYS[1])
 
 
-def run(sandbox: Sandbox, container: Manifest, endpoint: str, **more: str) -> Process:
-    """A container of the pod, with its service at `endpoint`."""
+def run(sandbox: Sandbox, container: Manifest, endpoint: str, *arguments: str, **more: str) -> Process:
+    """A container of the pod, with its service at `endpoint`. `arguments` are added to its own."""
     environ = sandbox.environment(container, {})
     environ |= {name: endpoint for name in ("S3_ENDPOINT", "LOCUST_HOST") if name in environ}
     environ |= {"PATH": os.environ["PATH"]} | more
-    command = sandbox.command(container)
+    command = [*sandbox.command(container), *arguments]
     return subprocess.run(command, env=environ, cwd=sandbox.place, capture_output=True, text=True, timeout=TIMEOUT_S)
 
 
@@ -52,6 +54,7 @@ def pods_of_helm_test(chart: Rendered) -> list[Manifest]:
     return [each for each in chart.of("Pod") if each["metadata"]["annotations"]["helm.sh/hook"] == "test"]
 
 
+@pytest.mark.ci
 def test_helm_test_puts_gets_presigns_and_lists(chart: Rendered, server: RunningServer, tmp_path: Path) -> None:
     pods = pods_of_helm_test(chart)
     assert [each["spec"]["containers"][0]["command"][-1] for each in pods] == ["put-get", "presign", "list"]
@@ -107,9 +110,15 @@ def test_the_load_test_runs_as_its_job_has_it(chart: Rendered, server: RunningSe
     done = run(sandbox, locust, server.endpoint, PYTHONPATH=search_path(sandbox, locust))
     assert done.returncode == 0, done.stderr[-4000:]
     assert "Aggregated" in done.stdout + done.stderr
-    for name in ("page of folders", "object 1 KiB"):
-        assert name in done.stdout + done.stderr
     assert boto_client(server.endpoint, *KEYS).list_buckets()["Buckets"] == [], "what the load test made is left"
+
+    # How far the Job gets in its run time depends on the machine. This run goes on until both scenarios have made requests.
+    wanted = ("GET page of folders", "HEAD object", "GET object 1 KiB")
+    files = f"{sandbox.place / 'loadtests/locustfile.py'},{COUNTER}"
+    more = counting(wanted) | {"PYTHONPATH": search_path(sandbox, locust)}
+    done = run(sandbox, locust, server.endpoint, "-f", files, f"--run-time={NEVER_S}", **more)
+    assert done.returncode == 0, done.stderr[-4000:]
+    assert all(name in " ".join((done.stdout + done.stderr).split()) for name in wanted)
 
 
 def search_path(sandbox: Sandbox, container: Manifest) -> str:

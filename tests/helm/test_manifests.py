@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from functools import lru_cache
 from typing import Any
 
@@ -40,10 +41,12 @@ def versions(package: Any) -> list[str]:
     return [each for each in names if tuple(map(int, each.split(".")[:2])) >= OLDEST]
 
 
+@pytest.mark.ci
 def test_there_are_sets_of_values_enough() -> None:
     assert len(VALUE_SETS) >= SETS_MIN
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("major", MAJORS)
 @pytest.mark.parametrize("values", VALUE_SETS)
 def test_helm_finds_nothing_to_complain_of(major: int, values: str) -> None:
@@ -70,6 +73,23 @@ def test_every_kubernetes_takes_what_either_helm_renders(values: str, validator:
     assert looked_at >= len(versions(validator)) * 5
 
 
+@pytest.mark.ci
+@pytest.mark.parametrize("values", VALUE_SETS)
+def test_one_kubernetes_takes_what_helm_4_renders(values: str, validator: Any) -> None:
+    """The quick form of the test above."""
+    manifests = rendered(4, values).manifests
+    assert len(manifests) >= 5
+    for manifest in manifests:
+        check(manifest, KUBERNETES.removesuffix(".0"), validator)
+
+
+@pytest.mark.ci
+def test_the_sets_of_values_use_every_template() -> None:
+    texts = "".join(rendered(4, values).text for values in VALUE_SETS)
+    used = set(re.findall(r"^# Source: bleepstore/(.+)$", texts, re.MULTILINE))
+    assert used == {str(path.relative_to(CHART)) for path in CHART.glob("templates/**/*.yaml")}
+
+
 def check(manifest: Manifest, version: str, validator: Any) -> None:
     kind = manifest["kind"]
     if kind in FOREIGN:
@@ -82,6 +102,7 @@ def check(manifest: Manifest, version: str, validator: Any) -> None:
         pytest.fail(f"{kind} {manifest['metadata']['name']}, Kubernetes {version}: {where}: {error.message}")
 
 
+@pytest.mark.ci
 def test_a_field_that_does_not_exist_is_found(validator: Any) -> None:
     """The validator can fail: it is not there to nod."""
     manifest = json.loads(json.dumps(rendered(4, "default").workload))
@@ -90,6 +111,7 @@ def test_a_field_that_does_not_exist_is_found(validator: Any) -> None:
         validator.validate(manifest, "1.31", strict=True)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("values", VALUE_SETS)
 def test_both_helms_render_the_same(values: str) -> None:
     three, four = (rendered(major, values).manifests for major in MAJORS)
@@ -103,6 +125,7 @@ def without_random(manifest: Manifest) -> Manifest:
     return manifest
 
 
+@pytest.mark.ci
 def test_the_wait_before_the_end_is_what_the_cluster_can_do() -> None:
     """`sleep` is there since 1.30; before that the image's Python waits."""
     old, new = (rendered(4, "default", kubernetes=version).container for version in ("1.29.0", "1.30.0"))
@@ -110,6 +133,7 @@ def test_the_wait_before_the_end_is_what_the_cluster_can_do() -> None:
     assert new["lifecycle"]["preStop"] == {"sleep": {"seconds": 5}}
 
 
+@pytest.mark.ci
 def test_the_volume_has_what_was_asked_for() -> None:
     (claim,) = rendered(4, "embedded-exposed").workload["spec"]["volumeClaimTemplates"]
     assert claim["spec"]["storageClassName"] == "fast"
@@ -122,6 +146,7 @@ def test_the_volume_has_what_was_asked_for() -> None:
     assert none["spec"]["storageClassName"] == ""
 
 
+@pytest.mark.ci
 def test_who_may_reach_the_server_is_said_and_its_own_pods_always_may() -> None:
     s3, metrics = rendered(4, "embedded-exposed").one("NetworkPolicy")["spec"]["ingress"]
     own, others = s3["from"]
@@ -133,11 +158,13 @@ def test_who_may_reach_the_server_is_said_and_its_own_pods_always_may() -> None:
     assert metrics["from"] == [{"namespaceSelector": {"matchLabels": {"name": "monitoring"}}}]
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize(("values", "egress"), [("embedded-exposed", []), ("gateway-aws", [{}])])
 def test_only_a_gateway_has_somewhere_to_go(values: str, egress: list[object]) -> None:
     assert rendered(4, values).one("NetworkPolicy")["spec"]["egress"] == egress
 
 
+@pytest.mark.ci
 def test_the_service_has_what_was_asked_for() -> None:
     exposed = rendered(4, "embedded-exposed").one("Service", "objects")
     assert exposed["metadata"]["annotations"]["example.com/lb"] == "internal"
@@ -147,6 +174,7 @@ def test_the_service_has_what_was_asked_for() -> None:
     assert rendered(4, "embedded-tls").one("Service", "demo-bleepstore")["spec"]["ipFamilyPolicy"] == "PreferDualStack"
 
 
+@pytest.mark.ci
 def test_the_pod_has_what_was_asked_for() -> None:
     pod = rendered(4, "embedded-openshift").pod
     assert (pod["priorityClassName"], pod["runtimeClassName"]) == ("important", "gvisor")

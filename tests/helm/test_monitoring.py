@@ -17,6 +17,7 @@ RULES = yaml.safe_load((CHART / "files/rules.yaml").read_text())
 SWITCHES = {"files/rules.yaml": "metrics.prometheusRule", "files/dashboard.json": "metrics.dashboard"}
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("major", MAJORS)
 def test_the_rules_are_the_files_with_those_of_the_values_behind(major: int) -> None:
     groups = rendered(major, "monitored").one("PrometheusRule")["spec"]["groups"]
@@ -33,6 +34,7 @@ def test_promtool_takes_the_rules(tmp_path: Path) -> None:
     assert "SUCCESS" in done.stdout
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("major", MAJORS)
 def test_the_dashboard_is_the_file(major: int) -> None:
     found = rendered(major, "monitored").one("ConfigMap", "demo-bleepstore-dashboard")

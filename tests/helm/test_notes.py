@@ -9,6 +9,8 @@ import pytest
 
 from tests.helm.charts import MAJORS, NAMESPACE, VALUE_SETS, rendered
 
+pytestmark = pytest.mark.ci
+
 # The notes as an object among the others: `helm template` does not print them.
 _AS_OBJECT = (
     "{apiVersion: v1, kind: ConfigMap, metadata: {name: notes}, "

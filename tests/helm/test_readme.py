@@ -9,7 +9,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from bleepstore.version import __version__
 from tests.helm.charts import CHART, KUBERNETES, MAJORS, ROOT, helm, rendered, with_values
+
+pytestmark = pytest.mark.ci
 
 PAGES = (ROOT / "docs" / "kubernetes.md", CHART / "README.md")
 
@@ -33,7 +36,7 @@ def test_install_lines_render(readme: Path, major: int) -> None:
         text = helm(major, "template", *words, "--kube-version", KUBERNETES).stdout
         (workload,) = [each for each in yaml.safe_load_all(text) if each and each["kind"] == "StatefulSet"]
         (image,) = [each["image"] for each in workload["spec"]["template"]["spec"]["containers"]]
-        assert image == "registry.example.com/bleepstore:0.1.0"
+        assert image == f"registry.example.com/bleepstore:{__version__}"
 
 
 # What an example of docs/kubernetes.md is for -> objects that it adds to the chart's usual ones.

@@ -10,6 +10,8 @@ import pytest
 from bleepstore import registry
 from tests.helm.charts import CHART, MAJORS, Refused, rendered, with_values
 
+pytestmark = pytest.mark.ci
+
 PLUGIN = {"metadata.engine": "example", "metadata.plugin.enabled": True, "metadata.plugin.shared": True}
 AWS = {"mode": "gateway", "storage.backend": "aws", "storage.aws.bucket": "b"}
 SECRET = "a-long-random-text"

@@ -17,6 +17,7 @@ from tests.helm.charts import VALUE_SETS, rendered
 from tests.helm.conftest import SECRETS, PodServer, boxed
 from tests.helm.pods import image_entrypoint, image_environment
 from tests.servers import ROOT, boto_client
+from tests.waiting import PATIENCE_S
 
 
 def get(url: str, token: str | None = None, host: str | None = None) -> tuple[int, bytes]:
@@ -28,12 +29,13 @@ def get(url: str, token: str | None = None, host: str | None = None) -> tuple[in
     if host is not None:
         request.add_header("Host", host)
     try:
-        with urllib.request.urlopen(request, timeout=10, context=context) as answer:
+        with urllib.request.urlopen(request, timeout=PATIENCE_S, context=context) as answer:
             return answer.status, answer.read()
     except urllib.error.HTTPError as error:
         return error.code, error.read()
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("values", VALUE_SETS)
 def test_the_server_accepts_the_configuration(
     values: str, tmp_path: Path, secrets: dict[str, dict[str, str]], plugin: Path
@@ -63,6 +65,7 @@ def test_a_name_that_the_server_does_not_know_is_found(tmp_path: Path, secrets: 
     assert "BLEEPSTORE_SERVER_PROT is not a setting" in done.stderr
 
 
+@pytest.mark.ci
 def test_as_it_is_installed_it_takes_objects_and_its_probes_answer(start_pod: Any) -> None:
     pod = start_pod("default")
     access_key, secret_key = keys_of(pod)

@@ -8,7 +8,10 @@ from typing import Any
 import pytest
 import yaml
 
+from bleepstore.version import __version__
 from tests.helm.charts import CHART, KUBERNETES, MAJORS, Refused, Rendered, helm, rendered
+
+pytestmark = pytest.mark.ci
 
 DIGEST = "sha256:" + "0" * 64
 
@@ -20,10 +23,10 @@ def parent(tmp_path: Path) -> Path:
     (chart / "templates").mkdir(parents=True)
     repository = f"file://{CHART}"
     dependencies = [
-        {"name": "bleepstore", "version": "0.1.0", "repository": repository, "condition": "bleepstore.enabled"},
+        {"name": "bleepstore", "version": __version__, "repository": repository, "condition": "bleepstore.enabled"},
         {
             "name": "bleepstore",
-            "version": "0.1.0",
+            "version": __version__,
             "repository": repository,
             "alias": "cold",
             "condition": "cold.enabled",
@@ -63,7 +66,7 @@ def test_a_parent_chart_has_it_twice(major: int, parent: Path) -> None:
     labels = [set(each["spec"]["template"]["metadata"]["labels"].items()) for each in servers.values()]
     assert [[one <= other for other in labels] for one in selectors] == [[True, False], [False, True]]
     images = [pod_of(each)["containers"][0]["image"] for each in servers.values()]
-    assert sorted(images) == ["mirror.example.com/bleepstore:0.1.0", f"mirror.example.com/bleepstore@{DIGEST}"]
+    assert sorted(images) == [f"mirror.example.com/bleepstore:{__version__}", f"mirror.example.com/bleepstore@{DIGEST}"]
     for each in servers.values():
         assert pod_of(each)["imagePullSecrets"] == [{"name": "mirror"}]
         (claim,) = each["spec"]["volumeClaimTemplates"]

@@ -14,6 +14,8 @@ import yaml
 
 from tests.helm.charts import CHART, KUBERNETES, MAJORS, NAMESPACE, RELEASE, helm, rendered
 
+pytestmark = pytest.mark.ci
+
 KEPT = base64.b64encode(b"made-at-the-first-install").decode()
 SECRET = {
     "apiVersion": "v1", "kind": "Secret", "metadata": {"name": f"{RELEASE}-bleepstore-auth", "namespace": NAMESPACE},

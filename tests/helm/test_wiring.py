@@ -8,7 +8,7 @@ import pytest
 
 from tests.helm.charts import NAMESPACE, VALUE_SETS, Manifest, Rendered, containers, pod_specs, rendered
 
-pytestmark = pytest.mark.parametrize("values", VALUE_SETS)
+pytestmark = [pytest.mark.ci, pytest.mark.parametrize("values", VALUE_SETS)]
 
 # What a set of values says is there already: kind and name.
 GIVEN = {
