@@ -5,7 +5,9 @@ Containers use the host's network: it is what every engine can do, nested ones t
 
 from __future__ import annotations
 
+import contextlib
 import subprocess
+import urllib.request
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -16,10 +18,12 @@ import pytest
 from tests.components import require_engine
 from tests.ports import free_port
 from tests.servers import ROOT, ServerDied, boto_client
+from tests.waiting import PATIENCE_S, attempts
 
 TAG = "bleepstore:tested"
 BUILD_TIMEOUT_S = 1_200
 ACCESS_KEY, SECRET_KEY = "image-access-key", "image-secret-key-0123"
+BODY = bytes(range(256)) * 1_000  # above the inline limit: rows and files both are used
 
 
 def docker(*arguments: str, timeout_s: float = 120, check: bool = True) -> str:
@@ -83,20 +87,27 @@ def run(image: str) -> Iterator[Run]:
         docker("rm", "-f", "-v", each, check=False)
 
 
-def wait_until_answered(container: Container, timeout_s: float = 30) -> None:
-    import time
-    import urllib.error
-    import urllib.request
-
-    give_up_s = time.monotonic() + timeout_s
-    while time.monotonic() < give_up_s:
-        try:
-            urllib.request.urlopen(f"{container.endpoint}/healthz", timeout=2).close()
-        except (urllib.error.URLError, OSError):
-            time.sleep(0.02)  # the other side of a process boundary: there is no clock to pass
-        else:
+def wait_until_answered(container: Container) -> None:
+    for _ in attempts():
+        with contextlib.suppress(OSError):
+            urllib.request.urlopen(f"{container.endpoint}/healthz", timeout=PATIENCE_S).close()
             return
     raise ServerDied(container.logs()[-4000:])
+
+
+def wait_until_healthy(container: Container) -> None:
+    for _ in attempts(2 * PATIENCE_S, pause_s=0.5):
+        if container.inspect("{{.State.Health.Status}}") == "healthy":
+            return
+    raise AssertionError(container.inspect("{{json .State.Health}}"))
+
+
+def put_and_get(container: Container, key: str = "k") -> None:
+    s3 = container.client()
+    if "in-a-container" not in [each["Name"] for each in s3.list_buckets()["Buckets"]]:
+        s3.create_bucket(Bucket="in-a-container")
+    s3.put_object(Bucket="in-a-container", Key=key, Body=BODY)
+    assert s3.get_object(Bucket="in-a-container", Key=key)["Body"].read() == BODY
 
 
 def writable_by_all(directory: Path) -> Path:

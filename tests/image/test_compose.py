@@ -21,6 +21,7 @@ from tests.components import require, require_engine, require_mc
 from tests.image.conftest import Container, docker, wait_until_answered
 from tests.ports import free_port
 from tests.servers import ROOT, boto_client
+from tests.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.image
 
@@ -143,7 +144,7 @@ class Compose:
 
     def status(self, place: str) -> int:
         port, path = place[1:].split("/", 1)
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.ports[port]}/{path}", timeout=20) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.ports[port]}/{path}", timeout=PATIENCE_S) as answer:
             return int(answer.status)
 
 

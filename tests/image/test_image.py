@@ -5,46 +5,32 @@ from __future__ import annotations
 import json
 import socket
 import subprocess
-import time
 import urllib.request
 from pathlib import Path
 
 import pytest
 
 from tests.components import require_engine
-from tests.image.conftest import ACCESS_KEY, SECRET_KEY, Container, Run, docker, wait_until_answered, writable_by_all
+from tests.image.conftest import (
+    ACCESS_KEY,
+    BODY,
+    SECRET_KEY,
+    Container,
+    Run,
+    docker,
+    put_and_get,
+    wait_until_answered,
+    wait_until_healthy,
+    writable_by_all,
+)
 from tests.ports import free_port
+from tests.waiting import NEVER_S, PATIENCE_S
 
 pytestmark = pytest.mark.image
 
-OWN_LAYERS_MAX_BYTES = 118_000_000
-BODY = bytes(range(256)) * 1_000  # above the inline limit: rows and files both are used
 
-
-def put_and_get(container: Container, key: str = "k") -> None:
-    s3 = container.client()
-    if "in-a-container" not in [each["Name"] for each in s3.list_buckets()["Buckets"]]:
-        s3.create_bucket(Bucket="in-a-container")
-    s3.put_object(Bucket="in-a-container", Key=key, Body=BODY)
-    assert s3.get_object(Bucket="in-a-container", Key=key)["Body"].read() == BODY
-
-
-def wait_for_health(container: Container, wanted: str, timeout_s: float = 60) -> None:
-    give_up_s = time.monotonic() + timeout_s
-    while (found := container.inspect("{{.State.Health.Status}}")) != wanted:
-        assert time.monotonic() < give_up_s, f"{found}: {container.inspect('{{json .State.Health}}')}"
-        time.sleep(0.5)
-
-
-def finished(container: Container, timeout_s: float = 60) -> int:
-    return int(docker("wait", container.id, timeout_s=timeout_s))
-
-
-def test_own_layers_are_small(image: str) -> None:
-    """Those that the Dockerfile adds: the first with a size from below is the base image's."""
-    sizes = docker("history", "--no-trunc", "--human=false", "--format", "{{.Size}} {{.CreatedBy}}", image)
-    own = [int(line.split()[0]) for line in sizes.splitlines()[:-1]]
-    assert 1_000_000 < sum(own) < OWN_LAYERS_MAX_BYTES
+def finished(container: Container) -> int:
+    return int(docker("wait", container.id))
 
 
 def test_the_image_says_what_it_is(image: str) -> None:
@@ -77,7 +63,7 @@ def test_it_serves_and_becomes_healthy(run: Run) -> None:
     container = run()
     wait_until_answered(container)
     put_and_get(container)
-    wait_for_health(container, "healthy")
+    wait_until_healthy(container)
 
 
 @pytest.mark.parametrize("user", ["4711:4711", "0:0", "1000710000:0"])
@@ -121,9 +107,7 @@ def test_stop_ends_it_in_order_and_kill_loses_nothing(run: Run) -> None:
     container = run()
     wait_until_answered(container)
     put_and_get(container)
-    began_s = time.monotonic()
-    docker("stop", "-t", "30", container.id)
-    assert time.monotonic() - began_s < 15
+    docker("stop", "-t", str(NEVER_S), container.id)
     assert container.inspect("{{.State.ExitCode}}") == "0"
     for number in range(3):
         docker("start", container.id)
@@ -174,5 +158,5 @@ def test_a_container_for_minio_takes_it_as_it_is(run: Run) -> None:
     container.port = port
     wait_until_answered(container)
     put_and_get(container)
-    with urllib.request.urlopen(f"{container.endpoint}/minio/health/ready", timeout=10) as answer:
+    with urllib.request.urlopen(f"{container.endpoint}/minio/health/ready", timeout=PATIENCE_S) as answer:
         assert answer.status == 200

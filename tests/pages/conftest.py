@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from tests.components import require, require_python
+from tests.waiting import PATIENCE_S
 
 FLAGS = (
     "--no-sandbox",
@@ -31,5 +32,6 @@ def browser(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
         context = driver.chromium.launch_persistent_context(
             str(profile), executable_path=chromium, headless=True, args=list(FLAGS)
         )
+        context.set_default_timeout(PATIENCE_S * 1_000)
         yield context
         context.close()

@@ -9,7 +9,6 @@ from tests.conftest import StartServer
 from tests.ports import free_port
 
 TOKEN = "token-of-the-page-0123456789"
-SHOWN_WITHIN_MS = 60_000
 
 
 def test_the_page_lists_all_operations_and_asks_the_server_with_the_token(
@@ -18,7 +17,6 @@ def test_the_page_lists_all_operations_and_asks_the_server_with_the_token(
     port = free_port()
     start_server("--server.admin_bind", f"127.0.0.1:{port}", "--auth.admin_token", TOKEN)
     page = browser.new_page()
-    page.set_default_timeout(SHOWN_WITHIN_MS)
     complaints: list[str] = []
     page.on("pageerror", lambda error: complaints.append(str(error)))
     page.on("console", lambda message: complaints.append(message.text))

@@ -12,8 +12,6 @@ from tests.conftest import StartServer
 from tests.servers import RunningServer
 from tests.unit.openapi import document, operations
 
-SHOWN_WITHIN_MS = 30_000
-
 
 @dataclass
 class Visit:
@@ -26,8 +24,8 @@ class Visit:
 
 
 @pytest.fixture
-def visit(browser: Any, start_server: StartServer) -> Iterator[Visit]:
-    server = start_server("--metadata.engine", "memory", "--storage.backend", "memory")
+def visit(browser: Any, shared_server: StartServer) -> Iterator[Visit]:
+    server = shared_server("--metadata.engine", "memory", "--storage.backend", "memory")
     page = browser.new_page()
     visit = Visit(page, server)
     page.on("console", lambda message: visit.complaints.append(f"{message.type}: {message.text}"))
@@ -35,7 +33,7 @@ def visit(browser: Any, start_server: StartServer) -> Iterator[Visit]:
     page.on("requestfailed", lambda request: visit.complaints.append(f"failed: {request.url}"))
     page.on("request", lambda request: visit.requested.append(request.url))
     page.goto(f"{server.endpoint}/docs")
-    page.wait_for_selector(".opblock-tag", timeout=SHOWN_WITHIN_MS)
+    page.wait_for_selector(".opblock-tag")
     yield visit
     page.close()
 
@@ -60,7 +58,7 @@ def test_an_operation_opens_with_parameters_and_answers(visit: Visit) -> None:
     body = page.locator("#operations-Objects-GetObject .opblock-body")
     # The block is there before it has unfolded.
     for text in ("x-amz-checksum-mode", "416"):
-        body.get_by_text(text, exact=True).first.wait_for(timeout=SHOWN_WITHIN_MS)
+        body.get_by_text(text, exact=True).first.wait_for()
     assert page.locator(".try-out").count() == 0
 
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
@@ -31,10 +32,16 @@ class Scene:
 
 @pytest.fixture(scope="package")
 def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
+    with running_scene(tmp_path_factory.mktemp("scene")) as running:
+        yield running
+
+
+@contextmanager
+def running_scene(directory: Path) -> Iterator[Scene]:
     """`embedded` has two workers, its metrics on a port and behind a token of their own, and room for few clients."""
     require_prometheus()
     require_python("boto3")
-    directory, port = tmp_path_factory.mktemp("scene"), free_port()
+    port = free_port()
     guarded = ("--observability.metrics_bind", f"127.0.0.1:{port}", "--observability.metrics_token", TOKEN)
     # A small reserve makes for checkpoints at every MiB of the log.
     small = ("--storage.reserve_bytes", "1", "--server.limits.worker_connections", "20")

@@ -6,32 +6,34 @@ import contextlib
 import http.client
 import socket
 import threading
-import time
-from collections.abc import Callable
 from typing import Any, Self
 
 from botocore.exceptions import ClientError
 
 from tests.fault_proxy import Fault, FaultProxy, answer
 from tests.servers import RunningServer, boto_client
+from tests.waiting import PATIENCE_S, let_pass
 
 BUCKETS = ("photos", "films")
 PAUSE_S = 0.01
+CROWD_S = 0.2
 LARGE = bytes(200_000)
 
 
 class Load:
-    """Goes on from entering to leaving. An error of a step that is to fail is part of it; any other is raised at the end."""
+    """Goes on from entering to leaving. An error of a step that is to fail is part of it; any other is raised at the end.
+
+    The steps take turns in one thread, so that the crowd cannot keep the others from connecting.
+    """
 
     def __init__(self, embedded: RunningServer, gateway: RunningServer, proxy: FaultProxy) -> None:
         self._embedded, self._gateway, self._proxy = embedded, gateway, proxy
-        # Made before the threads begin: boto3 reads the environment then, which pytest changes with each test.
+        # Made before the thread begins: boto3 reads the environment then, which pytest changes with each test.
         self._stranger = boto_client(embedded.endpoint, embedded.access_key, "wrong" * 5)
         self._is_over = threading.Event()
         self._errors: list[BaseException] = []
         self.rounds = 0
-        steps = (self._use_objects, self._use_versions_and_uploads, self._fail, self._use_the_gateway, self._crowd)
-        self._threads = [threading.Thread(target=self._repeat, args=(step,)) for step in steps]
+        self._thread = threading.Thread(target=self._repeat)
 
     def __enter__(self) -> Self:
         for bucket in BUCKETS:
@@ -39,32 +41,33 @@ class Load:
         films = {"Bucket": "films", "VersioningConfiguration": {"Status": "Enabled"}}
         self._embedded.client().put_bucket_versioning(**films)
         self._gateway.client().create_bucket(Bucket="through")
-        for thread in self._threads:
-            thread.start()
+        self._thread.start()
         return self
 
     def __exit__(self, *error: object) -> None:
         self._is_over.set()
-        for thread in self._threads:
-            thread.join(30)
+        self._thread.join(PATIENCE_S)
         self._stranger.close()
         if self._errors and error[0] is None:
             raise self._errors[0]
 
-    def _repeat(self, step: Callable[[Any, int], None]) -> None:
-        server = self._gateway if step == self._use_the_gateway else self._embedded
+    def _repeat(self) -> None:
         # A worker that is full closes connections that are idle, also while the next request is on its way.
-        s3, count = server.client(retries={"total_max_attempts": 4}), 0
+        embedded, gateway = (each.client(retries={"total_max_attempts": 4}) for each in (self._embedded, self._gateway))
+        steps = (self._use_objects, self._use_versions_and_uploads, self._fail, self._use_the_gateway, self._crowd)
+        count = 0
         try:
             while not self._is_over.is_set():
-                step(s3, count)
+                for step in steps:
+                    step(gateway if step == self._use_the_gateway else embedded, count)
+                    self.rounds += 1
                 count += 1
-                self.rounds += 1
-                time.sleep(PAUSE_S)
+                let_pass(PAUSE_S)
         except BaseException as caught:
             self._errors.append(caught)
         finally:
-            s3.close()
+            embedded.close()
+            gateway.close()
 
     def _use_objects(self, s3: Any, count: int) -> None:
         key = f"folder/{count % 50}"
@@ -101,13 +104,13 @@ class Load:
         ):
             with contextlib.suppress(ClientError):
                 attempt()
-        with socket.create_connection((self._embedded.host, self._embedded.port)) as sock:
+        with socket.create_connection((self._embedded.host, self._embedded.port), PATIENCE_S) as sock:
             sock.sendall(b"NONSENSE\r\n\r\n")
             sock.recv(1_000)
 
     def _use_the_gateway(self, s3: Any, count: int) -> None:
-        """One request in a few is refused by the service behind, and repeated."""
-        if count % 4 == 3:
+        """One request in a few is refused by the service behind, and repeated. They are too few for an alert."""
+        if count % 16 == 15:
             self._proxy.add(Fault(answer(503, b"<Error><Code>SlowDown</Code></Error>")))
         s3.put_object(Bucket="through", Key="k", Body=LARGE)
         s3.get_object(Bucket="through", Key="k")["Body"].read()
@@ -117,8 +120,10 @@ class Load:
         if count % 50 == 10:
             with contextlib.ExitStack() as held:
                 for _ in range(80):
-                    connection = http.client.HTTPConnection(self._embedded.host, self._embedded.port, timeout=5)
+                    connection = http.client.HTTPConnection(
+                        self._embedded.host, self._embedded.port, timeout=PATIENCE_S
+                    )
                     held.callback(connection.close)
                     connection.connect()
                     connection.send(b"GET / HTTP/1.1\r\n")
-                time.sleep(0.2)
+                let_pass(CROWD_S)

@@ -6,7 +6,6 @@ import contextlib
 import json
 import math
 import subprocess
-import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -18,9 +17,10 @@ import yaml
 
 from tests.components import require_prometheus
 from tests.ports import free_port
+from tests.waiting import PATIENCE_S, attempts, wait_until
 
-START_TIMEOUT_S = 20.0
-SCRAPE_EVERY_S = 0.5
+SCRAPE_EVERY = "2s"  # also the longest that a scrape may take
+ASK_EVERY_S = 0.2
 JOB = "bleepstore"
 
 Labels = Mapping[str, str]
@@ -37,12 +37,12 @@ class Prometheus:
         found = [(each["metric"], float(each["value"][1])) for each in answer["data"]["result"]]
         return [(labels, value) for labels, value in found if not math.isnan(value)]
 
-    def ask_until_answered(self, expr: str, timeout_s: float) -> list[tuple[Labels, float]]:
-        """As `query`; nothing where nothing came in that time: rates need two scrapes, and a rule an evaluation."""
-        deadline = time.monotonic() + timeout_s
-        while not (found := self.query(expr)) and time.monotonic() < deadline:
-            time.sleep(SCRAPE_EVERY_S)
-        return found
+    def ask_until_answered(self, expr: str) -> list[tuple[Labels, float]]:
+        """Like `query`, but wait for results: rates need two scrapes, and a rule an evaluation. Empty if none come."""
+        for _ in attempts(pause_s=ASK_EVERY_S):
+            if found := self.query(expr):
+                return found
+        return []
 
     def targets(self) -> list[dict[str, Any]]:
         found: list[dict[str, Any]] = self._ask("/api/v1/targets")["data"]["activeTargets"]
@@ -54,7 +54,7 @@ class Prometheus:
 
     def is_ready(self) -> bool:
         try:
-            with urllib.request.urlopen(f"{self._url}/-/ready", timeout=2) as answer:
+            with urllib.request.urlopen(f"{self._url}/-/ready", timeout=PATIENCE_S) as answer:
                 return bool(answer.status == 200)
         except OSError:
             return False
@@ -62,7 +62,7 @@ class Prometheus:
     def _ask(self, path: str, **query: str) -> dict[str, Any]:
         url = f"{self._url}{path}?{urllib.parse.urlencode(query)}"
         try:
-            with urllib.request.urlopen(url, timeout=10) as answer:
+            with urllib.request.urlopen(url, timeout=PATIENCE_S) as answer:
                 found: dict[str, Any] = json.load(answer)
         except urllib.error.HTTPError as error:
             found = json.load(error)
@@ -79,7 +79,7 @@ def prometheus(
         (directory / "token").write_text(token)
         job["authorization"] = {"credentials_file": str(directory / "token")}
     config = {
-        "global": {"scrape_interval": f"{SCRAPE_EVERY_S * 1_000:.0f}ms", "evaluation_interval": "1s"},
+        "global": {"scrape_interval": SCRAPE_EVERY, "evaluation_interval": "1s"},
         "rule_files": [] if rules is None else [str(rules)],
         "scrape_configs": [job],
     }
@@ -100,12 +100,9 @@ def prometheus_of(config: Path) -> Iterator[Prometheus]:
         process = subprocess.Popen(command, stdout=log, stderr=log)
     try:
         running = Prometheus(port)
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while not running.is_ready():
-            assert process.poll() is None, (directory / "prometheus.log").read_text()
-            assert time.monotonic() < deadline, "Prometheus does not answer"
-            time.sleep(0.05)
+        wait_until(lambda: running.is_ready() or process.poll() is not None, "Prometheus to answer")
+        assert process.poll() is None, (directory / "prometheus.log").read_text()
         yield running
     finally:
         process.terminate()
-        process.wait(20)
+        process.wait(PATIENCE_S)

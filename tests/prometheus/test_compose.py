@@ -15,7 +15,7 @@ from tests.components import require, require_promtool
 from tests.conftest import StartServer
 from tests.ports import free_port
 from tests.prometheus.conftest import DASHBOARD, RULES
-from tests.prometheus.running import prometheus_of
+from tests.prometheus.running import SCRAPE_EVERY, prometheus_of
 from tests.servers import ROOT
 
 FILES = ("docker-compose.yaml", "docker-compose.monitoring.yaml")
@@ -100,9 +100,9 @@ def test_its_prometheus_takes_the_configuration_and_scrapes_the_server_it_descri
     (token_file,) = [name for name, value in environ.items() if value == "/run/secrets/metrics_token"]
     port = free_port()
     start_server(environ={bind: f":{port}", token_file: str(settings.parent / "token")})
-    text = settings.read_text().replace("s3:9100", f"127.0.0.1:{port}").replace("15s", "500ms")
+    text = settings.read_text().replace("s3:9100", f"127.0.0.1:{port}").replace("15s", SCRAPE_EVERY)
     settings.write_text(text)
     with prometheus_of(settings) as running:
-        assert running.ask_until_answered("up == 1", 20)
-        assert running.ask_until_answered("bleepstore:s3_operations:rate5m or bleepstore_workers", 20)
+        assert running.ask_until_answered("up == 1")
+        assert running.ask_until_answered("bleepstore:s3_operations:rate5m or bleepstore_workers")
         assert len(running.rules()) >= 15

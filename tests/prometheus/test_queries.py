@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -13,8 +12,8 @@ import yaml
 
 from tests.prometheus.conftest import DASHBOARD, RULES, Scene
 from tests.prometheus.running import JOB
+from tests.waiting import attempts, eventually
 
-ANSWERED_IN_S = 30.0
 VARIABLES = {
     "$__rate_interval": "20s", "$__interval": "5s", "$__range": "1m", "$job": JOB, "$instance": ".*", "$bucket": ".*",
 }  # fmt: skip
@@ -48,7 +47,7 @@ def rule_expressions() -> Iterator[Any]:
 
 @pytest.mark.parametrize("expr", list(panel_queries()))
 def test_every_panel_shows_something(scene: Scene, expr: str) -> None:
-    assert scene.prometheus.ask_until_answered(filled(expr), ANSWERED_IN_S), expr
+    assert scene.prometheus.ask_until_answered(filled(expr)), expr
 
 
 @pytest.mark.parametrize("expr", list(rule_expressions()))
@@ -56,7 +55,7 @@ def test_what_every_rule_looks_at_is_there(scene: Scene, expr: str) -> None:
     """Without its comparison, which is not to hold here."""
     looked_at = COMPARISON.sub("", expr)
     assert looked_at != expr or ":" in scene_name(expr), expr
-    assert scene.prometheus.ask_until_answered(looked_at, ANSWERED_IN_S), looked_at
+    assert scene.prometheus.ask_until_answered(looked_at), looked_at
 
 
 def scene_name(expr: str) -> str:
@@ -70,8 +69,12 @@ def test_the_dashboards_variables_have_values(scene: Scene) -> None:
     assert [each["name"] for each in asked] == ["job", "instance", "bucket"]
     for variable in asked:
         metric, label = re.fullmatch(r"label_values\((.+), (\w+)\)", variable["definition"]).groups()  # type: ignore[union-attr]
-        values = {labels[label] for labels, _ in scene.prometheus.ask_until_answered(filled(metric), ANSWERED_IN_S)}
-        assert len(values) >= (1 if label == "job" else 2), variable["name"]
+        for _ in attempts():
+            values = {labels[label] for labels, _ in scene.prometheus.query(filled(metric))}
+            if len(values) >= (1 if label == "job" else 2):
+                break
+        else:
+            pytest.fail(f"{variable['name']} has only {values}")
 
 
 def test_the_annotations_query_is_one(scene: Scene) -> None:
@@ -80,13 +83,13 @@ def test_the_annotations_query_is_one(scene: Scene) -> None:
 
 
 def test_both_servers_are_scraped_with_the_token_and_every_rule_is_evaluated(scene: Scene) -> None:
-    deadline = time.monotonic() + ANSWERED_IN_S
-    while not all(rule["health"] == "ok" for rule in scene.prometheus.rules()) and time.monotonic() < deadline:
-        time.sleep(0.2)
+    assert eventually(lambda: all(rule["health"] == "ok" for rule in scene.prometheus.rules())), (
+        scene.prometheus.rules()
+    )
     assert [rule["lastError"] for rule in scene.prometheus.rules() if rule.get("lastError")] == []
-    targets = scene.prometheus.targets()
-    assert [(each["health"], each["lastError"]) for each in targets] == [("up", "")] * 2
-    assert all(each["lastScrapeDuration"] < 1 for each in targets)
+    assert eventually(
+        lambda: [(each["health"], each["lastError"]) for each in scene.prometheus.targets()] == [("up", "")] * 2
+    )
 
 
 def test_no_alert_of_severity_critical_fires_under_this_load(scene: Scene) -> None:

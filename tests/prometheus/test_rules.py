@@ -11,11 +11,10 @@ import pytest
 import yaml
 
 from tests.components import require_promtool
-from tests.conftest import StartServer
 from tests.prometheus.conftest import RULES, TOKEN, Scene
 from tests.server.test_listeners import ask, bearer
-from tests.servers import ROOT
-from tests.waiting import eventually
+from tests.servers import ROOT, RunningServer
+from tests.waiting import PATIENCE_S, wait_until
 
 TESTS = Path(__file__).parent / "alerts.yaml"
 RUNBOOK = ROOT / "specs/alerts.md"
@@ -63,7 +62,7 @@ def test_the_runbook_knows_no_other_alert() -> None:
 
 
 def test_the_metrics_are_in_good_form(scene: Scene) -> None:
-    assert eventually(lambda: scene.load.rounds > 200, timeout_s=30.0)
+    wait_until(lambda: scene.load.rounds > 200, "the load to make every kind of request", 4 * PATIENCE_S)
     text = ask(scene.metrics_port, "/metrics", headers=bearer(TOKEN))[2].decode()
     assert text.count("bleepstore_") > 500
     done = promtool("check", "metrics", text=text)
@@ -73,10 +72,8 @@ def test_the_metrics_are_in_good_form(scene: Scene) -> None:
 
 
 @pytest.mark.parametrize("path", ["/minio/v2/metrics/cluster", "/minio/v2/metrics/node", "/minio/v2/metrics/bucket"])
-def test_the_metrics_with_minios_names_can_be_read(start_server: StartServer, path: str) -> None:
+def test_the_metrics_with_minios_names_can_be_read(server: RunningServer, bucket: str, path: str) -> None:
     """Their form is not ours to choose, so that promtool may complain of it, but not fail to read it."""
-    server = start_server()
-    server.client().create_bucket(Bucket="photos")
     done = promtool("check", "metrics", text=ask(server.port, path)[2].decode())
     assert "error while linting" not in done.stdout + done.stderr
     assert done.returncode in (0, 3)

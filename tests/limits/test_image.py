@@ -1,0 +1,37 @@
+"""The size of the container image, and how long its containers take to start and to stop."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from tests.image import conftest as containers
+from tests.image.conftest import Run, docker, put_and_get, wait_until_answered, wait_until_healthy
+from tests.limits.conftest import Figure
+
+pytestmark = [pytest.mark.image, pytest.mark.timeout(1_500)]  # the first test builds the image
+
+image, run = containers.image, containers.run  # fixtures
+
+
+def test_own_layers_are_small(image: str, figure: Figure) -> None:
+    """Those that the Dockerfile adds: the first with a size from below is the base image's."""
+    sizes = docker("history", "--no-trunc", "--human=false", "--format", "{{.Size}} {{.CreatedBy}}", image)
+    own_bytes = sum(int(line.split()[0]) for line in sizes.splitlines()[:-1])
+    assert own_bytes > 1_000_000, sizes
+    figure("size of the image without its base image", own_bytes / 1_000_000, "MB", at_most=118)
+
+
+def test_a_container_starts_and_stops_quickly(run: Run, figure: Figure) -> None:
+    container = run()
+    began_s = time.monotonic()
+    wait_until_answered(container)
+    figure("from a container's start to its first answer", time.monotonic() - began_s, "s", at_most=30)
+    put_and_get(container)
+    began_s = time.monotonic()
+    wait_until_healthy(container)
+    figure("from a container's first upload until it is reported healthy", time.monotonic() - began_s, "s", at_most=60)
+    began_s = time.monotonic()
+    docker("stop", "-t", "30", container.id)
+    figure("docker stop", time.monotonic() - began_s, "s", at_most=15)
