@@ -32,9 +32,13 @@ def growth(pids: Iterable[int]) -> Iterator[Growth]:
     before = {}
     for pid in pids:
         Path(f"/proc/{pid}/clear_refs").write_text("5")  # the mark starts anew from what is resident now
-        before[pid] = _status_bytes(pid, "VmRSS")
+        before[pid] = resident_bytes(pid)
     yield measured
     measured.peak_bytes = max(_status_bytes(pid, "VmHWM") - resident for pid, resident in before.items())
+
+
+def resident_bytes(pid: int) -> int:
+    return _status_bytes(pid, "VmRSS")
 
 
 def own_bytes(pid: int) -> int:

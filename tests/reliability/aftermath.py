@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 import subprocess
-import time
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from tests.reliability.history import History, State
 from tests.reliability.writers import BUCKET, read_target
 from tests.s3.raw import NAMESPACE
 from tests.servers import ROOT, RunningServer
+from tests.waiting import let_pass
 
 COMMAND_TIMEOUT_S = 120.0
 NO_GRACE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
@@ -85,7 +85,7 @@ def without_progress(errors: str) -> str:
 
 def sweep(server: RunningServer, *flags: str) -> str:
     """Delete at once what is garbage now; what the command prints."""
-    time.sleep(ORPHAN_AGE_S)  # files carry the kernel's clock
+    let_pass(ORPHAN_AGE_S)  # files carry the kernel's clock
     return run(server, "sweep", *NO_GRACE, *flags)
 
 

@@ -9,8 +9,7 @@ from types import TracebackType
 from typing import Self
 
 from tests.s3.raw import Place, Reply, signed
-
-TIMEOUT_S = 20.0
+from tests.waiting import PATIENCE_S
 
 
 class NotSent(Exception):
@@ -24,8 +23,9 @@ class CutOff(Exception):
 class Caller:
     """One connection at a time, kept alive as long as it lives. For one thread."""
 
-    def __init__(self, place: Place) -> None:
+    def __init__(self, place: Place, timeout_s: float = PATIENCE_S) -> None:
         self._place = place
+        self._timeout_s = timeout_s
         self._connection: http.client.HTTPConnection | None = None
 
     def call(self, method: str, target: str, body: bytes = b"", headers: dict[str, str] | None = None) -> Reply:
@@ -57,7 +57,7 @@ class Caller:
         self.close()
 
     def _connect(self) -> http.client.HTTPConnection:
-        connection = http.client.HTTPConnection(self._place.host, self._place.port, timeout=TIMEOUT_S)
+        connection = http.client.HTTPConnection(self._place.host, self._place.port, timeout=self._timeout_s)
         try:
             connection.connect()
         except OSError as error:

@@ -21,6 +21,7 @@ from bleepstore.auth.signing import presign
 from bleepstore.domain.principals import Principal
 from tests.server.wire import Truncated, Wire
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S, wait_until
 
 BUCKET = "counted"
 SMALL, LARGE_BYTES = b"x" * 1_000, 600_000
@@ -130,17 +131,20 @@ def kill_one(server: RunningServer, number: int) -> None:
     """SIGKILL to a worker, and wait until another has taken its place."""
     before = server.worker_pids()
     os.kill(before[number % len(before)], signal.SIGKILL)
-    deadline = time.monotonic() + 20
-    while len(set(server.worker_pids()) - set(before)) == 0 or len(server.worker_pids()) < len(before):
-        assert time.monotonic() < deadline, "no worker came back"
-        time.sleep(0.01)
+    wait_until(lambda: set(server.worker_pids()) - set(before), "another worker")
 
 
 def scrape(server: RunningServer) -> str:
     """On a connection of its own, so that any worker may answer."""
-    with urllib.request.urlopen(f"{server.endpoint}/metrics", timeout=10) as answer:
+    with urllib.request.urlopen(f"{server.endpoint}/metrics", timeout=PATIENCE_S) as answer:
         text: str = answer.read().decode()
         return text
+
+
+def wait_for_requests_in_flight(server: RunningServer, count: int) -> None:
+    """Wait until the server works on exactly this many S3 requests."""
+    family = "bleepstore_s3_requests_in_flight"
+    wait_until(lambda: samples(scrape(server), family) == {(): count}, f"{count} requests in flight")
 
 
 def samples(text: str, family: str) -> dict[tuple[tuple[str, str], ...], float]:

@@ -8,28 +8,28 @@ when the answer came.
 
 from __future__ import annotations
 
-import os
 import random
 import secrets
-import signal
 import subprocess
 import sys
 import threading
-import time
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
+from tests.reliability.counting import kill_one
 from tests.server.wire import Answer, Truncated, Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, anonymous, presign
+from tests.waiting import PATIENCE_S
 
 ROOT = Path(__file__).parent.parent.parent
 KEYS = 6
 DRIVERS = 3  # each has as many keys as the others
 READERS = 3
 BODY_BYTES = 64
-KILL_EVERY_S = 1.5
+KILL_EVERY = 4_000  # steps
+CHANGES_SHARE = 1 / 30  # of the steps: each driver makes at least so many changes, however fast the readers are
 LOST = (OSError, Truncated, IndexError)  # a connection whose worker was killed
 
 
@@ -85,7 +85,7 @@ class Requests:
 
 @dataclass
 class Freshness:
-    """One run: `steps` requests and changes in all. `faults`: what was wrong, as sentences."""
+    """One run: at least `steps` requests and changes in all. `faults`: what was wrong, as sentences."""
 
     server: RunningServer
     steps: int
@@ -99,21 +99,21 @@ class Freshness:
         self._requests = Requests(self.server, bucket)
         self._keys = [Key(f"key-{number}") for number in range(KEYS)]
         self._left = self.steps
-        self._lock = threading.Lock()
+        self._written = [0] * DRIVERS
+        self._lock, self._kill_lock = threading.Lock(), threading.Lock()
         database = str(self.server.data_dir / "metadata.db")
         command = [sys.executable, "-m", "tests.reliability.outside_writer", database, bucket]
         outside = subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         assert outside.stdout is not None
-        assert outside.stdout.readline() == b"ready\n"  # or the readers could use up the steps while the drivers wait
+        assert outside.stdout.readline() == b"ready\n"
         self._outside, self._outside_lock = outside, threading.Lock()
         threads = [threading.Thread(target=self._work, args=(self._drive, number)) for number in range(DRIVERS)]
         threads += [threading.Thread(target=self._work, args=(self._read, number)) for number in range(READERS)]
         for thread in threads:
             thread.start()
-        while any(thread.is_alive() for thread in threads):
-            time.sleep(KILL_EVERY_S)
-            self._kill_one()
-        outside.communicate(timeout=10)
+        for thread in threads:
+            thread.join()
+        outside.communicate(timeout=PATIENCE_S)
 
     def _work(self, work: Any, number: int) -> None:
         try:
@@ -122,27 +122,27 @@ class Freshness:
             self.faults.append(f"a client broke: {error!r}")
             raise
 
-    def _kill_one(self) -> None:
-        pids = self.server.worker_pids()
-        if len(pids) == self.server.workers:
-            os.kill(random.choice(pids), signal.SIGKILL)
-            self.kills += 1
-
     def _goes_on(self) -> bool:
+        """Count a step, and kill a worker if that is due. The other clients go on meanwhile."""
         with self._lock:
             self._left -= 1
-            return self._left >= 0 and not self.faults
+            left = self._left
+        if left > 0 and left % KILL_EVERY == 0:
+            with self._kill_lock:
+                kill_one(self.server, self.kills // 2)
+                self.kills += 1
+        return (left >= 0 or min(self._written) < self.steps * CHANGES_SHARE) and not self.faults
 
     # -- changes -------------------------------------------------------------------------------------------------
 
     def _drive(self, number: int) -> None:
         dice = random.Random(number)
         mine = self._keys[number::DRIVERS]
-        written = 0
         with Caller(self.server.port) as caller:
             while self._goes_on():
                 key = dice.choice(mine)
-                written += 1
+                self._written[number] += 1
+                written = self._written[number]
                 self._change(key, dice, caller, f"{key.name}/{written}".encode().ljust(BODY_BYTES, b"."))
                 self._look(key, dice, caller)
 

@@ -8,6 +8,7 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
+from tests.exchange import exchange
 from tests.limits.cost import slowness
 from tests.limits.standstill import longest_wait
 from tests.servers import RunningServer
@@ -90,16 +91,25 @@ def chunks() -> Heavy:
 HEAVY: tuple[Callable[[], Heavy], ...] = (networks, variables, wildcards, attributes, refusals, tags, chunks)
 
 
-def check_nobody_waits(server: RunningServer, heavy: Heavy) -> None:
-    """Send the requests, and check that no other client of the worker waits longer than WAIT_MAX_S."""
+def prepared(server: RunningServer, heavy: Heavy) -> list[bytes]:
+    """Create what the requests need, and return their bytes."""
     keys = Keys(server.access_key, server.secret_key)
-    _, answers = longest_wait(server, [sign(draft, keys).wire() for draft in heavy.before])
+    answers = exchange(server.port, [(draft.method, sign(draft, keys).wire()) for draft in heavy.before], lanes=1)
     assert {answer.status for answer in answers} <= {200, 204}
-    waits_s = []
+    return [sign(draft, keys).wire() for draft in heavy.requests]
+
+
+def longest_wait_s(server: RunningServer, heavy: Heavy) -> float:
+    """Send the requests, and return the longest wait of another client of the worker, in seconds of a usual machine."""
+    requests, waits_s = prepared(server, heavy), []
     for _ in range(TRIES):
-        waited_s, answers = longest_wait(server, [sign(draft, keys).wire() for draft in heavy.requests])
+        waited_s, answers = longest_wait(server, requests)
         assert {answer.status for answer in answers} == {heavy.status}
-        waits_s.append(waited_s)
-        if waited_s < WAIT_MAX_S * slowness():
-            return
-    raise AssertionError(f"another client waited for {min(waits_s):.3f} s")
+        waits_s.append(waited_s / slowness())
+    return min(waits_s)
+
+
+def check_nobody_waits(server: RunningServer, heavy: Heavy) -> None:
+    """For mutants, which have to fail this."""
+    waited_s = longest_wait_s(server, heavy)
+    assert waited_s < WAIT_MAX_S, f"another client waited for {waited_s:.3f} s"

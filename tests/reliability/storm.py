@@ -7,11 +7,11 @@ a loss is seen where it happens, and not only where nothing has covered it since
 
 from __future__ import annotations
 
+import math
 import os
 import random
 import signal
 import threading
-import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -19,13 +19,15 @@ from dataclasses import dataclass, field
 
 from tests.reliability.caller import Caller, CutOff, NotSent
 from tests.reliability.history import History
+from tests.reliability.ticks import tick
 from tests.reliability.writers import BUCKET, VERSIONED_BUCKET, Tally, Unexpected, Writer, read
 from tests.servers import RunningServer
+from tests.waiting import let_pass, wait_until
 
 WRITERS = 8
 RETRY_S = 0.01
-WORKER_KILLS = 0.4  # of the cycles
-STARTS_CUT_OFF = 0.25
+WORKER_KILLS = 0.4  # of the cycles, and always in the first
+STARTS_CUT_OFF = 0.25  # and always in the second
 START_LIVES_MAX_S = 0.6
 VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
 COMPLAINTS_MAX = 100  # there is enough to look at
@@ -33,7 +35,9 @@ COMPLAINTS_MAX = 100  # there is enough to look at
 
 @dataclass(frozen=True)
 class Plan:
-    """`uptime_s`: how long the server lives, at least and at most, before it is killed. It ends when both minima are reached."""
+    """The server is killed `cycles_min` times. Each time it first lives for a random time within `uptime_s`, and then until
+    it has acknowledged its share of `writes_min`. So `seed` alone decides which kinds of kills there are.
+    """
 
     uptime_s: tuple[float, float]
     cycles_min: int
@@ -106,15 +110,15 @@ class Storm:
     def _check_some(self, keys: Sequence[str]) -> None:
         with Caller(self._server) as caller:
             for key in keys:
-                began_s = time.monotonic()
+                began = tick()
                 try:
                     seen = read(caller, key)
                 except (NotSent, CutOff, TimeoutError, Unexpected) as error:
                     self.report.tally.complain(f"unexpected: {key} cannot be read: {error!r}")
                     continue
-                now_s = time.monotonic()
-                self.report.tally.complain(self.history.complaint(key, seen, began_s, now_s))
-                self.history.settle(key, seen, now_s)
+                now = tick()
+                self.report.tally.complain(self.history.complaint(key, seen, began, now))
+                self.history.settle(key, seen, now)
 
     def _write_on(self, number: int) -> None:
         with Caller(self._server) as caller:
@@ -124,7 +128,7 @@ class Storm:
                     with self._gate.passage():
                         writer.step()
                 except NotSent:
-                    time.sleep(RETRY_S)  # it is being killed or started: other processes decide how long
+                    let_pass(RETRY_S)  # it is being killed or started: other processes decide how long
                 except Exception as error:
                     self.report.tally.complain(f"unexpected: a writer gave up: {error!r}")
                     raise
@@ -132,25 +136,26 @@ class Storm:
     # -- the one who kills ---------------------------------------------------------------------------------------
 
     def _has_enough(self) -> bool:
-        report, plan = self.report, self._plan
-        if report.kills >= plan.cycles_max or len(report.tally.complaints) >= COMPLAINTS_MAX:
-            return True
-        if not all(thread.is_alive() for thread in self._threads):
-            return True
-        return report.kills >= plan.cycles_min and report.tally.writes >= plan.writes_min
+        return self.report.kills >= min(self._plan.cycles_min, self._plan.cycles_max) or self._has_failed()
+
+    def _has_failed(self) -> bool:
+        has_lost_a_writer = not all(thread.is_alive() for thread in self._threads)
+        return has_lost_a_writer or len(self.report.tally.complaints) >= COMPLAINTS_MAX
 
     def _cycle(self) -> None:
         uptime_s = self._dice.uniform(*self._plan.uptime_s)
-        if self._dice.random() < WORKER_KILLS:
-            time.sleep(uptime_s / 2)
+        writes_min = self.report.tally.writes + math.ceil(self._plan.writes_min / self._plan.cycles_min)
+        if self._dice.random() < WORKER_KILLS or self.report.kills == 0:
+            let_pass(uptime_s / 2)
             self._kill_a_worker()
             uptime_s /= 2
-        time.sleep(uptime_s)
+        let_pass(uptime_s)
+        wait_until(lambda: self.report.tally.writes >= writes_min or self._has_failed(), "acknowledged writes")
         self._server.kill9()
         self._gate.close()
-        if self._dice.random() < STARTS_CUT_OFF:
+        if self._dice.random() < STARTS_CUT_OFF or self.report.kills == 1:
             self._server.start(wait=False)
-            time.sleep(self._dice.uniform(0, START_LIVES_MAX_S))
+            let_pass(self._dice.uniform(0, START_LIVES_MAX_S))
             self._server.kill9()
             self.report.starts_cut_off += 1
         self._server.start()

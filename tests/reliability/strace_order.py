@@ -12,18 +12,17 @@ from __future__ import annotations
 import os
 import re
 import subprocess
-import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+
+from tests.waiting import attempts
 
 CALLS = "openat,write,writev,pwrite64,pwritev,fsync,fdatasync,rename,renameat,renameat2,link,linkat,sendto,sendmsg"
 SYNCS = ("fsync", "fdatasync")
 WRITES = ("write", "writev", "pwrite64", "pwritev")
 MOVES = ("rename", "renameat", "renameat2", "link", "linkat")
 SENDS = ("sendto", "sendmsg", "write", "writev")
-
-ATTACH_TRIES = 1_000
 
 _LINE = re.compile(r"(\d+) +(.*)")
 _CALL = re.compile(r"(\w+)\((.*)\) += (-?\d+|\?)(.*)")
@@ -66,11 +65,10 @@ def command(strace: str, output: Path) -> list[str]:
 def attach(strace: str, output: Path, pid: int) -> subprocess.Popen[bytes]:
     """Watch a running process with all its threads; whoever has seen enough terminates what this gives."""
     watching = subprocess.Popen([*command(strace, output), "-p", str(pid)])
-    for _ in range(ATTACH_TRIES):
+    for _ in attempts():
         threads = [path.read_text() for path in Path(f"/proc/{pid}/task").glob("*/status")]
         if all(f"TracerPid:\t{watching.pid}\n" in status for status in threads):
             return watching
-        time.sleep(0.01)  # the other side of a process boundary: there is no clock to pass
     watching.terminate()
     raise AssertionError(f"strace did not attach to {pid}")
 

@@ -7,7 +7,6 @@ import os
 import signal
 import socket
 import threading
-import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -20,7 +19,7 @@ import pytest
 from bleepstore.core.access_logs_spool import FOLDER
 from tests.s3.access_log_records import Record, delivered, wait_for
 from tests.servers import RunningServer
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, attempts, eventually
 
 SOURCE, TARGET = "source", "target"
 LARGE_BYTES = 32 << 20
@@ -76,7 +75,7 @@ def test_every_answered_request_has_its_record_after_kill_9(server: RunningServe
             answered.add(request_id(s3.get_object(Bucket=SOURCE, Key=f"{round_}/9")))
             server.restart()  # at once: the last answer has just arrived
         assert delivered(server.client(), TARGET) == []
-    records = wait_for(server.client(), TARGET, "", lambda records: answered <= ids(records), 60)
+    records = wait_for(server.client(), TARGET, "", lambda records: answered <= ids(records))
     assert len(records) == len(answered)
 
 
@@ -95,12 +94,11 @@ def test_nothing_is_lost_while_many_write_and_the_server_is_killed(server: Runni
 
     with ThreadPoolExecutor(8) as pool:
         writers = [pool.submit(write, number) for number in range(8)]
-        eventually(lambda: len(answered) > 50)
-        time.sleep(1.5)  # writes in full swing are what is tested
+        eventually(lambda: len(answered) > 300)
         server.kill9()
         stop.set()
     assert all(writer.exception() is None for writer in writers)
-    assert len(answered) > 50
+    assert len(answered) > 300
     server.start()
     wait_for(server.client(), TARGET, "", lambda records: answered <= ids(records))
 
@@ -111,9 +109,7 @@ def test_a_killed_workers_records_are_delivered_while_the_others_go_on(server: R
     answered = {request_id(s3.put_object(Bucket=SOURCE, Key="k", Body=b"k")) for _ in range(20)}
     for pid in server.worker_pids():
         os.kill(pid, signal.SIGKILL)
-    wait_for(
-        server.client(retries={"total_max_attempts": 10}), TARGET, "", lambda records: answered <= ids(records), 60
-    )
+    wait_for(server.client(retries={"total_max_attempts": 10}), TARGET, "", lambda records: answered <= ids(records))
 
 
 def test_a_download_that_was_cut_off_by_kill_9_has_a_record(server: RunningServer) -> None:
@@ -121,7 +117,7 @@ def test_a_download_that_was_cut_off_by_kill_9_has_a_record(server: RunningServe
     switch_on(s3)
     s3.put_object(Bucket=SOURCE, Key="large", Body=bytes(LARGE_BYTES))
     url = s3.generate_presigned_url("get_object", {"Bucket": SOURCE, "Key": "large"})
-    with socket.create_connection((server.host, server.port), timeout=20) as client:
+    with socket.create_connection((server.host, server.port), timeout=PATIENCE_S) as client:
         head = f"GET {url.removeprefix(server.endpoint)} HTTP/1.1\r\nHost: {server.host}:{server.port}\r\n\r\n"
         client.sendall(head.encode())
         assert client.recv(1_000).startswith(b"HTTP/1.1 200")
@@ -139,17 +135,19 @@ def test_records_are_delivered_once_if_nothing_is_killed(tmp_path: Path) -> None
         s3 = server.start().client()
         switch_on(s3)
         clients = [server.client() for _ in range(4)]
-        until_s = time.monotonic() + 3.5
         answered = []
-        while time.monotonic() < until_s:  # over several deliveries
+        for _ in attempts():
             for client in clients:
                 answered.append(request_id(client.put_object(Bucket=SOURCE, Key="k", Body=b"k")))
                 answered.append(request_id(client.get_object(Bucket=SOURCE, Key="k")))
+            if s3.list_objects_v2(Bucket=TARGET)["KeyCount"] >= 3:
+                break
+        else:
+            pytest.fail("there were no three deliveries")
         records = wait_for(s3, TARGET, "", lambda records: len(records) >= len(answered))
         assert Counter(record["request_id"] for record in records) == Counter(answered)
-        assert len(s3.list_objects_v2(Bucket=TARGET)["Contents"]) <= 8  # the workers' records come together
         folder = server.data_dir / FOLDER
-        assert [path.suffix for path in folder.iterdir() if path.name != ".lock"] == []
+        assert eventually(lambda: [path.name for path in folder.iterdir()] == [".lock"])
     finally:
         server.kill9()
 
@@ -163,7 +161,7 @@ def test_records_wait_while_the_target_bucket_is_gone(tmp_path: Path) -> None:
         answered = {request_id(s3.put_object(Bucket=SOURCE, Key="k", Body=b"k")) for _ in range(5)}
         assert eventually(lambda: "access_logs.undeliverable" in server.log())
         s3.create_bucket(Bucket=TARGET)
-        wait_for(s3, TARGET, "", lambda records: answered <= ids(records), 60)
+        wait_for(s3, TARGET, "", lambda records: answered <= ids(records))
         assert len(delivered(s3, TARGET)) == len(answered)
     finally:
         server.kill9()

@@ -79,6 +79,17 @@ def test_a_file_is_deleted_when_its_records_are_delivered(logged: Logged) -> Non
     assert list(Path(logged.spool.directory).iterdir()) == []
 
 
+def test_records_of_several_workers_are_delivered_in_one_object(logged: Logged, tmp_path: Path) -> None:
+    logged.make_target()
+    other = Spool(str(tmp_path), NEVER_S, wall_clock_s=lambda: logged.world.clock_ms / 1_000)
+    logged.spool.add([logged.record("1")])
+    other.add([logged.record("2")])
+    other.seal()
+    logged.deliver()
+    assert sorted(logged.delivered) == ["1", "2"]
+    assert len(logged.world.metadata.list_current(ListQuery(TARGET)).entries) == 1
+
+
 def test_a_torn_end_costs_only_the_torn_record(logged: Logged) -> None:
     logged.make_target()
     for number in range(3):

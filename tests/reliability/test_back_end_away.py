@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
-import signal
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -30,13 +27,14 @@ from tests.credential_service import (
 )
 from tests.fault_proxy import FaultProxy
 from tests.reliability.caller import Caller
+from tests.reliability.counting import kill_one
 from tests.s3.raw import Reply
 from tests.server.certificates import self_signed
-from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
+from tests.servers import ACCESS_KEY, SECRET_KEY, boto_client
+from tests.waiting import attempts
 
 PLACE = "bytes-of-one-back-end"
 BLOB = bytes(300_000)
-PATIENCE_S = 30.0
 IN_COLD = b"<CreateBucketConfiguration><LocationConstraint>cold</LocationConstraint></CreateBucketConfiguration>"
 
 
@@ -218,7 +216,7 @@ def test_the_others_serve_and_it_recovers_by_itself(
         assert caller.call("PUT", "/near/blob", BLOB).status == 200
         assert is_unavailable(caller.call("PUT", "/far/blob", BLOB))
     assert away.told in server.log()
-    kill_a_worker(server)
+    kill_one(server, 0)
     with Caller(server) as caller:
         assert caller.call("GET", "/near/blob").body == BLOB
         assert is_unavailable(caller.call("PUT", "/far/blob", BLOB))
@@ -235,19 +233,9 @@ def is_unavailable(reply: Reply) -> bool:
     return (reply.status, reply.code) == (503, "ServiceUnavailable")
 
 
-def kill_a_worker(server: RunningServer) -> None:
-    """Returns when there is another in its place."""
-    killed = server.worker_pids()[0]
-    os.kill(killed, signal.SIGKILL)
-    until_s = time.monotonic() + PATIENCE_S
-    while killed in (pids := server.worker_pids()) or len(pids) < server.workers:
-        assert time.monotonic() < until_s, "the worker is not replaced"
-        time.sleep(0.05)  # the other side of a process boundary: there is no clock to pass
-
-
 def repeat_until_200(caller: Caller, target: str, body: bytes) -> None:
-    until_s = time.monotonic() + PATIENCE_S
-    while (reply := caller.call("PUT", target, body)).status != 200:
+    for _ in attempts(pause_s=0.2):
+        if (reply := caller.call("PUT", target, body)).status == 200:
+            return
         assert is_unavailable(reply)
-        assert time.monotonic() < until_s, "never available again"
-        time.sleep(0.2)  # as above
+    pytest.fail("never available again")

@@ -6,6 +6,7 @@ import hashlib
 import itertools
 import os
 import random
+import signal
 import subprocess
 import sys
 import threading
@@ -17,16 +18,21 @@ from typing import Any, Self
 
 import pytest
 
-from tests import emulators, storages
+from tests import emulators, nowhere, storages
 from tests.conftest import StartServer
+from tests.reliability.patient import PATIENT, killed_at
 from tests.servers import ACCESS_KEY, ROOT, SECRET_KEY, RunningServer, boto_client
-from tests.waiting import eventually
+from tests.waiting import eventually, let_pass, wait_until
 
 BUCKET = "live"
 BACKUPS = "backups"
 MIB = 1 << 20
+PAUSE_S = 0.02  # between a client's writes, because a backup runs with a low priority
 WAIT_MAX_S = 200.0
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, "AWS_DEFAULT_REGION": "us-east-1"}
+
+# When a command is killed: just before a call of a function, or after so many seconds.
+Moment = tuple[str, int] | float
 
 
 def body(key: str, generation: int) -> bytes:
@@ -53,7 +59,7 @@ class Command:
     def start(self, name: str, place: Place, *options: str, data: Path | None = None) -> subprocess.Popen[str]:
         arguments = ["--data-dir", str(data or self.server.data_dir), *self.server.args, *options, *place.arguments]
         return subprocess.Popen(
-            [sys.executable, "-m", "bleepstore", name, *arguments], cwd=ROOT, env=self.server.environment() | place.environ,
+            [sys.executable, "-m", PATIENT, name, *arguments], cwd=ROOT, env=self.server.environment() | place.environ,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         )  # fmt: skip
 
@@ -62,6 +68,19 @@ class Command:
         out, _ = process.communicate(timeout=WAIT_MAX_S)
         assert process.returncode == status, out
         return out
+
+    def kill(self, moment: Moment, name: str, place: Place, *options: str, data: Path | None = None) -> None:
+        """Run a command and kill it. In a folder, ten minutes pass at once: others wait until they may take it for dead."""
+        if isinstance(moment, tuple):
+            doomed = Place(place.arguments, {**place.environ, **killed_at(*moment)})
+            self.run(name, doomed, *options, data=data, status=-signal.SIGKILL)
+        else:
+            process = self.start(name, place, *options, data=data)
+            let_pass(moment)
+            process.kill()
+            process.communicate()
+        for path in Path(place.arguments[-1]).glob("running/*"):
+            os.utime(path, (time.time() - 600, time.time() - 600))
 
     def fsck(self, data: Path) -> str:
         return self.run("fsck", Place(()), data=data)
@@ -116,6 +135,7 @@ class Writers:
                     return
                 s3.put_object(Bucket=BUCKET, Key=key, Body=body(key, number))
                 generations[key] = number
+                let_pass(PAUSE_S)
 
 
 def check_restored(server: RunningServer, acknowledged: Mapping[str, int]) -> None:
@@ -136,7 +156,7 @@ def check_restored(server: RunningServer, acknowledged: Mapping[str, int]) -> No
 @pytest.mark.parametrize(
     ("back_end", "place"),
     [
-        ("local", "folder"),
+        pytest.param("local", "folder", marks=pytest.mark.ci),
         ("sqlite", "moto"),
         ("aws", "bleepstore"),
         *(
@@ -152,12 +172,11 @@ def test_a_backup_under_load_restores_whole(
     """R-30. Objects are replaced all the time and their old bytes deleted with no grace. Each run copies only what is new."""
     with storages.running(back_end, tmp_path) as variables:
         environ = dict(variables) | {"BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "65536"}
-        server = start_server("--storage.garbage_grace_s", "0", environ=environ, workers=2)
+        server = start_server("--storage.garbage_grace_s", "0", environ=environ, workers=2, module=PATIENT)
         command = Command(server)
         server.client().create_bucket(Bucket=BUCKET)
         with Writers(server) as writers:
-            while min(writers.acknowledged().values()) < 1:
-                time.sleep(0.05)  # another process's work
+            wait_until(lambda: min(writers.acknowledged().values()), "a write of every key")
             for _ in range(2):
                 acknowledged = writers.acknowledged()
                 command.run("backup", place, "--keep", "1")
@@ -173,12 +192,29 @@ def test_a_backup_under_load_restores_whole(
             restored.kill9()
 
 
+SUBMIT = "bleepstore.core.backup_work.Workers.submit"
+CHOSEN = (
+    [(SUBMIT, 30), ("bleepstore.core.backup_snapshot.SnapshotWriter.write", 1), ("bleepstore.backup_folder.FolderTarget.delete", 1)],
+    [(SUBMIT, 30), (SUBMIT, 70), ("bleepstore.core.backup_restore.Reader.restore_metadata", 1)],
+)  # fmt: skip
+TIMED = ([0.82, 0.94, 1.0], [1.14, 0.94, 1.12])
+
+
 @pytest.mark.parametrize(
-    "place", ["folder", pytest.param("bleepstore", marks=nightly), pytest.param("moto", marks=nightly)], indirect=True
+    ("place", "backup_kills", "restore_kills"),
+    [
+        pytest.param("folder", *CHOSEN, marks=pytest.mark.ci, id="folder-chosen"),
+        pytest.param("folder", *TIMED, id="folder"),
+        pytest.param("bleepstore", *TIMED, marks=nightly, id="bleepstore"),
+        pytest.param("moto", *TIMED, marks=nightly, id="moto"),
+    ],
+    indirect=["place"],
 )
-def test_kill_9_at_any_point_of_backup_and_restore(start_server: StartServer, place: Place, tmp_path: Path) -> None:
+def test_kill_9_at_any_point_of_backup_and_restore(
+    start_server: StartServer, place: Place, tmp_path: Path, backup_kills: list[Moment], restore_kills: list[Moment]
+) -> None:
     """R-30. Killed backups leave the earlier ones whole and the next one less to do; a killed restore goes on."""
-    server = start_server("--storage.garbage_grace_s", "0")
+    server = start_server("--storage.garbage_grace_s", "0", module=PATIENT)
     command, s3 = Command(server), server.client()
     s3.create_bucket(Bucket=BUCKET)
     for number in range(60):
@@ -186,16 +222,15 @@ def test_kill_9_at_any_point_of_backup_and_restore(start_server: StartServer, pl
     command.run("backup", place)
     for number in range(60, 120):
         s3.put_object(Bucket=BUCKET, Key=f"k/{number:03}", Body=body(f"k/{number:03}", 1))
-    clock = random.Random(5)
-    for _ in range(3):
-        kill_after(place, command.start("backup", place, "--keep", "1"), clock.uniform(0.2, 1.2))
+    for moment in backup_kills:
+        command.kill(moment, "backup", place, "--keep", "1")
         command.run("restore", place, "--verify")
     command.run("backup", place)
     assert not list(server.data_dir.glob("backup.tmp/*"))
 
     data = tmp_path / "restored"
-    for _ in range(3):
-        kill_after(place, command.start("restore", place, data=data), clock.uniform(0.2, 1.2))
+    for moment in restore_kills:
+        command.kill(moment, "restore", place, data=data)
         if (data / "metadata.db").exists():
             break
     else:
@@ -205,20 +240,10 @@ def test_kill_9_at_any_point_of_backup_and_restore(start_server: StartServer, pl
     assert "errors 0, orphans 0, young orphans 0" in command.fsck(data)
 
 
-def kill_after(place: Place, process: subprocess.Popen[str], seconds: float) -> None:
-    """Kill it at a random moment. In a folder, ten minutes pass at once: others wait until they may take it for dead."""
-    try:
-        process.communicate(timeout=seconds)
-    except subprocess.TimeoutExpired:
-        process.kill()
-        process.communicate()
-        for path in Path(place.arguments[-1]).glob("running/*"):
-            os.utime(path, (time.time() - 600, time.time() - 600))
-
-
+@pytest.mark.ci
 def test_the_command_says_what_is_wrong(start_server: StartServer, tmp_path: Path) -> None:
     """Exit code 1 and one line that names it; earlier backups are as they were."""
-    server = start_server()
+    server = start_server(module=PATIENT)
     command, s3 = Command(server), server.client()
     folder = Place((str(tmp_path / BACKUPS),))
     s3.create_bucket(Bucket=BUCKET)
@@ -228,8 +253,8 @@ def test_the_command_says_what_is_wrong(start_server: StartServer, tmp_path: Pat
     missing = Place((str(tmp_path / "no" / "such"),))
     assert "Is its disk mounted?" in command.run("backup", missing, status=1)
     assert "does not exist" in command.run("restore", missing, data=tmp_path / "new", status=1)
-    nowhere = Place(("--endpoint-url", "http://127.0.0.1:1", "s3://bucket"), KEYS)
-    assert "s3://bucket: " in command.run("backup", nowhere, "--list", status=1)
+    away = Place(("--endpoint-url", f"http://{nowhere.ADDRESS}", "s3://bucket"), KEYS)
+    assert "s3://bucket: " in command.run("backup", away, "--list", status=1)
     no_bucket = Place(("--endpoint-url", server.endpoint, "s3://no-such-bucket"), KEYS)
     assert "NoSuchBucket" in command.run("backup", no_bucket, status=1)
     assert "where the store keeps its data" in command.run("backup", Place((str(server.data_dir),)), status=2)
@@ -243,9 +268,10 @@ def test_the_command_says_what_is_wrong(start_server: StartServer, tmp_path: Pat
     assert len(command.run("backup", folder, "--list").splitlines()) == 1
 
 
+@pytest.mark.ci
 def test_metadata_alone_over_newer_blobs_delete_none_of_them(start_server: StartServer, tmp_path: Path) -> None:
     """R-30. Seconds after the backup: nothing but the restored notes tells that the place went on without these metadata."""
-    server = start_server("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
+    server = start_server("--storage.garbage_grace_s", "0", module=PATIENT)
     command, s3 = Command(server), server.client()
     folder = Place((str(tmp_path / BACKUPS),))
     s3.create_bucket(Bucket=BUCKET)
@@ -256,7 +282,8 @@ def test_metadata_alone_over_newer_blobs_delete_none_of_them(start_server: Start
     for path in server.data_dir.glob("metadata.db*"):
         path.unlink()
     command.run("restore", folder, "--metadata-only")
-    time.sleep(1.1)  # the orphan's age, by the file system's clock
+    let_pass(1.1)  # the orphan's age, by the file system's clock
+    server.args = (*server.args, "--storage.orphan_grace_s", "1")
     server.start()
     assert eventually(lambda: "sweep.refused" in server.log(), WAIT_MAX_S)
     assert s3.get_object(Bucket=BUCKET, Key="old")["ContentLength"] == 100_000

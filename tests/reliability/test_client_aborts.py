@@ -7,8 +7,7 @@ import os
 import random
 import socket
 import struct
-import time
-from pathlib import Path
+from collections.abc import Callable
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -17,17 +16,25 @@ import pytest
 from tests.conftest import StartServer
 from tests.inventory import blob_files
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S, eventually
 
 ABORTS = 1_000
 DESCRIPTORS_SLACK = 5
-GROWTH_MAX_KIB = 20 * 1024
-SETTLE_MAX_S = 20.0
 SIZES = (1_000, 60_000, 200_000, 1_500_000)  # inline, and as files
 
 
 @pytest.mark.parametrize("kind", ["plain", "encrypted"])
 def test_a_thousand_aborted_uploads_and_downloads_leave_nothing(start_server: StartServer, kind: str) -> None:
     """R-08: connections reset at a random byte of the request or of the answer."""
+    server, abort_many = warmed_up(start_server, kind)
+    abort_many()
+    assert [entry["Key"] for entry in server.client().list_objects_v2(Bucket="aborts")["Contents"]] == ["there"]
+    # The writers are alive and have discarded for themselves: no sweep is needed for what a client leaves.
+    assert eventually(lambda: len(blob_files(server.data_dir)) == 1)
+
+
+def warmed_up(start_server: StartServer, kind: str) -> tuple[RunningServer, Callable[[], None]]:
+    """Return a server that has seen a few aborts, and a function that aborts ABORTS more and sees their files closed."""
     key = base64.b64encode(os.urandom(32)).decode()
     by_default = {"BLEEPSTORE_ENCRYPTION_KEYS": f"own:{key}", "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "true"}
     server = start_server(environ=by_default if kind == "encrypted" else {})
@@ -39,23 +46,21 @@ def test_a_thousand_aborted_uploads_and_downloads_leave_nothing(start_server: St
     for number in range(100):
         _abort(server, s3, dice, body, number)
     worker = server.worker_pids()[0]
-    before = _settled_descriptors(worker, _descriptors(worker)), _resident_kib(worker)
+    descriptors_max = _descriptors(worker) + DESCRIPTORS_SLACK
 
-    for number in range(ABORTS):
-        _abort(server, s3, dice, body, number)
+    def abort_many() -> None:
+        for number in range(ABORTS):
+            _abort(server, s3, dice, body, number)
+        s3.head_bucket(Bucket="aborts")
+        assert server.worker_pids() == [worker]
+        assert eventually(lambda: _descriptors(worker) <= descriptors_max)  # closes linger for a moment
 
-    assert [entry["Key"] for entry in s3.list_objects_v2(Bucket="aborts")["Contents"]] == ["there"]
-    assert server.worker_pids() == [worker]
-    descriptors = _settled_descriptors(worker, before[0])
-    assert descriptors <= before[0] + DESCRIPTORS_SLACK
-    assert _resident_kib(worker) - before[1] < GROWTH_MAX_KIB
-    # The writers are alive and have discarded for themselves: no sweep is needed for what a client leaves.
-    assert len(blob_files(server.data_dir)) == 1
+    return server, abort_many
 
 
 def _abort(server: RunningServer, s3: Any, dice: random.Random, body: bytes, number: int) -> None:
     """One upload or download that ends by a reset."""
-    with socket.create_connection((server.host, server.port), timeout=10) as connection:
+    with socket.create_connection((server.host, server.port), timeout=PATIENCE_S) as connection:
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         if number % 3:
             size = dice.choice(SIZES)
@@ -79,18 +84,3 @@ def _presigned(s3: Any, operation: str, key: str) -> str:
 
 def _descriptors(pid: int) -> int:
     return len(os.listdir(f"/proc/{pid}/fd"))
-
-
-def _settled_descriptors(pid: int, wanted: int) -> int:
-    """The worker's open descriptors once it has noticed the last resets: lingering closes take up to two seconds."""
-    until = time.monotonic() + SETTLE_MAX_S
-    lowest = _descriptors(pid)
-    while time.monotonic() < until and lowest > wanted:
-        time.sleep(0.05)
-        lowest = min(lowest, _descriptors(pid))
-    return lowest
-
-
-def _resident_kib(pid: int) -> int:
-    status = Path(f"/proc/{pid}/status").read_text()
-    return int(status.split("VmRSS:")[1].split()[0])

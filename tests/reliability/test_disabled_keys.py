@@ -6,7 +6,6 @@ Seen to fail: tests/mutants/test_concurrency_mutants.py.
 from __future__ import annotations
 
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from itertools import cycle
 from typing import NamedTuple
@@ -15,9 +14,11 @@ from bleepstore.core.identities import holders, users
 from bleepstore.domain.identities import User
 from tests.conftest import StartServer
 from tests.identities import BY, identities_of
+from tests.reliability.ticks import tick
 from tests.server.wire import Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, presign, sign
+from tests.waiting import attempts
 
 WORKERS = 4
 CLIENTS, CONNECTIONS = 8, 3  # connections of each client: the workers share them
@@ -26,14 +27,14 @@ BETWEEN = 100  # requests that are answered between two switches
 
 
 class Asked(NamedTuple):
-    began_s: float
-    ended_s: float
+    began: float
+    ended: float
     status: int
 
 
 class Switched(NamedTuple):
-    began_s: float
-    ended_s: float
+    began: float
+    ended: float
     is_enabled: bool
 
 
@@ -54,12 +55,12 @@ def check_switches(server: RunningServer, count: int = SWITCHES) -> None:
         with ThreadPoolExecutor(CLIENTS) as pool:
             clients = [pool.submit(_ask, server.port, keys, asked, is_over) for _ in range(CLIENTS)]
             try:
-                switches = [Switched(0.0, time.monotonic(), True)]
+                switches = [Switched(0.0, tick(), True)]
                 for number in range(count):
                     _wait_for(asked, len(asked) + BETWEEN)
-                    began_s, is_enabled = time.monotonic(), bool(number % 2)
+                    began, is_enabled = tick(), bool(number % 2)
                     users.update_key(identities, BY, key.name, is_enabled=is_enabled)
-                    switches.append(Switched(began_s, time.monotonic(), is_enabled))
+                    switches.append(Switched(began, tick(), is_enabled))
                 _wait_for(asked, len(asked) + BETWEEN)
             finally:
                 is_over.set()
@@ -77,32 +78,27 @@ def _ask(port: int, keys: Keys, asked: list[Asked], is_over: threading.Event) ->
             if is_over.is_set():
                 return
             request = same if number % 8 else sign(Draft("GET", "/switched/k"), keys).wire()
-            began_s = time.monotonic()
+            began = tick()
             wire.send(request)
             status = wire.answer("GET").status
-            asked.append(Asked(began_s, time.monotonic(), status))
+            asked.append(Asked(began, tick(), status))
     finally:
         for wire in wires:
             wire.close()
 
 
 def _wait_for(asked: list[Asked], count: int) -> None:
-    until_s = time.monotonic() + 60
-    while len(asked) < count:
-        assert time.monotonic() < until_s, "the clients have stopped"
-        time.sleep(0.001)  # the other side of a process boundary: there is no clock to pass
+    assert any(len(asked) >= count for _ in attempts(pause_s=0.001)), "the clients have stopped"
 
 
 def _compare(asked: list[Asked], switches: list[Switched]) -> None:
     """Requests that lie wholly between two switches have one right answer. Others may have either."""
     wrong, judged = [], 0
     for now, after in zip(switches, [*switches[1:], Switched(float("inf"), float("inf"), True)], strict=True):
-        between = [each for each in asked if now.ended_s < each.began_s and each.ended_s < after.began_s]
+        between = [each for each in asked if now.ended < each.began and each.ended < after.began]
         judged += len(between)
         expected = 200 if now.is_enabled else 403
-        wrong += [
-            f"{each.status} {each.began_s - now.ended_s:.6f} s after" for each in between if each.status != expected
-        ]
+        wrong += [f"{each.status} {each.began - now.ended} ticks after" for each in between if each.status != expected]
     assert not wrong, f"{len(wrong)} of {judged} answers are wrong: {wrong[:5]}"
     assert len(asked) >= (len(switches) - 1) * BETWEEN
-    assert judged > len(asked) // 2
+    assert judged >= len(switches) * (BETWEEN - CLIENTS)  # each client may have begun one before the switch

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import subprocess
 import sys
-import time
 from pathlib import Path
 from typing import Any
 
@@ -12,14 +11,20 @@ import pytest
 
 from tests.components import require
 from tests.conftest import StartServer
+from tests.reliability.caller import Caller
 from tests.reliability.durability_child import REPLY_FIRST, REQUESTS
+from tests.reliability.patient import NO_BACKGROUND, PATIENT
 from tests.reliability.strace_order import attach, command, parse, violations
 from tests.servers import ROOT, RunningServer
+
+pytestmark = pytest.mark.ci
 
 ROUNDS = 40  # of five requests
 SERVER_KINDS = ("put", "put", "commit", "commit", "put", "commit", "commit", "commit")
 SERVER_ROUNDS = 25
 LARGE = bytes(300_000)  # above any inline limit
+# A commit or sync of the background work would be taken for one of the request that is under way.
+ONLY_REQUESTS: dict[str, Any] = {"module": PATIENT, "environ": NO_BACKGROUND}
 
 
 def test_every_request_of_the_engines_is_durable_before_its_reply(tmp_path: Path) -> None:
@@ -27,11 +32,11 @@ def test_every_request_of_the_engines_is_durable_before_its_reply(tmp_path: Path
 
 
 def test_every_request_of_a_server_is_durable_before_its_reply(tmp_path: Path, start_server: StartServer) -> None:
-    assert watch_server(tmp_path, start_server(), SERVER_ROUNDS) == []
+    assert watch_server(tmp_path, start_server(**ONLY_REQUESTS), SERVER_ROUNDS) == []
 
 
 def test_a_server_that_does_not_sync_its_log_is_seen(tmp_path: Path, start_server: StartServer) -> None:
-    wrong = watch_server(tmp_path, start_server("--metadata.sqlite.synchronous", "normal"), 2)
+    wrong = watch_server(tmp_path, start_server("--metadata.sqlite.synchronous", "normal", **ONLY_REQUESTS), 2)
     assert len(wrong) == 2 * len(SERVER_KINDS)
     assert all(sentence.endswith("the WAL was not synced between the commit and the reply") for sentence in wrong), (
         wrong
@@ -64,7 +69,9 @@ def watch_server(directory: Path, server: RunningServer, rounds: int) -> list[st
     try:
         for number in range(rounds):
             one_round(client, f"k{number}")
-        time.sleep(0.5)  # a client has its answer before strace has written down that it was sent
+        # A client may have its answer before strace has recorded it, but the worker sends no other one until then.
+        with Caller(server) as caller:
+            assert caller.call("GET", "/bucket/missing").status == 404
     finally:
         watching.terminate()
         watching.wait()

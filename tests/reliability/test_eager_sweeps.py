@@ -8,20 +8,20 @@ import random
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
-import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
 from tests.reliability.aftermath import run
 from tests.servers import RunningServer
+from tests.waiting import PATIENCE_S, let_pass
 
 NO_GRACE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
-SECONDS = 12.0
+WRITES, SWEEPS = 20, 5  # that each writer and each sweep completes at least
 CLOCK = """
 import os, time
 ahead_s = int(os.environ["AHEAD_S"])
@@ -39,20 +39,18 @@ class Writer:
         self._name = name
         self._random = random.Random(name)
         self.there: dict[str, str | None] = {}  # key -> MD5, or None where nobody knows
-        self.refused = 0
-        self.writes = 0
 
-    def work(self, until_s: float) -> None:
-        while time.monotonic() < until_s:
-            key = f"{self._name}-{self._random.randrange(30)}"
-            act = self._random.choice([self._put, self._put, self._copy, self._upload, self._delete])
-            try:
-                act(key)
-                self.writes += 1
-            except ClientError as error:
-                if error.response["ResponseMetadata"]["HTTPStatusCode"] not in (404, 503):
-                    raise
-                self.refused += 1  # the sweep was faster than the commit, and nothing has changed
+    def step(self) -> bool:
+        """Try one change, and return whether it was made."""
+        key = f"{self._name}-{self._random.randrange(30)}"
+        act = self._random.choice([self._put, self._put, self._copy, self._upload, self._delete])
+        try:
+            act(key)
+        except ClientError as error:
+            if error.response["ResponseMetadata"]["HTTPStatusCode"] not in (404, 503):
+                raise
+            return False  # the sweep was faster than the commit, and nothing has changed
+        return True
 
     def _put(self, key: str) -> None:
         data = os.urandom(self._random.choice([1_000, 200_000, 3_000_000]))
@@ -80,7 +78,7 @@ class Writer:
         where = {"Bucket": "bucket", "Key": key}
         where["UploadId"] = self._client.create_multipart_upload(**where)["UploadId"]
         etag = self._client.upload_part(**where, PartNumber=1, Body=data)["ETag"]
-        time.sleep(self._random.random())
+        let_pass(self._random.random())
         self._client.complete_multipart_upload(**where, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
         self.there[key] = hashlib.md5(data).hexdigest()
 
@@ -99,29 +97,24 @@ class Writer:
                     yield f"{key}: other bytes"
 
 
-@contextmanager
-def beside(*functions: Callable[[float], None]) -> Iterator[None]:
-    """Run functions for SECONDS, each in a thread. Raises: what one of them raised."""
-    failures: list[BaseException] = []
-    until_s = time.monotonic() + SECONDS
+def together(counts: dict[Callable[[], bool], int]) -> None:
+    """Repeat each function in a thread until all have succeeded as often as `counts` says. Raises: what one raised."""
+    left, is_over = dict(counts), threading.Event()
 
-    def attempt(function: Callable[[float], None]) -> None:
+    def repeat(function: Callable[[], bool]) -> None:
         try:
-            function(until_s)
-        except BaseException as error:
-            failures.append(error)
+            while not is_over.is_set() and max(left.values()) > 0:
+                left[function] -= function()
+        finally:
+            is_over.set()
 
-    threads = [threading.Thread(target=attempt, args=(each,)) for each in functions]
-    for thread in threads:
-        thread.start()
-    yield
-    for thread in threads:
-        thread.join()
-    if failures:
-        raise failures[0]
+    with ThreadPoolExecutor(len(counts)) as pool:
+        try:
+            list(pool.map(repeat, counts))
+        finally:
+            is_over.set()
 
 
-@pytest.mark.timeout(180)
 def test_sweeps_with_any_clock_beside_writers_lose_nothing(start_server: StartServer, tmp_path: Path) -> None:
     """R-20, R-27."""
     (tmp_path / "sitecustomize.py").write_text(CLOCK)
@@ -129,21 +122,15 @@ def test_sweeps_with_any_clock_beside_writers_lose_nothing(start_server: StartSe
     server.client().create_bucket(Bucket="bucket")
     writers = [Writer(server, f"w{number}") for number in range(3)]
 
-    def sweep(ahead_s: int) -> Callable[[float], None]:
+    def sweep(ahead_s: int) -> bool:
         python_path = f"{tmp_path}:{server.environment().get('PYTHONPATH', '')}"
         environment = {**server.environment(), "AHEAD_S": str(ahead_s), "PYTHONPATH": python_path}
         command = [sys.executable, "-m", "bleepstore", "sweep", "--data-dir", str(server.data_dir), *NO_GRACE]
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=PATIENCE_S)
+        assert done.returncode == 0, done.stderr
+        return True
 
-        def repeat(until_s: float) -> None:
-            while time.monotonic() < until_s:
-                done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
-                assert done.returncode == 0, done.stderr
-
-        return repeat
-
-    with beside(*(writer.work for writer in writers), sweep(0), sweep(30 * DAY_S), sweep(-400 * DAY_S)):
-        pass
+    sweeps = {partial(sweep, ahead_s): SWEEPS for ahead_s in (0, 30 * DAY_S, -400 * DAY_S)}
+    together({**sweeps, **{writer.step: WRITES for writer in writers}})
     assert [each for writer in writers for each in writer.complaints()] == []
-    print([(writer.writes, writer.refused) for writer in writers])
-    assert sum(writer.writes for writer in writers) > 20
     run(server, "fsck")

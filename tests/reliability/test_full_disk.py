@@ -7,11 +7,12 @@ takes at once what is given back: where nothing is free at all, deletes have to 
 from __future__ import annotations
 
 import hashlib
+import itertools
 import os
 import shutil
-import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -22,11 +23,12 @@ from tests.conftest import StartServer
 from tests.disks import mount_tmpfs, unmount
 from tests.released.stores import unpack
 from tests.reliability import aftermath
+from tests.reliability.patient import NO_BACKGROUND, PATIENT
 from tests.servers import RunningServer, ServerDied
+from tests.waiting import wait_until
 
 PAGE_BYTES = 4_096
 PAGES_FREE_MAX = 10  # a small request writes no more
-RECOVERY_MAX_S = 5.0
 SMALL, LARGE, HUGE = 1_500, 9_000, 300_000
 FLAGS = (
     "--storage.reserve_bytes",
@@ -55,6 +57,7 @@ class Client:
         for number in range(300):
             self.put(f"spare{number}", SMALL if number % 2 else LARGE)
         self._spares = iter(range(300))
+        self._buckets = itertools.count()
 
     def requests(self) -> dict[str, Callable[[], None]]:
         """Those that write."""
@@ -76,7 +79,7 @@ class Client:
             ),
             "copy": self.copy,
             "tags": lambda: self.s3.put_object_tagging(Bucket="bucket", Key="spare299", Tagging=tags),
-            "bucket": lambda: self.s3.create_bucket(Bucket=f"bucket-{time.monotonic_ns()}"),
+            "bucket": lambda: self.s3.create_bucket(Bucket=f"bucket-{next(self._buckets)}"),
             "delete": self.delete,
         }
 
@@ -99,11 +102,11 @@ class Client:
         return hashlib.md5(body).hexdigest()
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 @pytest.mark.parametrize("backend", ["local", "sqlite"])
 def test_a_disk_that_gets_full_loses_nothing(disk: Path, start_server: StartServer, backend: str) -> None:
-    """R-11, shortened."""
-    fill_again_and_again(disk, start_server, backend, (0, 2))
+    """R-11, shortened. Without background work, whose commit could free the ballast while the disk is being filled."""
+    fill_again_and_again(disk, partial(start_server, module=PATIENT, environ=NO_BACKGROUND), backend, (0, 2))
 
 
 @pytest.mark.nightly
@@ -113,27 +116,39 @@ def test_a_disk_that_gets_full_at_any_write_loses_nothing(disk: Path, start_serv
     fill_again_and_again(disk, start_server, backend, range(PAGES_FREE_MAX))
 
 
-def fill_again_and_again(disk: Path, start_server: StartServer, backend: str, pages_free: Iterable[int]) -> None:
-    """That requests do fail is asserted: each kind that lets the store grow, at one of the numbers of pages."""
+def fill_again_and_again(
+    disk: Path,
+    start_server: StartServer,
+    backend: str,
+    pages_free: Iterable[int],
+    recovery: Callable[[], AbstractContextManager[object]] = nullcontext,
+) -> None:
+    """That requests do fail is asserted: each kind that lets the store grow, at one of the numbers of pages.
+
+    `recovery` is entered each time there is room again, and left when a write has succeeded.
+    """
     where = ("--storage.backend", backend)
     server = start_server(*FLAGS, *where, data_dir=disk / "data")
     client = Client(server)
-    failed: set[str] = set()
+    asked, failed = set[str](), set[str]()
     for pages in pages_free:
         server.restart()  # with a log that is short again: one that was longer has room inside
         for name, request in client.requests().items():
+            asked.add(name)
             with filled(disk, pages * PAGE_BYTES):
                 if not _is_done(request):
                     failed.add(name)
                 assert client.read("spare299") == client.held["spare299"]
                 client.delete()
                 client.delete()
-            _wait_for(lambda: client.put("after", SMALL))
-    assert failed == set(client.requests()) - {"delete"}  # for which there is the ballast
+            with recovery():
+                _wait_for(lambda: client.put("after", SMALL))
+    assert failed == asked - {"delete"}  # for which there is the ballast
     with filled(disk, 0):
         server.restart()
         client.delete()
-    _wait_for(lambda: client.put("after", LARGE))
+    with recovery():
+        _wait_for(lambda: client.put("after", LARGE))
     assert {key: client.read(key) for key in client.held} == client.held
     server.kill9()
     aftermath.run(server, "fsck", *where)
@@ -169,13 +184,10 @@ def _is_done(request: Callable[[], Any]) -> bool:
 
 
 def _wait_for(request: Callable[[], Any]) -> None:
-    """Until it works again, which takes the server seconds at most."""
-    until_s = time.monotonic() + RECOVERY_MAX_S
-    while not _is_done(request):
-        assert time.monotonic() < until_s, "the server has not recovered"
-        time.sleep(0.02)
+    wait_until(lambda: _is_done(request), "the server to recover")
 
 
+@pytest.mark.ci
 def test_a_full_disk_does_not_keep_a_new_version_from_starting(tmp_path: Path) -> None:
     """R-11: its ballast gives way to the conversion of the metadata; without one, the start is refused and says why."""
     server = unpack("schema5-local", tmp_path)

@@ -9,6 +9,8 @@ from __future__ import annotations
 import hashlib
 import random
 import threading
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -16,19 +18,34 @@ import pytest
 
 from tests.components import require_python
 from tests.conftest import StartServer
-from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer, cut_download, cut_upload, sometimes, swallow
+from tests.fault_proxy import (
+    ALWAYS,
+    Action,
+    Exchange,
+    Fault,
+    FaultProxy,
+    answer,
+    cut_download,
+    cut_upload,
+    hang,
+    passing,
+    swallow,
+)
 from tests.gateways import BUCKET, aws_environment
 from tests.reliability import aftermath
 from tests.reliability.caller import Caller, CutOff, NotSent
+from tests.reliability.patient import PATIENT
 from tests.reliability.storm import RETRY_S, Plan, Storm
 from tests.servers import RunningServer
+from tests.waiting import wait_until
 
 PLAN = Plan(uptime_s=(1.0, 2.0), cycles_min=3, writes_min=100)
 PREFIX = "gateway/"
 LARGE_BUCKET = "storm-large"
 LARGE_BYTES = 20 << 20  # parts upstream
 FAULTS = (answer(500), cut_upload(1), cut_download(1), swallow)
-FAULTY_SHARE = 0.02  # four attempts all fail in one request of six millions
+FAULTY_SHARE = 0.02
+FAULTS_MAX = 2  # for one request, of which the gateway makes four attempts
 FASTEST = ("--server.limits.body_min_bytes_per_s", str(1 << 30))  # so a writer without a part for a second is dead
 
 
@@ -67,6 +84,30 @@ class LargeWriter(threading.Thread):
             ]
 
 
+def passing_faults() -> Action:
+    """Fail some requests, but none so often that the gateway gives up."""
+    dice, failures = random.Random(2), Counter[tuple[str, str]]()
+
+    def act(exchange: Exchange) -> None:
+        request = exchange.method, exchange.target
+        fails = dice.random() < FAULTY_SHARE and failures[request] < FAULTS_MAX
+        failures[request] += fails
+        (dice.choice(FAULTS) if fails else passing)(exchange)
+
+    return act
+
+
+def kill_during_a_large_body(gateway: RunningServer, proxy: FaultProxy) -> None:
+    """Leave an unfinished upload upstream, whether or not a kill of the storm did."""
+    proxy.clear()
+    part = proxy.add(Fault(hang, "PUT", contains=("partNumber=",), times=ALWAYS))
+    with Caller(gateway) as caller, ThreadPoolExecutor(1) as pool:
+        put = pool.submit(caller.call, "PUT", f"/{LARGE_BUCKET}/last", bytes(LARGE_BYTES))
+        wait_until(lambda: part.met, "a part")
+        gateway.kill9()
+        assert isinstance(put.exception(), CutOff)
+
+
 def leftovers(client: Any) -> tuple[set[str], int]:
     """What is upstream: names of blobs, and how many uploads in parts."""
     pages = client.get_paginator("list_objects_v2").paginate(Bucket=BUCKET, Prefix=f"{PREFIX}blobs/")
@@ -74,32 +115,35 @@ def leftovers(client: Any) -> tuple[set[str], int]:
     return names, len(client.list_multipart_uploads(Bucket=BUCKET).get("Uploads", ()))
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_nothing_acknowledged_is_lost_by_a_gateway_to_aws(start_server: StartServer, tmp_path: Path) -> None:
     require_python("botocore", "boto3")
-    upstream = start_server(data_dir=tmp_path / "upstream")
+    upstream = start_server(data_dir=tmp_path / "upstream", module=PATIENT)
     client = upstream.client()
     client.create_bucket(Bucket=BUCKET)
     with FaultProxy(upstream.endpoint) as proxy:
-        proxy.add(Fault(sometimes(FAULTY_SHARE, FAULTS, random.Random(2)), times=ALWAYS))
+        proxy.add(Fault(passing_faults(), times=ALWAYS))
         environ = aws_environment(proxy.url, upstream, prefix=PREFIX) | {"BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "0"}
-        gateway = start_server(data_dir=tmp_path / "gateway", workers=2, environ=environ)
-        weather(gateway, client)
+        gateway = start_server(data_dir=tmp_path / "gateway", workers=2, environ=environ, module=PATIENT)
+        weather(gateway, proxy, client)
 
 
-def weather(gateway: RunningServer, client: Any) -> None:
+def weather(gateway: RunningServer, proxy: FaultProxy, client: Any) -> None:
     with Caller(gateway) as caller:
         assert caller.call("PUT", f"/{LARGE_BUCKET}").status == 200
     storm, large = Storm(gateway, PLAN), LargeWriter(gateway)
     large.start()
-    report = storm.run()
-    large.is_over.set()
-    large.join(60)
+    try:
+        report = storm.run()
+        wait_until(lambda: large.acknowledged, "a large object")
+    finally:
+        large.is_over.set()
+        large.join()
     wrong = list(report.tally.complaints) + large.complaints()
     wrong += aftermath.complaints_of_listing(gateway, storm.history)
     wrong += aftermath.complaints_of_versions(gateway, report.tally.versions)
     aftermath.abort_uploads(gateway)
-    gateway.kill9()
+    kill_during_a_large_body(gateway, proxy)
     before = leftovers(client)
     aftermath.sweep(gateway, *FASTEST)
     after = leftovers(client)
@@ -108,8 +152,7 @@ def weather(gateway: RunningServer, client: Any) -> None:
     print(f"{before[1]} uploads before the sweep, {len(after[0])} and {after[1]} after it\n{found}")
     assert wrong == []
     assert report.tally.writes >= PLAN.writes_min
-    assert large.acknowledged
-    assert before[1] > 0, "no kill has met a large body"
+    assert before[1] > 0
     assert after[1] == 0
     assert f"blobs {len(after[0])}," in found
     assert "errors 0, orphans 0, young orphans 0" in found

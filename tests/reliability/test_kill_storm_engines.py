@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -13,8 +12,10 @@ from tests.components import require_python
 from tests.conftest import StartServer
 from tests.databases import Database, Postgres, Redis, Rqlite
 from tests.reliability import aftermath
+from tests.reliability.patient import PATIENT
 from tests.reliability.storm import Plan, Storm
 from tests.servers import RunningServer
+from tests.waiting import let_pass
 
 PLAN = Plan(uptime_s=(0.7, 1.5), cycles_min=4, writes_min=200)
 DATABASE_PLAN = Plan(uptime_s=(1.5, 2.5), cycles_min=3, writes_min=60)
@@ -35,24 +36,22 @@ def weather(server: RunningServer, plan: Plan = PLAN, excused: str | None = None
     assert report.tally.writes >= plan.writes_min
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("engine", "module"), [("local", "json"), ("rocksdb", "rocksdict")])
 def test_engines_in_files_lose_and_tear_nothing(start_server: StartServer, engine: str, module: str) -> None:
     require_python(module)
-    server = start_server(environ={"BLEEPSTORE_METADATA_ENGINE": engine})
+    server = start_server(environ={"BLEEPSTORE_METADATA_ENGINE": engine}, module=PATIENT)
     weather(server)
     server.kill9()
     aftermath.run(server, "fsck")
 
 
 # Firestore's emulator can hold up a start for longer than tests wait, so it is left to the nightly run.
-@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["dynamodb", "cosmos", pytest.param("firestore", marks=pytest.mark.nightly)])
 def test_services_lose_and_tear_nothing_of_a_killed_server(
     start_server: StartServer, tmp_path: Path, engine: str
 ) -> None:
     with engines.running(engine, tmp_path) as variables:
-        server = start_server(environ=variables, workers=2)
+        server = start_server(environ=variables, workers=2, module=PATIENT)
         weather(server, SERVICE_PLAN, excused="SlowDown")
         server.kill9()
         aftermath.run(server, "fsck")
@@ -73,16 +72,15 @@ class WithDatabase(RunningServer):
     def kill9(self) -> None:
         assert self.database is not None
         self.database.kill9()
-        time.sleep(ALONE_S)  # requests meet a server that has lost its metadata
+        let_pass(ALONE_S)  # requests meet a server that has lost its metadata
         super().kill9()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", [Redis, Postgres, Rqlite])
+@pytest.mark.parametrize("kind", [Redis, pytest.param(Postgres, marks=pytest.mark.ci), Rqlite])
 def test_a_database_that_is_killed_loses_and_tears_nothing(tmp_path: Path, kind: type[Database]) -> None:
     (tmp_path / "database").mkdir()
     with kind.running(tmp_path / "database") as database:
-        server = WithDatabase(tmp_path / "data", environ=database.environ, workers=2, database=database)
+        server = WithDatabase(tmp_path / "data", environ=database.environ, workers=2, module=PATIENT, database=database)
         try:
             server.start()
             weather(server, DATABASE_PLAN, excused="ServiceUnavailable")

@@ -8,7 +8,6 @@ from __future__ import annotations
 import hashlib
 import os
 import socket
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
@@ -16,24 +15,25 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.reliability.test_sweep_running import WAIT_MAX_S, blobs
+from tests.reliability.test_sweep_running import blobs
 from tests.server.wire import Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, sign
-from tests.waiting import eventually
+from tests.waiting import NEVER_S, eventually, let_pass
 
 SIZE_BYTES = 12 << 20  # more than the buffers of a connection hold, so the server is still reading the file
 RECEIVE_BUFFER_BYTES = 64 << 10
 STEP_BYTES = 64 << 10
-LONG_S = 60.0
+LONG_S = 60
 
 
 @pytest.mark.parametrize(
-    ("readers", "seconds"), [(8, 0.0), pytest.param(50, LONG_S, marks=[pytest.mark.nightly, pytest.mark.timeout(900)])]
+    ("readers", "seconds"), [(8, 0), pytest.param(50, LONG_S, marks=[pytest.mark.nightly, pytest.mark.timeout(900)])]
 )
-def test_a_long_read_outlives_its_object(start_server: StartServer, readers: int, seconds: float) -> None:
+def test_a_long_read_outlives_its_object(start_server: StartServer, readers: int, seconds: int) -> None:
     """R-28: each second object is deleted, the others are overwritten, and the sweep removes the files of all."""
-    server = start_server("--storage.garbage_grace_s", "1", workers=2)
+    limits = () if seconds else ("--server.limits.body_stall_timeout_s", str(NEVER_S))  # these readers only wait
+    server = start_server("--storage.garbage_grace_s", "1", *limits, workers=2)
     client = server.client()
     with reading(server, client, readers) as reads:
         for number in range(readers):
@@ -41,7 +41,7 @@ def test_a_long_read_outlives_its_object(start_server: StartServer, readers: int
                 client.delete_object(Bucket="bucket", Key=str(number))
             else:
                 client.put_object(Bucket="bucket", Key=str(number), Body=b"another")
-        assert eventually(lambda: not blobs(server.data_dir), WAIT_MAX_S)
+        assert eventually(lambda: not blobs(server.data_dir))
         _read_on(reads, seconds)
         assert [_digest(wire) for wire in reads] == list(reads.values())
 
@@ -73,13 +73,12 @@ def reading(server: RunningServer, client: Any, count: int) -> Iterator[dict[Wir
         yield reads
 
 
-def _read_on(reads: dict[Wire, str], seconds: float) -> None:
+def _read_on(reads: dict[Wire, str], seconds: int) -> None:
     """Take a little of each answer now and then, as slow clients do."""
-    until_s = time.monotonic() + seconds
-    while time.monotonic() < until_s:
+    for _ in range(seconds):
         for wire in reads:
             wire.rest += wire.sock.recv(STEP_BYTES)
-        time.sleep(1)
+        let_pass(1)
 
 
 def _digest(wire: Wire) -> str:

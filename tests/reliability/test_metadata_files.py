@@ -8,7 +8,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 import urllib.error
 import urllib.request
 
@@ -16,10 +15,11 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.caller import Caller
+from tests.reliability.counting import kill_one
 from tests.servers import ROOT, RunningServer, ServerDied
+from tests.waiting import PATIENCE_S, eventually, wait_until
 
 KEYS = [f"k{number}" for number in range(40)]
-SEEN_MAX_S = 10.0
 HOLDS_THE_TURN = """
 import os, signal, sys
 from bleepstore.metadata.sql.turnstile import Turnstile
@@ -54,7 +54,7 @@ def test_after_an_orderly_stop_the_database_file_alone_has_everything(
     server = filled(start_server(workers=2))
     assert server.process is not None
     server.process.send_signal(signal_number)
-    assert server.process.wait(20) == 0
+    assert server.process.wait(PATIENCE_S) == 0
     database = server.data_dir / "metadata.db"
     alone = database.read_bytes()
     for path in server.data_dir.glob("metadata.db*"):
@@ -91,9 +91,10 @@ def test_nothing_acknowledged_is_lost_when_a_file_is_deleted_and_a_worker_replac
     event = until_logged(server, "metadata.unwritable")
     assert f"metadata.db{end} was deleted while the server was running" in event
     if end == "-shm":
-        first, _ = server.worker_pids()
-        os.kill(first, signal.SIGKILL)
-        until_two_workers_without(server, first)
+        before = set(server.worker_pids())
+        kill_one(server, 0)
+        (new,) = set(server.worker_pids()) - before
+        until_logged(server, "metadata.unwritable", f"pid={new} ")
         assert put(server, ["b1", "b2", "b3", "b4"]) == []
     server.terminate()
     if end:  # without the database itself there is nothing to save them in
@@ -118,10 +119,7 @@ def test_health_and_log_name_a_stopped_process_that_holds_the_turn_to_write(star
         assert holder.stdout is not None
         assert holder.stdout.readline() == b"held\n"
         expected = f"which is stopped: continue it (kill -CONT {holder.pid}) or end it"
-        until_s = time.monotonic() + SEEN_MAX_S
-        while expected not in (detail := metadata_health(server)) and time.monotonic() < until_s:
-            time.sleep(0.2)
-        assert expected in detail
+        assert eventually(lambda: expected in metadata_health(server))
         assert expected in until_logged(server, "metadata.unwritable")
         assert put(server, ["refused"]) == []
         assert_there(server, KEYS)
@@ -134,30 +132,17 @@ def test_health_and_log_name_a_stopped_process_that_holds_the_turn_to_write(star
 
 def metadata_health(server: RunningServer) -> str:
     try:
-        with urllib.request.urlopen(f"{server.endpoint}/health", timeout=10) as answer:
+        with urllib.request.urlopen(f"{server.endpoint}/health", timeout=PATIENCE_S) as answer:
             document = json.load(answer)
     except urllib.error.HTTPError as error:
         document = json.load(error)
     return str(document["components"]["metadata"]["detail"])
 
 
-def until_logged(server: RunningServer, event: str) -> str:
-    """The first line of the log with an event."""
-    until_s = time.monotonic() + SEEN_MAX_S
-    while time.monotonic() < until_s:
-        lines = [line for line in server.log().splitlines() if f" {event} " in line or f'"{event}"' in line]
-        if lines:
-            return lines[0]
-        time.sleep(0.05)
-    raise AssertionError(f"{event} was not logged:\n{server.log()[-4000:]}")
+def until_logged(server: RunningServer, event: str, text: str = "") -> str:
+    """Return the first line of the log that has an event and a text."""
 
+    def find() -> str | None:
+        return next((line for line in server.log().splitlines() if f" {event} " in line and text in line), None)
 
-def until_two_workers_without(server: RunningServer, gone: int) -> None:
-    until_s = time.monotonic() + SEEN_MAX_S
-    while time.monotonic() < until_s:
-        pids = server.worker_pids()
-        if len(pids) == 2 and gone not in pids:
-            time.sleep(1)  # it must have opened the database; nothing outside says when
-            return
-        time.sleep(0.05)
-    raise AssertionError("no worker came in its place")
+    return wait_until(find, f"{event} in the log")

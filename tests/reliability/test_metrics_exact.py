@@ -15,26 +15,29 @@ from tests.reliability.counting import (
     kill_one,
     samples,
     scrape,
+    wait_for_requests_in_flight,
 )
+from tests.reliability.patient import PATIENT
 from tests.servers import RunningServer
 from tests.waiting import eventually
 
 KILLS = 16
 REQUESTS_BETWEEN = 250  # at least, before each kill
 CLIENTS = 6
-PATIENCE_S = 120.0
 
 
 def test_a_scrape_sums_to_the_requests_answered_while_workers_are_killed(tmp_path: Path) -> None:
-    server = RunningServer(tmp_path / "data", workers=2).start()
+    server = RunningServer(tmp_path / "data", workers=2, module=PATIENT).start()
     try:
         client = server.client()
         client.create_bucket(Bucket=BUCKET)
         for number in range(20):
             client.put_object(Bucket=BUCKET, Key=f"small-{number}", Body=SMALL)
         client.put_object(Bucket=BUCKET, Key="large", Body=b"z" * LARGE_BYTES)
+        wait_for_requests_in_flight(server, 0)
         before = scrape(server)
         book = _storm(server)
+        wait_for_requests_in_flight(server, 0)
         _compare(before, scrape(server), book)
         _is_the_same_from_everybody(server)
     finally:
@@ -51,12 +54,12 @@ def _storm(server: RunningServer) -> Book:
     try:
         for number in range(KILLS):
             wanted_total = book.total() + REQUESTS_BETWEEN
-            assert eventually(lambda wanted_total=wanted_total: book.total() >= wanted_total, PATIENCE_S)
+            assert eventually(lambda wanted_total=wanted_total: book.total() >= wanted_total)
             kill_one(server, number)
     finally:
         stop.set()
         for client in clients:
-            client.join(20)
+            client.join()
     return book
 
 

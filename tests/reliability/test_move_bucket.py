@@ -4,50 +4,63 @@ from __future__ import annotations
 
 import hashlib
 import itertools
-import os
 import random
 import signal
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 import pytest
 
 from tests.conftest import StartServer
-from tests.reliability.aftermath import without_progress
+from tests.reliability.aftermath import ORPHAN_AGE_S, without_progress
+from tests.reliability.patient import PATIENT, killed_at
 from tests.s3.backends import MIB, blobs, body, flags
 from tests.servers import ROOT, RunningServer
+from tests.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
 
 OBJECTS = 80
 BUCKET = "moving"
-ROUNDS_MAX = 5
-WAIT_MAX_S = 60.0
+GRACE_S = 2
+COPY_BLOB = "bleepstore.core.move.copy_blob"
 
 
 class Case:
     """A server with two local back ends, and the command beside it."""
 
-    def __init__(self, start_server: StartServer, root: Path) -> None:
-        self.flags = [*flags(root, garbage_grace_s=2), "--storage.garbage_grace_s", "2"]
-        self.server: RunningServer = start_server(*self.flags, workers=2)
+    def __init__(self, start_server: StartServer, root: Path, grace_s: int = GRACE_S, **entry: Any) -> None:
+        """`entry` says what "cold" is, if not a folder."""
+        self._root, self._entry = root, entry
+        self.flags = self._flags(grace_s)
+        self.server: RunningServer = start_server(*self.flags, workers=2, module=PATIENT)
         self.s3 = self.server.client(max_pool_connections=20)
         self.main, self.cold = self.server.data_dir / "objects", root / "cold"
         self.s3.create_bucket(Bucket=BUCKET)
+        self.fill()
 
-    def start(self, command: str, *arguments: str) -> subprocess.Popen[str]:
+    def _flags(self, grace_s: int) -> list[str]:
+        return [*flags(self._root, garbage_grace_s=grace_s, **self._entry), "--storage.garbage_grace_s", str(grace_s)]
+
+    def start(self, command: str, *arguments: str, environ: Mapping[str, str] | None = None) -> subprocess.Popen[str]:
         return subprocess.Popen(
-            [sys.executable, "-m", "bleepstore", command, "--data-dir", str(self.server.data_dir), *self.flags, *arguments],
-            cwd=ROOT, env=self.server.environment(), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+            [sys.executable, "-m", PATIENT, command, "--data-dir", str(self.server.data_dir), *self.flags, *arguments],
+            cwd=ROOT, env={**self.server.environment(), **(environ or {})},
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
         )  # fmt: skip
 
-    def run(self, command: str, *arguments: str) -> tuple[int, str]:
-        process = self.start(command, *arguments)
-        out, errors = process.communicate(timeout=WAIT_MAX_S)
+    def run(self, command: str, *arguments: str, environ: Mapping[str, str] | None = None) -> tuple[int, str]:
+        process = self.start(command, *arguments, environ=environ)
+        out, errors = process.communicate(timeout=PATIENCE_S)
         return process.returncode, out + without_progress(errors)
+
+    def sweep(self) -> None:
+        """Delete all garbage now, and from here on."""
+        self.flags = self._flags(0)
+        code, text = self.run("sweep")
+        assert code == 0, text
 
     def fill(self) -> None:
         for number in range(OBJECTS):
@@ -71,17 +84,12 @@ class Case:
 
     def wait_until_empty(self, directory: Path) -> None:
         """The server's own sweep deletes what was given up when the grace is over."""
-        deadline_s = time.monotonic() + WAIT_MAX_S
-        while blobs(directory):
-            assert time.monotonic() < deadline_s, f"{len(blobs(directory))} blobs are left"
-            time.sleep(0.2)  # another process's clock
+        wait_until(lambda: not blobs(directory), "the sweep")
 
 
 @pytest.fixture
 def case(start_server: StartServer, tmp_path: Path) -> Case:
-    made = Case(start_server, tmp_path)
-    made.fill()
-    return made
+    return Case(start_server, tmp_path)
 
 
 def test_everything_goes_and_a_second_run_finds_it_there(case: Case) -> None:
@@ -110,8 +118,8 @@ def test_mistakes_and_a_blob_that_is_wrong_are_named(case: Case) -> None:
     assert (code, "there is no back end warm; there are main, cold" in text) == (2, True)
     code, text = case.run("move-bucket", "nowhere", "cold")
     assert (code, "does not exist" in text) == (1, True), text
-    wrong = next((case.main / "blobs").glob("*/*/*"))
-    data = wrong.read_bytes()
+    data = body(7)
+    (wrong,) = (path for path in (case.main / "blobs").glob("*/*/*") if path.read_bytes() == data)
     wrong.write_bytes(b"\xff" + data[1:])
     code, text = case.run("move-bucket", BUCKET, "cold")
     assert code == 1
@@ -145,27 +153,19 @@ def test_commands_say_what_a_broken_back_end_keeps_them_from(case: Case) -> None
 
 
 def test_killed_again_and_again_it_loses_nothing(case: Case) -> None:
-    dice, code, kills = random.Random(6), None, 0
-    while code != 0:
-        there = len(blobs(case.cold))
-        process = case.start("move-bucket", BUCKET, "cold")
-        until = there + dice.randrange(1, 30) if kills < 5 else 10_000
-        while process.poll() is None and len(blobs(case.cold)) < until:
-            time.sleep(0.002)  # another process's work
-        if process.poll() is None:
-            os.kill(process.pid, signal.SIGKILL)
-            kills += 1
-        out, errors = process.communicate()
-        code = process.returncode
-        assert code in (0, -signal.SIGKILL), out + errors
-        case.read(f"k{dice.randrange(OBJECTS):03}")
-    assert kills >= 2
+    for call in (5, 12, 9, 20, 15):  # fewer in all than there are blobs; other threads are in the middle of theirs
+        code, text = case.run("move-bucket", BUCKET, "cold", environ=killed_at(COPY_BLOB, call))
+        assert code == -signal.SIGKILL, text
+        assert case.read(f"k{call:03}") == body(call)
+    code, text = case.run("move-bucket", BUCKET, "cold")
+    assert code == 0, text
     case.check_all()
     case.wait_until_empty(case.main)
     case.check_all()
     # What was copied and not exchanged is an orphan, younger than its grace yet.
     code, text = case.run("fsck")
     assert code == 0, text
+    let_pass(ORPHAN_AGE_S)
     code, text = case.run("sweep", "--storage.orphan_grace_s", "1")
     assert code == 0, text
     assert len(blobs(case.cold)) in (
@@ -175,7 +175,8 @@ def test_killed_again_and_again_it_loses_nothing(case: Case) -> None:
     case.check_all()
 
 
-def test_readers_and_writers_notice_nothing(case: Case) -> None:
+def test_readers_and_writers_notice_nothing(start_server: StartServer, tmp_path: Path) -> None:
+    case = Case(start_server, tmp_path, NEVER_S)  # a read has to end within the grace period
     traffic = Traffic(case)
     with traffic:
         code, text = case.run("move-bucket", BUCKET, "cold")
@@ -185,7 +186,8 @@ def test_readers_and_writers_notice_nothing(case: Case) -> None:
     traffic.check()
     code, text = case.run("move-bucket", BUCKET, "cold")
     assert code == 0, text
-    case.wait_until_empty(case.main)
+    case.sweep()
+    assert blobs(case.main) == []
     traffic.check()
 
 
@@ -198,6 +200,7 @@ class Traffic:
         self._case = case
         self._s3 = case.s3
         self._written: dict[str, bytes] = {}
+        self._dice = random.Random(6)
         self._is_over = False
         self._threads = [threading.Thread(target=self._watch, args=(self._read_one,)) for _ in range(3)]
         self._threads += [threading.Thread(target=self._watch, args=(self._write_one, name)) for name in ("a", "b")]
@@ -214,14 +217,13 @@ class Traffic:
 
     def move_bucket(self, backends: Sequence[str], requests_min: int) -> None:
         """Move the bucket to each back end in turn, and repeat that until there were more than so many reads and writes."""
-        for _ in range(ROUNDS_MAX):
+        while True:
             for backend in backends:
                 code, text = self._case.run("move-bucket", BUCKET, backend)
                 assert code == 0, text
             assert self.errors == []
             if min(self.reads, self.writes) > requests_min:
                 return
-        raise AssertionError(f"only {self.reads} reads and {self.writes} writes")
 
     def check(self) -> None:
         """All that was written last is there."""
@@ -239,7 +241,7 @@ class Traffic:
             self.errors.append(repr(error))
 
     def _read_one(self, number: int) -> None:
-        key = random.choice(["parts", "k-copy", *(f"k{index:03}" for index in range(OBJECTS))])
+        key = self._dice.choice(["parts", "k-copy", *(f"k{index:03}" for index in range(OBJECTS))])
         answer = self._s3.get_object(Bucket=BUCKET, Key=key)
         data = answer["Body"].read()
         if "-" not in answer["ETag"] and hashlib.md5(data).hexdigest() != answer["ETag"].strip('"'):

@@ -2,24 +2,25 @@
 
 from __future__ import annotations
 
-import signal
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import pytest
 
 from tests.conftest import StartServer
+from tests.exchange import exchange
 from tests.reliability.aftermath import without_progress
+from tests.reliability.patient import PATIENT, paused_at, resume, wait_for_pause
 from tests.s3.naming import refusal
 from tests.servers import ROOT, RunningServer
+from tests.signing import Draft, Keys, sign
+from tests.waiting import PATIENCE_S, let_pass
 
 BUCKET = "moving"
-WAIT_MAX_S = 60.0
+COMMIT = "bleepstore.core.rename_prefix.rename_objects"
 
 
 @pytest.fixture
@@ -29,22 +30,25 @@ def server(start_server: StartServer) -> RunningServer:
     return server
 
 
-def start(server: RunningServer, *arguments: str) -> subprocess.Popen[str]:
+def start(server: RunningServer, *arguments: str, environ: Mapping[str, str] | None = None) -> subprocess.Popen[str]:
     return subprocess.Popen(
-        [sys.executable, "-m", "bleepstore", "mv", "--data-dir", str(server.data_dir), *arguments],
-        cwd=ROOT, env=server.environment(), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+        [sys.executable, "-m", PATIENT, "mv", "--data-dir", str(server.data_dir), *arguments],
+        cwd=ROOT, env={**server.environment(), **(environ or {})},
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
     )  # fmt: skip
 
 
 def run(server: RunningServer, *arguments: str) -> tuple[int, str]:
     process = start(server, *arguments)
-    out, errors = process.communicate(timeout=WAIT_MAX_S)
+    out, errors = process.communicate(timeout=PATIENCE_S)
     return process.returncode, out + without_progress(errors)
 
 
-def fill(s3: Any, prefix: str, count: int) -> None:
-    with ThreadPoolExecutor(10) as pool:
-        list(pool.map(lambda n: s3.put_object(Bucket=BUCKET, Key=f"{prefix}{n:05}", Body=b"%d" % n), range(count)))
+def fill(server: RunningServer, prefix: str, count: int) -> None:
+    signer = Keys(server.access_key, server.secret_key)
+    drafts = [Draft("PUT", f"/{BUCKET}/{prefix}{n:05}", body=b"%d" % n) for n in range(count)]
+    answers = exchange(server.port, [("PUT", sign(draft, signer).wire()) for draft in drafts])
+    assert {answer.status for answer in answers} == {200}
 
 
 def keys(s3: Any, prefix: str = "") -> Iterator[str]:
@@ -59,7 +63,7 @@ def body(s3: Any, key: str) -> bytes:
 
 def test_everything_below_a_prefix_gets_the_new_one(server: RunningServer) -> None:
     s3 = server.client()
-    fill(s3, "old/", 1_100)
+    fill(server, "old/", 1_100)
     s3.put_object(Bucket=BUCKET, Key="old/deep/er", Body=b"l" * 400_000)
     s3.put_object(Bucket=BUCKET, Key="older", Body=b"stays")
     assert body(s3, "old/00042") == b"42", "and is in the server's memory now"
@@ -74,7 +78,7 @@ def test_everything_below_a_prefix_gets_the_new_one(server: RunningServer) -> No
 
 def test_what_exists_is_replaced_only_when_told(server: RunningServer) -> None:
     s3 = server.client()
-    fill(s3, "old/", 5)
+    fill(server, "old/", 5)
     s3.put_object(Bucket=BUCKET, Key="new/00003", Body=b"mine")
     code, text = run(server, f"{BUCKET}/old/", f"{BUCKET}/new/")
     assert code == 1
@@ -109,7 +113,7 @@ def test_mistakes_change_nothing(server: RunningServer) -> None:
 def test_with_versions_the_old_ones_stay(server: RunningServer) -> None:
     s3 = server.client()
     s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
-    fill(s3, "old/", 30)
+    fill(server, "old/", 30)
     assert run(server, f"{BUCKET}/old/", f"{BUCKET}/new/")[0] == 0
     assert list(keys(s3)) == [f"new/{n:05}" for n in range(30)]
     listed = s3.list_object_versions(Bucket=BUCKET)
@@ -117,8 +121,8 @@ def test_with_versions_the_old_ones_stay(server: RunningServer) -> None:
 
 
 def test_a_killed_run_goes_on_and_no_listing_ever_misses_an_object(server: RunningServer) -> None:
-    s3, count = server.client(max_pool_connections=20), 1_200
-    fill(s3, "old/", count)
+    s3, count = server.client(), 1_200
+    fill(server, "old/", count)
     is_done, seen = threading.Event(), set()
 
     def look() -> None:
@@ -130,19 +134,18 @@ def test_a_killed_run_goes_on_and_no_listing_ever_misses_an_object(server: Runni
     looking = threading.Thread(target=look)
     looking.start()
     try:
-        counts = []
-        for wait_s in (0.0, 0.02):
-            process = start(server, f"{BUCKET}/old/", f"{BUCKET}/new/")
-            deadline_s, before = time.monotonic() + WAIT_MAX_S, len(list(keys(s3, "new/")))
-            while len(list(keys(s3, "new/"))) == before and process.poll() is None:
-                assert time.monotonic() < deadline_s
-            time.sleep(wait_s)  # another moment each time
-            process.send_signal(signal.SIGKILL)
+        # The first run is killed between two commits, and the second at some moment of the next one.
+        for call, possible in ((2, {1_000}), (1, {1_000, count})):
+            process = start(server, f"{BUCKET}/old/", f"{BUCKET}/new/", environ=paused_at(COMMIT, [call]))
+            wait_for_pause(process)
+            if count in possible:
+                resume(process)
+                let_pass(0.005)
+            process.kill()
             process.communicate()
             names = [key.partition("/")[2] for key in keys(s3)]
             assert sorted(names) == [f"{n:05}" for n in range(count)]
-            counts.append(len(list(keys(s3, "new/"))))
-        assert all(each in (1_000, count) for each in counts), "a thousand in each commit"
+            assert len(list(keys(s3, "new/"))) in possible, "a thousand in each commit"
         code, text = run(server, f"{BUCKET}/old/", f"{BUCKET}/new/")
         assert code == 0, text
     finally:

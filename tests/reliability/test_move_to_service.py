@@ -8,62 +8,51 @@ import json
 import os
 import signal
 import threading
-import time
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.conftest import StartServer
-from tests.reliability.test_move_bucket import BUCKET, OBJECTS, Case, Traffic
-from tests.s3.backends import MIB, blobs, body, flags
+from tests.reliability.counting import wait_for_requests_in_flight
+from tests.reliability.patient import paused_at, resume, wait_for_pause
+from tests.reliability.test_move_bucket import BUCKET, COPY_BLOB, GRACE_S, OBJECTS, Case, Traffic
+from tests.s3.backends import MIB, blobs, body
 from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer
+from tests.waiting import NEVER_S, PATIENCE_S
 
 UPSTREAM = "upstream-bytes"
-WAIT_MAX_S = 60.0
+HANGING = 50  # more requests than the disk pools of both workers have threads
 
 
 class ServiceCase(Case):
     """As Case, with another server as "cold"."""
 
-    def __init__(self, start_server: StartServer, root: Path) -> None:
+    def __init__(self, start_server: StartServer, root: Path, grace_s: int = GRACE_S) -> None:
         self.upstream: RunningServer = start_server("--storage.inline_max_bytes", "0", data_dir=root / "upstream")
         self.upstream.client().create_bucket(Bucket=UPSTREAM)
         entry: dict[str, Any] = {
             "backend": "aws",
-            "garbage_grace_s": 2,
             "aws": {
                 "bucket": UPSTREAM, "prefix": "here/", "region": "us-east-1", "endpoint_url": self.upstream.endpoint,
                 "use_path_style": True, "access_key_id": ACCESS_KEY, "secret_access_key": SECRET_KEY,
             },
         }  # fmt: skip
-        self.flags = [*flags(root, **entry), "--storage.garbage_grace_s", "2"]
-        self.server = start_server(*self.flags, workers=2)
-        self.s3 = self.server.client(max_pool_connections=20)
-        self.main = self.server.data_dir / "objects"
-        self.s3.create_bucket(Bucket=BUCKET)
+        super().__init__(start_server, root, grace_s, **entry)
 
     def there(self) -> int:
         """How many blobs the service has."""
         pages = self.upstream.client().get_paginator("list_objects_v2").paginate(Bucket=UPSTREAM, Prefix="here/blobs/")
         return sum(page["KeyCount"] for page in pages)
 
-    def wait_for(self, count: int) -> None:
-        """Until there are some, or none any more."""
-        deadline_s = time.monotonic() + WAIT_MAX_S
-        while self.there() < count if count else self.there():
-            assert time.monotonic() < deadline_s
-            time.sleep(0.01)  # another process's work
-
 
 @pytest.fixture
 def case(start_server: StartServer, tmp_path: Path) -> ServiceCase:
-    made = ServiceCase(start_server, tmp_path)
-    made.fill()
-    return made
+    return ServiceCase(start_server, tmp_path)
 
 
-def test_there_and_back_under_readers_and_writers(case: ServiceCase) -> None:
+def test_there_and_back_under_readers_and_writers(start_server: StartServer, tmp_path: Path) -> None:
+    case = ServiceCase(start_server, tmp_path, NEVER_S)  # a read has to end within the grace period
     traffic = Traffic(case)
     with traffic:
         traffic.move_bucket(("cold", "main"), requests_min=20)
@@ -71,18 +60,20 @@ def test_there_and_back_under_readers_and_writers(case: ServiceCase) -> None:
     traffic.check()
     code, text = case.run("move-bucket", BUCKET, "main")
     assert code == 0, text
-    case.wait_for(0)
+    case.sweep()
+    assert case.there() == 0
     traffic.check()
     assert case.run("fsck")[0] == 0
 
 
 def test_a_service_that_goes_away_stops_the_move_and_nothing_else(case: ServiceCase) -> None:
-    process = case.start("move-bucket", BUCKET, "cold")
-    case.wait_for(1)
+    process = case.start("move-bucket", BUCKET, "cold", environ=paused_at(COPY_BLOB, [20]))
+    wait_for_pause(process)
     case.upstream.kill9()
-    out, errors = process.communicate(timeout=WAIT_MAX_S)
-    assert process.returncode in (0, 1), out + errors  # 0: it was faster
-    assert process.returncode == 0 or "run it again to go on" in errors
+    resume(process)
+    out, errors = process.communicate(timeout=PATIENCE_S)
+    assert process.returncode == 1, out + errors
+    assert "run it again to go on" in errors
     case.upstream.start()
     code, text = case.run("move-bucket", BUCKET, "cold")
     assert code == 0, text
@@ -93,23 +84,30 @@ def test_a_service_that_goes_away_stops_the_move_and_nothing_else(case: ServiceC
 
 
 def test_a_service_that_hangs_holds_up_its_own_clients_only(case: ServiceCase) -> None:
+    let_the_service_hang(case)
+    for _ in range(20):
+        use_the_main_back_end(case)
+    wait_for_requests_in_flight(case.server, HANGING)
+
+
+def let_the_service_hang(case: ServiceCase) -> None:
+    """Return when HANGING requests wait for it. They wait until the server is killed."""
     assert case.run("move-bucket", BUCKET, "cold")[0] == 0
     case.s3.create_bucket(Bucket="plain")
     case.s3.put_object(Bucket="plain", Key="k", Body=body(1))
     for pid in (case.upstream.pid, *case.upstream.worker_pids()):
         os.kill(pid, signal.SIGSTOP)
-    patient = case.server.client(max_pool_connections=50, read_timeout=60)
-    # More than the disk pools of both workers have threads. Nobody waits for their ends: the server is killed with them.
-    for number in range(50):
+    patient = case.server.client(max_pool_connections=HANGING, read_timeout=NEVER_S)
+    for number in range(HANGING):
         options = {"Bucket": BUCKET, "Key": f"k{number:03}"}
         threading.Thread(target=_try, args=(patient, options), daemon=True).start()
-    began_s = time.monotonic()
-    while time.monotonic() - began_s < 2:
-        asked_s = time.monotonic()
-        case.s3.put_object(Bucket="plain", Key="k", Body=body(2))
-        assert case.s3.get_object(Bucket="plain", Key="k")["Body"].read() == body(2)
-        case.s3.list_objects_v2(Bucket="plain")
-        assert time.monotonic() - asked_s < 1
+    wait_for_requests_in_flight(case.server, HANGING)
+
+
+def use_the_main_back_end(case: ServiceCase) -> None:
+    case.s3.put_object(Bucket="plain", Key="k", Body=body(2))
+    assert case.s3.get_object(Bucket="plain", Key="k")["Body"].read() == body(2)
+    case.s3.list_objects_v2(Bucket="plain")
 
 
 def _try(s3: Any, options: dict[str, str]) -> None:

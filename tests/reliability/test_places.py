@@ -11,7 +11,6 @@ import re
 import shutil
 import subprocess
 import sys
-import time
 import urllib.error
 import urllib.request
 from pathlib import Path
@@ -21,8 +20,9 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
+from tests.reliability.patient import PATIENT
 from tests.servers import ROOT, RunningServer, ServerDied
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually, let_pass
 
 BUCKET = "bucket"
 LARGE = b"large" * 40_000  # more than fits a row
@@ -45,7 +45,7 @@ def read(server: RunningServer, key: str) -> bytes:
 def command(server: RunningServer, *arguments: str) -> tuple[int, str]:
     done = subprocess.run(
         [sys.executable, "-m", "bleepstore", *arguments, "--data-dir", str(server.data_dir), *server.args],
-        cwd=ROOT, env=server.environment(), capture_output=True, text=True, timeout=60,
+        cwd=ROOT, env=server.environment(), capture_output=True, text=True, timeout=PATIENCE_S,
     )  # fmt: skip
     return done.returncode, done.stdout + done.stderr
 
@@ -53,13 +53,13 @@ def command(server: RunningServer, *arguments: str) -> tuple[int, str]:
 def refusal(start_server: StartServer, *args: str, **fields: Any) -> str:
     """What a server says that does not start."""
     with pytest.raises(ServerDied) as died:
-        start_server(*args, **fields)
+        start_server(*args, module=PATIENT, **fields)
     return str(died.value)
 
 
 def get(server: RunningServer, path: str) -> tuple[int, Any]:
     try:
-        with urllib.request.urlopen(server.endpoint + path, timeout=10) as answer:
+        with urllib.request.urlopen(server.endpoint + path, timeout=PATIENCE_S) as answer:
             return answer.status, json.load(answer)
     except urllib.error.HTTPError as error:
         return error.code, json.load(error)
@@ -107,7 +107,7 @@ def test_a_lost_database_is_no_loss_of_bytes(start_server: StartServer, place: l
     token = re.findall(r"--storage\.adopt (\w+)", said)[0]
     second = start_server(*place, *AT_ONCE, environ={"BLEEPSTORE_STORAGE_ADOPT": token})
     put(second, "new")
-    time.sleep(1.5)  # longer than any grace here
+    let_pass(1.5)  # longer than any grace here
     status, said = command(second, "sweep")
     assert (status, "fsck --adopt" in said) == (1, True)
     status, said = command(second, "fsck", "--adopt")
@@ -133,7 +133,7 @@ def test_metadata_from_a_backup_delete_no_newer_blob(start_server: StartServer) 
     for file, content in backup.items():
         file.write_bytes(content)
     server.start()
-    time.sleep(1.5)
+    let_pass(1.5)
     assert "older than the blobs" in command(server, "sweep")[1]
     said = command(server, "fsck")[1]
     assert "warning place back end main" in said

@@ -7,19 +7,22 @@ import os
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
-
-import pytest
 
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.conftest import StartServer
+from tests.reliability.patient import PATIENT, paused_at, resume, wait_for_pause
+from tests.reliability.test_move_bucket import COPY_BLOB
+from tests.waiting import PATIENCE_S, let_pass
 
-TURN_S = 2.0  # longer than a busy machine takes to send a signal
+TURN_S = 1.0  # for which the turn goes on after the signal: a process that stopped at once would still have it
+STOPS, OBJECTS_BETWEEN = 12, 30
 
-# Takes the turn to write again and again, and keeps it for a while.
+Around = Callable[[], AbstractContextManager[object]]
+
+# Takes the turn to write, gives it up after a line of input, and goes on after another.
 COMMAND = f"""
 import sys, time
 from bleepstore.cli.stop import stopping_aside
@@ -29,44 +32,50 @@ store = SqliteStore(sys.argv[1], reserve_bytes=0)
 store.open()
 with stopping_aside(store):
     turnstile = store._turnstile
-    for number in range(100):
-        turnstile.enter()
-        print("in its turn", flush=True)
-        time.sleep({TURN_S})
-        turnstile.leave()
-        time.sleep(0.01)
+    turnstile.enter()
+    print("in its turn", flush=True)
+    sys.stdin.readline()
+    time.sleep({TURN_S})
+    turnstile.leave()
+    sys.stdin.readline()
+    turnstile.enter()
+    print("in its turn", flush=True)
 """
 
 
 @contextmanager
-def running(program: str, path: Path) -> Iterator[subprocess.Popen[bytes]]:
+def running(*arguments: str, environ: dict[str, str] | None = None) -> Iterator[subprocess.Popen[str]]:
     # A group of its own: where nobody could wake a group up again, as in a service, the kernel does not stop it.
-    process = subprocess.Popen([sys.executable, "-c", program, str(path)], stdout=subprocess.PIPE, process_group=0)
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.wait()
-        assert process.stdout is not None
-        process.stdout.close()
+    with subprocess.Popen(
+        [sys.executable, *arguments], env=environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, process_group=0
+    ) as process:  # fmt: skip
+        try:
+            yield process
+        finally:
+            process.kill()
 
 
-def is_free_when_stopped(program: str, path: Path) -> bool:
+def is_free_when_stopped(program: str, path: Path, stopping: Around = nullcontext) -> bool:
     """Whether others may write after a process was told to stop in the middle of its turn."""
     store = SqliteStore(str(path), reserve_bytes=0)
     store.migrate()
-    with running(program, path) as process:
+    with running("-c", program, str(path)) as process:
         assert process.stdout is not None
-        assert process.stdout.readline() == b"in its turn\n"
-        began_s = time.monotonic()
-        process.send_signal(signal.SIGTSTP)
-        _, status = os.waitpid(process.pid, os.WUNTRACED)
-        assert os.WIFSTOPPED(status)
-        assert time.monotonic() - began_s < TURN_S + 5
+        assert process.stdout.readline() == "in its turn\n"
+        with stopping():
+            process.send_signal(signal.SIGTSTP)
+            resume(process)
+            _wait_until_stopped(process)
         free = [_is_free(f"{path}.{name}") for name in ("next", "turn")]
         process.send_signal(signal.SIGCONT)
-        assert process.stdout.readline() == b"in its turn\n"  # it goes on
+        resume(process)
+        assert process.stdout.readline() == "in its turn\n"  # it goes on
         return all(free)
+
+
+def _wait_until_stopped(process: subprocess.Popen[str]) -> None:
+    _, status = os.waitpid(process.pid, os.WUNTRACED)
+    assert os.WIFSTOPPED(status)
 
 
 def _is_free(path: str) -> bool:
@@ -87,52 +96,32 @@ def test_without_the_deferral_it_would_block_everybody(tmp_path: Path) -> None:
     assert not is_free_when_stopped(program, tmp_path / "metadata.db")
 
 
-@pytest.mark.parametrize("times", [12])
-def test_a_move_that_is_stopped_at_any_moment_keeps_no_write_waiting(
-    times: int, start_server: StartServer, tmp_path: Path
-) -> None:
+def test_a_move_that_is_stopped_at_any_moment_keeps_no_write_waiting(start_server: StartServer, tmp_path: Path) -> None:
+    write_beside_a_stopped_move(start_server, tmp_path)
+
+
+def write_beside_a_stopped_move(start_server: StartServer, tmp_path: Path, writing: Around = nullcontext) -> None:
+    """Stop a move STOPS times, and write each time. Its pauses keep it from ending before the last stop."""
     cold = tmp_path / "cold"
     config = tmp_path / "b.yaml"
     config.write_text(f"storage: {{backends: {{cold: {{backend: local, local: {{root_dir: {cold}}}}}}}}}\n")
-    server = start_server("--config", str(config))
+    server = start_server("--config", str(config), module=PATIENT)
     client = server.client()
     client.create_bucket(Bucket="bucket")
-    for number in range(600):
+    pauses = range(1, (STOPS + 1) * OBJECTS_BETWEEN, OBJECTS_BETWEEN)
+    for number in range(pauses[-1]):
         client.put_object(Bucket="bucket", Key=f"k{number:03}", Body=os.urandom(70_000))
-    command = [
-        sys.executable,
-        "-m",
-        "bleepstore",
-        "move-bucket",
-        "--data-dir",
-        str(server.data_dir),
-        "--config",
-        str(config),
-    ]
-    process = subprocess.Popen(
-        [*command, "bucket", "cold"], env=server.environment(), stdout=subprocess.PIPE, process_group=0
-    )
-    stops = 0
-    try:
-        while not any(cold.rglob("blobs/*/*/*")) and process.poll() is None:
-            time.sleep(0.01)
-        for number in range(times):
-            time.sleep(0.007 * number)
+    arguments = ["move-bucket", "--data-dir", str(server.data_dir), "--config", str(config), "bucket", "cold"]
+    with running("-m", PATIENT, *arguments, environ=server.environment() | paused_at(COPY_BLOB, pauses)) as process:
+        for number in range(STOPS):
+            wait_for_pause(process)
+            resume(process)
+            let_pass(0.003 * number)  # another moment each time
             process.send_signal(signal.SIGTSTP)
-            _, status = os.waitpid(process.pid, os.WUNTRACED)
-            if not os.WIFSTOPPED(status):
-                process.returncode = os.waitstatus_to_exitcode(status)
-                break
-            stops += 1
-            began_s = time.monotonic()
-            client.put_object(Bucket="bucket", Key="beside", Body=b"written")
-            assert time.monotonic() - began_s < 2
+            _wait_until_stopped(process)
+            with writing():
+                client.put_object(Bucket="bucket", Key="beside", Body=b"written")
             process.send_signal(signal.SIGCONT)
-        assert process.wait(60) == 0
-    finally:
-        if process.returncode is None:
-            process.kill()
-            process.wait()
-        assert process.stdout is not None
-        process.stdout.close()
-    assert stops >= 3
+        wait_for_pause(process)
+        resume(process)
+        assert process.wait(PATIENCE_S) == 0

@@ -7,10 +7,9 @@ import os
 from pathlib import Path
 
 from tests.conftest import StartServer
-from tests.waiting import eventually
+from tests.waiting import PATIENCE_S, eventually
 
 LARGE = os.urandom(300_000)  # above any inline limit
-WAIT_MAX_S = 30.0
 
 
 def test_overwritten_deleted_and_aborted_bytes_leave_the_disk_and_the_rest_stays(start_server: StartServer) -> None:
@@ -26,7 +25,7 @@ def test_overwritten_deleted_and_aborted_bytes_leave_the_disk_and_the_rest_stays
     for number in (1, 2, 3):
         client.upload_part(**where, PartNumber=number, Body=LARGE)
     client.abort_multipart_upload(**where)
-    assert eventually(lambda: len(blobs(server.data_dir)) == 2, WAIT_MAX_S)
+    assert eventually(lambda: len(blobs(server.data_dir)) == 2)
     assert client.get_object(Bucket="bucket", Key="kept")["Body"].read() == LARGE
     assert client.get_object(Bucket="bucket", Key="overwritten")["Body"].read() == LARGE[::-1]
 
@@ -37,18 +36,16 @@ def test_what_writers_had_written_when_they_were_killed_is_gone_after_the_next_s
     client.create_bucket(Bucket="bucket")
     client.put_object(Bucket="bucket", Key="kept", Body=LARGE)
     url = client.generate_presigned_url("put_object", Params={"Bucket": "bucket", "Key": "lost"})
-    connection = http.client.HTTPConnection(server.host, server.port, timeout=WAIT_MAX_S)
+    connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     connection.putrequest("PUT", url.removeprefix(server.endpoint))
     connection.putheader("Content-Length", str(64 << 20))
     connection.endheaders(bytes(32 << 20))
-    assert eventually(
-        lambda: any(path.stat().st_size > 1 << 20 for path in temporary_files(server.data_dir)), WAIT_MAX_S
-    )
+    assert eventually(lambda: any(path.stat().st_size > 1 << 20 for path in temporary_files(server.data_dir)))
     server.kill9()
     connection.close()
     assert temporary_files(server.data_dir)
     server.start()
-    assert eventually(lambda: not temporary_files(server.data_dir), WAIT_MAX_S)
+    assert eventually(lambda: not temporary_files(server.data_dir))
     assert [each["Key"] for each in server.client().list_objects_v2(Bucket="bucket")["Contents"]] == ["kept"]
     assert len(blobs(server.data_dir)) == 1
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import hashlib
 import random
 import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from tests.reliability.caller import Caller, CutOff, NotSent
 from tests.reliability.history import ABSENT, History, State
+from tests.reliability.ticks import tick
 from tests.s3.raw import Reply
 
 BUCKET = "storm"
@@ -46,7 +46,8 @@ class Tally:
 
     @property
     def writes(self) -> int:
-        return sum(self.acknowledged.values())
+        with self.lock:
+            return self.acknowledged.total()
 
     def complain(self, sentence: str | None) -> None:
         if sentence is not None:
@@ -150,9 +151,9 @@ class Writer:
 
     def look(self) -> None:
         """A reader among the writers sees nothing that was superseded before it began."""
-        key, began_s = self._key(), time.monotonic()
+        key, began = self._key(), tick()
         seen = read(self._caller, key)
-        complaint = self._history.complaint(key, seen, began_s, time.monotonic())
+        complaint = self._history.complaint(key, seen, began, tick())
         self._tally.complain(complaint and f"seen while writing: {complaint}")
         with self._tally.lock:
             self._tally.reads += 1
@@ -162,17 +163,17 @@ class Writer:
     def _write(
         self, kind: str, key: str, state: State, send: Callable[[], Reply], is_right: Callable[[Reply], bool]
     ) -> None:
-        attempt = self._history.begin(key, state, time.monotonic())
+        attempt = self._history.begin(key, state, tick())
         try:
             reply = send()
         except NotSent:
             self._history.refuse(key, attempt)
             raise
         except CutOff:
-            self._history.cut_off(attempt, time.monotonic())
+            self._history.cut_off(attempt, tick())
             raise
         if reply.status in GOOD and is_right(reply):
-            self._history.acknowledge(attempt, time.monotonic())
+            self._history.acknowledge(attempt, tick())
             with self._tally.lock:
                 self._tally.acknowledged[kind] += 1
         elif kind == "copy" and reply.code in COPY_REFUSED:
@@ -180,7 +181,7 @@ class Writer:
             with self._tally.lock:
                 self._tally.refused[reply.code] += 1
         else:
-            self._history.cut_off(attempt, time.monotonic())
+            self._history.cut_off(attempt, tick())
             raise Unexpected(f"{key}: {reply}")
 
     def _key(self) -> str:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import hashlib
+import itertools
 import threading
-import time
 from collections import defaultdict
 from collections.abc import Callable, Set as AbstractSet
 from dataclasses import dataclass, field
@@ -12,10 +12,12 @@ from random import Random
 from typing import Any, NamedTuple
 
 from tests.servers import RunningServer
+from tests.waiting import let_pass
 
 PLAIN, VERSIONED = "plain", "versioned"
 KEYS = 8
 CLIENTS = 2
+FURTHER_MAX = 1_000  # changes by one client while it waits for a condition
 SIZES_BYTES = (100, 1_500, 5_000, 9_000, 40_000)  # on both sides of INLINE_MAX_BYTES
 INLINE_MAX_BYTES = 2_000
 
@@ -64,13 +66,21 @@ def make_buckets(server: RunningServer) -> None:
     client.put_bucket_versioning(Bucket=VERSIONED, VersioningConfiguration={"Status": "Enabled"})
 
 
-def load(server: RunningServer, ledger: Ledger, *, seconds: float, pause_s: float, seed: int) -> None:
-    """Write for some time, by several clients at once. Raises: what any of them raises."""
+def load(
+    server: RunningServer,
+    ledger: Ledger,
+    *,
+    count: int,
+    pause_s: float,
+    seed: int,
+    until: Callable[[], bool] = lambda: True,
+) -> None:
+    """Let several clients make `count` changes each, and more until a condition holds. Raises: what any of them raises."""
     failures: list[BaseException] = []
 
     def run(number: int) -> None:
         try:
-            _Client(server.client(), ledger, number, Random(f"{seed}-{number}")).run(seconds, pause_s)
+            _Client(server.client(), ledger, number, Random(f"{seed}-{number}")).run(count, pause_s, until)
         except BaseException as error:
             failures.append(error)
 
@@ -87,15 +97,16 @@ class _Client:
     def __init__(self, client: Any, ledger: Ledger, number: int, random: Random) -> None:
         self._client, self._ledger, self._number, self._random = client, ledger, number, random
 
-    def run(self, seconds: float, pause_s: float) -> None:
+    def run(self, count: int, pause_s: float, until: Callable[[], bool]) -> None:
         actions: tuple[Callable[[], None], ...] = (
             self._put, self._put, self._put, self._put_version, self._delete, self._copy, self._upload, self._delete_many,
         )  # fmt: skip
-        until_s, count = time.monotonic() + seconds, 0
-        while time.monotonic() < until_s:
-            actions[count % len(actions)]()
-            count += 1
-            time.sleep(pause_s)  # so that the sweep has its turns while there is something to do
+        for number, action in enumerate(itertools.cycle(actions)):
+            if number >= count and until():
+                return
+            assert number < count + FURTHER_MAX, "the load's condition never held"
+            action()
+            let_pass(pause_s)
 
     def _put(self) -> None:
         target, body = self._target(), self._body()

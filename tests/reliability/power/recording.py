@@ -19,6 +19,7 @@ from tests.components import require
 from tests.process_tree import tree
 from tests.reliability.strace_order import Call, parse
 from tests.servers import RunningServer
+from tests.waiting import wait_until
 
 FILES = "openat,mkdir,rename,unlink,rmdir,link,symlink,renameat,renameat2,linkat,unlinkat,mkdirat,symlinkat,truncate"
 DATA = "write,pwrite64,writev,pwritev,pwritev2,ftruncate,fallocate,fsync,fdatasync,sync_file_range"
@@ -49,8 +50,12 @@ class RecordedServer(RunningServer):
         return super().start(wait=wait)
 
     def kill9(self) -> None:
-        """The server first, so that strace can write down what it has seen."""
+        """The server first, so that strace can write down what it has seen.
+
+        It is stopped before that: a call that a kill interrupts may take effect without being recorded.
+        """
         if self.process is not None and self.process.poll() is None:
+            wait_until(self._stop, "the server to stop")
             for pid in reversed(tree(self.process.pid)[1:]):
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
@@ -72,8 +77,27 @@ class RecordedServer(RunningServer):
                 found += steps_of(calls, str(self.data_dir), number)
         return found
 
+    def _stop(self) -> bool:
+        """Send SIGSTOP to the server. Return whether all its threads have stopped and strace has nothing left to do."""
+        pids = tree(self.pid)[1:]
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGSTOP)
+        # A thread that waits for strace looks like a stopped one, but then strace is not asleep.
+        states = [_states(pids), _states([self.pid]), _states(pids)]
+        return states[0] | states[2] <= set("tTZ") and states[1] <= set("SZ")
+
     def _trace_path(self, number: int) -> Path:
         return self.data_dir.parent / f"{self.data_dir.name}.trace{number}"
+
+
+def _states(pids: Iterable[int]) -> set[str]:
+    """Return the kernel's letters for the states of all threads of these processes."""
+    found = set()
+    for pid in pids:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has ended
+            found |= {path.read_text().rpartition(") ")[2][0] for path in Path(f"/proc/{pid}/task").glob("*/stat")}
+    return found
 
 
 def steps_of(calls: Iterable[Call], directory: str, start: int) -> Iterator[Step]:

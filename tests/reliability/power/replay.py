@@ -42,17 +42,18 @@ class Replay:
     _seen: set[bytes] = field(default_factory=set)
 
     def run(self, states_wanted: int, seed: int) -> Findings:
-        """Look at about so many states that differ, at moments that chance chooses, and whenever a blob was deleted."""
+        """Look at so many states that differ, spread evenly over the recording, and at one whenever a blob was deleted."""
         random, disk = Random(seed), self.disk
-        moments = sum(step.kind != "begin_sync" for step in self.steps)
-        chance = states_wanted / len(CUTS) / moments
+        spread = 0  # states that count towards `states_wanted`
         for number, step in enumerate(self.steps):
             if step.kind == "reply":
                 self._answered.add(step.path)
             else:
                 getattr(disk, step.kind)(step.path, step.argument)
-            if step.kind != "begin_sync" and random.random() < chance:
+            if step.kind != "begin_sync" and spread + len(CUTS) / 2 <= states_wanted * number / len(self.steps):
+                before = self.findings.states
                 self._cut(disk, CUTS, f"step {number}", random)
+                spread += self.findings.states - before
             elif step.kind == "remove" and "/blobs/" in step.path:
                 self._cut(disk, [Cut.ONLY_DELETIONS], f"step {number}", random)
         return self.findings

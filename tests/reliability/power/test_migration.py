@@ -17,7 +17,7 @@ from tests.reliability.power.replay import Findings, Replay
 OBJECTS_MAX = 60  # that are read in each state; fsck looks for the bytes of all
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_a_migration_may_be_interrupted(folder: Path) -> None:
     """R-31, shortened."""
     findings = interrupt("schema5-local", 40, folder)

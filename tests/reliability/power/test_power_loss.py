@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.reliability.patient import PATIENT
 from tests.reliability.power.disk import Disk
 from tests.reliability.power.load import INLINE_MAX_BYTES, Ledger, load, make_buckets
 from tests.reliability.power.recording import RecordedServer
 from tests.reliability.power.replay import Findings, Replay
 
-SWEEP_EVERY_S = 5  # as the server has it
 STATES_MIN = 2_000
 SEED = 1
 
@@ -25,8 +25,9 @@ SEED = 1
 @dataclass(frozen=True)
 class Plan:
     states: int
-    seconds: float  # of the first start; the sweep deletes what it leaves at the second one, or after SWEEP_EVERY_S
-    module: str = "bleepstore"
+    changes: int  # by each client, in the first burst
+    meets_the_sweep: bool = False  # the first start lasts until the sweep has deleted blobs; the second always does
+    module: str = PATIENT
     backend: str = "local"
     synchronous: str = "full"
 
@@ -52,10 +53,13 @@ def power_cuts(plan: Plan, folder: Path) -> Findings:
         server.start()
         make_buckets(server)
         # First much, so that there are checkpoints; then little, so that the sweep deletes what no checkpoint has seen.
-        load(server, ledger, seconds=plan.seconds / 2, pause_s=0.01, seed=1)
-        load(server, ledger, seconds=plan.seconds / 2, pause_s=0.08, seed=2)
-        server.restart()
-        load(server, ledger, seconds=1, pause_s=0.01, seed=3)
+        load(server, ledger, count=plan.changes, pause_s=0.01, seed=1)
+        swept = sweeps(server) if plan.meets_the_sweep else -1
+        load(server, ledger, count=plan.changes // 4, pause_s=0.08, seed=2, until=lambda: sweeps(server) > swept)
+        server.kill9()
+        swept = sweeps(server)
+        load(server.start(), ledger, count=32, pause_s=0.01, seed=3)
+        load(server, ledger, count=0, pause_s=0.08, seed=4, until=lambda: sweeps(server) > swept)
     finally:
         server.kill9()
     findings = Replay(disk, server.steps(), ledger, data_dir, settings).run(plan.states, SEED)
@@ -63,11 +67,16 @@ def power_cuts(plan: Plan, folder: Path) -> Findings:
     return findings
 
 
-@pytest.mark.slow
+def sweeps(server: RecordedServer) -> int:
+    """Return how often the sweep has deleted garbage so far."""
+    return server.log().count("blobs_deleted")
+
+
+@pytest.mark.ci
 @pytest.mark.parametrize("backend", ["local", "sqlite"])
 def test_no_power_cut_takes_what_was_acknowledged(backend: str, folder: Path) -> None:
     """R-06, shortened."""
-    findings = power_cuts(Plan(80, 2, backend=backend), folder)
+    findings = power_cuts(Plan(60, 32, backend=backend), folder)
     assert findings.wrong == []
     assert findings.lost == []
     assert findings.states >= 40
@@ -78,22 +87,23 @@ def test_no_power_cut_takes_what_was_acknowledged(backend: str, folder: Path) ->
 @pytest.mark.parametrize("backend", ["local", "sqlite"])
 def test_no_power_cut_of_thousands_takes_what_was_acknowledged(backend: str, folder: Path) -> None:
     """R-06"""
-    findings = power_cuts(Plan(2 * STATES_MIN, SWEEP_EVERY_S + 4, backend=backend), folder)
+    findings = power_cuts(Plan(2 * STATES_MIN, 200, meets_the_sweep=True, backend=backend), folder)
     assert findings.wrong == []
     assert findings.lost == []
     assert findings.states >= STATES_MIN
 
 
-@pytest.mark.slow
+@pytest.mark.ci
 def test_synchronous_normal_gives_up_the_last_answers_and_nothing_else(folder: Path) -> None:
     """R-07: what is there was once written, whole; the database is sound, and no object has lost its bytes."""
-    findings = power_cuts(Plan(40, SWEEP_EVERY_S + 1, synchronous="normal"), folder)
+    findings = power_cuts(Plan(30, 100, meets_the_sweep=True, synchronous="normal"), folder)
     assert findings.lost
     assert findings.wrong == []
 
 
+@pytest.mark.ci
 def test_a_server_that_forgets_to_sync_directories_is_seen(folder: Path) -> None:
     """R-06: the harness finds rows whose files are gone."""
-    plan = Plan(30, 1, module="tests.mutants.serve_without_directory_sync")
+    plan = Plan(20, 16, module="tests.mutants.serve_without_directory_sync")
     findings = power_cuts(plan, folder)
     assert [sentence for sentence in findings.wrong if "is missing" in sentence]

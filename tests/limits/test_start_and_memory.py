@@ -9,12 +9,16 @@ import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
+import pytest
+
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Content, NewBucket, NewVersion
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.conftest import StartServer
-from tests.footprint import MIB, own_bytes
+from tests.footprint import MIB, own_bytes, resident_bytes
+from tests.limits.conftest import Figure
 from tests.reliability.caller import Caller
+from tests.reliability.test_client_aborts import warmed_up
 from tests.servers import RunningServer
 
 START_MAX_S = 1.0
@@ -32,20 +36,22 @@ LIBRARIES = "import apsw, flask, gevent, gunicorn, lxml.etree, prometheus_client
 LIBRARIES_MAX_S = 0.25
 
 
-def test_a_server_with_nothing_in_it_answers_within_a_second(start_server: StartServer) -> None:
-    assert quickest_start(start_server(workers=2)) < START_MAX_S
+def test_a_server_with_nothing_in_it_answers_within_a_second(start_server: StartServer, figure: Figure) -> None:
+    figure("start of an empty store", quickest_start(start_server(workers=2)), "s", at_most=START_MAX_S)
 
 
-def test_a_server_with_ten_thousand_objects_answers_within_a_second_of_a_kill(start_server: StartServer) -> None:
+def test_a_server_with_ten_thousand_objects_answers_within_a_second_of_a_kill(
+    start_server: StartServer, figure: Figure
+) -> None:
     server = start_server(workers=2)  # its first start lays the store out
     server.kill9()
     fill(server.data_dir / "metadata.db", OBJECTS)
-    assert quickest_start(server) < START_MAX_S
+    figure(f"start after a kill, with {OBJECTS:,} objects", quickest_start(server), "s", at_most=START_MAX_S)
     with Caller(server) as caller:
         assert caller.call("GET", f"/bucket/{name(OBJECTS - 1)}").body == BODY
 
 
-def test_a_server_with_one_worker_is_small(start_server: StartServer) -> None:
+def test_a_server_with_one_worker_is_small(start_server: StartServer, figure: Figure) -> None:
     server = start_server(workers=1)
     at_start = own_bytes(server.pid)
     with Caller(server) as caller:
@@ -55,12 +61,11 @@ def test_a_server_with_one_worker_is_small(start_server: StartServer) -> None:
             assert caller.call("GET", f"/bucket/{number}").body == BODY
         assert caller.call("GET", "/bucket?list-type=2").status == 200
     after_use = own_bytes(server.pid)
-    print(f"one worker: {at_start / 1e6:.1f} MB after the start, {after_use / 1e6:.1f} MB after some use")
-    assert at_start < IDLE_MAX_BYTES
-    assert after_use < USED_MAX_BYTES
+    figure("memory with one worker, after the start", at_start / MIB, "MiB", at_most=IDLE_MAX_BYTES / MIB)
+    figure("memory with one worker, after some use", after_use / 1e6, "MB", at_most=USED_MAX_BYTES / 1e6)
 
 
-def test_two_workers_stay_small_under_a_mixed_load(start_server: StartServer) -> None:
+def test_two_workers_stay_small_under_a_mixed_load(start_server: StartServer, figure: Figure) -> None:
     """Small and large objects written and read, listed and deleted, by all clients at once. The most that is seen counts: see decision 0022."""
     server = start_server(workers=2)
     seen = []
@@ -73,9 +78,19 @@ def test_two_workers_stay_small_under_a_mixed_load(start_server: StartServer) ->
             wait(working, timeout=0.2)
         for each in working:
             each.result()
-    after = own_bytes(server.pid)
-    print(f"two workers: at most {max(seen) / 1e6:.1f} MB, {after / 1e6:.1f} MB after the load")
-    assert max(seen) < BURDENED_PAIR_MAX_BYTES
+    figure("memory with two workers, under a mixed load", max(seen) / 1e6, "MB", at_most=BURDENED_PAIR_MAX_BYTES / 1e6)
+
+
+@pytest.mark.parametrize("kind", ["plain", "encrypted"])
+def test_aborted_requests_leave_no_memory_behind(start_server: StartServer, figure: Figure, kind: str) -> None:
+    """R-08."""
+    server, abort_many = warmed_up(start_server, kind)
+    (worker,) = server.worker_pids()
+    before = resident_bytes(worker)
+    abort_many()
+    figure(
+        f"memory growth over 1,000 aborted requests, {kind}", (resident_bytes(worker) - before) / MIB, "MiB", at_most=20
+    )
 
 
 def burden(server: RunningServer, number: int) -> None:
@@ -105,7 +120,6 @@ def quickest_start(server: RunningServer) -> float:
         begun = time.monotonic()
         subprocess.run([sys.executable, "-c", LIBRARIES], check=True)
         seconds.append(started_s / max(1.0, (time.monotonic() - begun) / LIBRARIES_MAX_S))
-    print(f"starts: {', '.join(f'{each:.2f} s' for each in seconds)}")
     return min(seconds)
 
 

@@ -1,0 +1,24 @@
+"""R-35: an expensive request does not block the other clients of its worker.
+
+Seen to fail: tests/mutants/test_reliability_mutants.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from tests.conftest import StartServer
+from tests.limits.conftest import Figure
+from tests.reliability.heavy_requests import HEAVY, WAIT_MAX_S, Heavy, longest_wait_s
+
+
+@pytest.mark.parametrize("heavy", HEAVY)
+def test_a_heavy_request_keeps_nobody_waiting(
+    start_server: StartServer, figure: Figure, heavy: Callable[[], Heavy]
+) -> None:
+    """R-35."""
+    waited_s = longest_wait_s(start_server(), heavy())
+    what = f"wait of other clients beside a request with many {heavy.__name__}"
+    figure(what, waited_s * 1_000, "ms", at_most=WAIT_MAX_S * 1_000)

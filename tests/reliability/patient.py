@@ -1,0 +1,104 @@
+"""The command `bleepstore` without the timeouts that a stalled machine would trip: `python -m tests.reliability.patient …`.
+
+These timeouts have no settings. A test can also have the command killed or paused at a chosen call, or leave out the
+server's background work. The variables for that come from this module too.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import pkgutil
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from tests.waiting import NEVER_S
+
+PATIENT = "tests.reliability.patient"
+NO_BACKGROUND = {"TEST_NO_BACKGROUND": "1"}  # only requests write to the disk
+
+# Other modules copy these when they are imported, so the order matters.
+TIMEOUTS = (
+    "bleepstore.runtime.QUEUE_WAIT_MAX_S",
+    "bleepstore.storage.remote_calls.CONNECT_TIMEOUT_S",
+    "bleepstore.storage.remote_calls.READ_TIMEOUT_S",
+    "bleepstore.storage.remote_memory.WAIT_MAX_S",
+    "bleepstore.storage.remote.THREAD_WAIT_MAX_S",
+    "bleepstore.metadata.threads.WAIT_MAX_S",
+    "bleepstore.core.custodian.FIRST_MEETING_MAX_S",
+)
+BACKGROUND = ("bleepstore.core.background.Background.run_forever", "bleepstore.core.custodian.Custodian.watch_forever")
+
+
+def killed_at(function: str, call: int) -> dict[str, str]:
+    """Return the variables for a SIGKILL just before this call, counted from 1, of a function with this dotted name."""
+    return {"TEST_KILL_AT": f"{function} {call}"}
+
+
+def paused_at(function: str, calls: Iterable[int]) -> dict[str, str]:
+    """Return the variables for a pause just before each of these calls. Standard input and output must be pipes."""
+    return {"TEST_PAUSE_AT": " ".join((function, *map(str, calls)))}
+
+
+def wait_for_pause(process: subprocess.Popen[str]) -> None:
+    assert process.stdout is not None
+    assert process.stdout.readline() == "paused\n"
+
+
+def resume(process: subprocess.Popen[str]) -> None:
+    assert process.stdin is not None
+    process.stdin.write("\n")
+    process.stdin.flush()
+
+
+def main() -> int:
+    for name in TIMEOUTS:
+        _replace(name, lambda _: NEVER_S)
+    for name in BACKGROUND if NO_BACKGROUND.keys() <= os.environ.keys() else ():
+        _replace(name, lambda _: lambda *_: None)
+    for variable, action in (("TEST_KILL_AT", _die), ("TEST_PAUSE_AT", _pause)):
+        if variable in os.environ:
+            name, *calls = os.environ[variable].split()
+            _interrupt(name, set(map(int, calls)), action)
+    from bleepstore import cli
+
+    return cli.main(sys.argv[1:])
+
+
+def _interrupt(name: str, calls: set[int], action: Callable[[], None]) -> None:
+    numbers, lock = itertools.count(1), threading.Lock()
+
+    def wrap(function: Callable[..., Any]) -> Callable[..., Any]:
+        def interrupted(*args: Any, **named: Any) -> Any:
+            with lock:  # calls by other threads wait too
+                if next(numbers) in calls:
+                    action()
+            return function(*args, **named)
+
+        return interrupted
+
+    _replace(name, wrap)
+
+
+def _replace(name: str, by: Callable[[Any], object]) -> None:
+    """Raises: AttributeError if the name no longer exists."""
+    path, _, attribute = name.rpartition(".")
+    owner = pkgutil.resolve_name(path)
+    setattr(owner, attribute, by(getattr(owner, attribute)))
+
+
+def _die() -> None:
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+def _pause() -> None:
+    print("paused", flush=True)
+    sys.stdin.readline()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,12 @@
+"""A logical clock for the threads of a test: it tells the order of events, and nothing about how long they took."""
+
+from __future__ import annotations
+
+import itertools
+
+_ticks = itertools.count(1)
+
+
+def tick() -> int:
+    """Return a number that is greater than all earlier ones."""
+    return next(_ticks)
