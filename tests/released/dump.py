@@ -25,10 +25,13 @@ BUCKET_SETTINGS = (
 )  # fmt: skip
 
 
-def dump(s3: Any, *only: str) -> Dump:
-    """Read all buckets, or `only` these: settings, every version with a digest of its bytes, delete markers, uploads."""
+def dump(s3: Any, *only: str, is_read: Callable[[str], bool] = bool) -> Dump:
+    """Read all buckets, or `only` these: settings, every version with a digest of its bytes, delete markers, uploads.
+
+    `is_read` chooses the keys whose versions are read. The others are only listed.
+    """
     names = only or [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
-    found = {name: _bucket(s3, name) for name in names}
+    found = {name: _bucket(s3, name, is_read) for name in names}
     return dict(json.loads(json.dumps(found, default=str)))
 
 
@@ -46,11 +49,12 @@ def differences(before: Any, now: Any, where: str = "") -> list[str]:
     return [] if before == now else [f"{where}: {before!r} before, {now!r} now"]
 
 
-def _bucket(s3: Any, name: str) -> Dump:
+def _bucket(s3: Any, name: str, is_read: Callable[[str], bool]) -> Dump:
     versions, markers = [], []
     with ThreadPoolExecutor(READERS) as readers:
         for page in s3.get_paginator("list_object_versions").paginate(Bucket=name):
-            versions += readers.map(partial(_version, s3, name), page.get("Versions", []))
+            chosen = [each for each in page.get("Versions", []) if is_read(each["Key"])]
+            versions += readers.map(partial(_version, s3, name), chosen)
             markers += [[each["Key"], each["VersionId"], each["IsLatest"]] for each in page.get("DeleteMarkers", [])]
     pages = s3.get_paginator("list_objects_v2").paginate(Bucket=name)
     uploads = s3.list_multipart_uploads(Bucket=name).get("Uploads", [])

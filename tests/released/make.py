@@ -14,10 +14,10 @@ from pathlib import Path
 from tests.released.dump import dump
 from tests.released.fill import fill
 from tests.released.identities import dump_identities, fill_identities
-from tests.released.stores import HERE, SUFFIX, StoreServer
+from tests.released.stores import DATABASE_DUMP, HERE, SUFFIX, StoreServer, database_for
 from tests.servers import boto_client
 
-CONTENT = ("bleepstore.yaml", "data", "dump.json", "identities.json")
+CONTENT = ("bleepstore.yaml", "data", "dump.json", "identities.json", DATABASE_DUMP)
 ANN = ("ann-key", "ann-secret-of-a-test")  # the configuration names this user
 
 
@@ -28,14 +28,15 @@ def make(name: str, configuration: str) -> Path:
         (place / "data").mkdir()
         (place / "bleepstore.yaml").write_text(configuration + "\n")
         server = StoreServer(place / "data")
-        try:
+        with database_for(server, name) as database:
             server.start()
             fill(server.client(), boto_client(server.endpoint, *ANN))
             identities = {"keys": fill_identities(server), "dump": dump_identities(server)}
             (place / "identities.json").write_text(json.dumps(identities, sort_keys=True))
             (place / "dump.json").write_text(json.dumps(dump(server.client()), sort_keys=True))
-        finally:
             server.kill9()
+            if database:
+                (place / DATABASE_DUMP).write_bytes(database.dump())
         return pack(name, place)
 
 
@@ -43,7 +44,8 @@ def pack(name: str, place: Path) -> Path:
     archive = HERE / f"{name}{SUFFIX}"
     with tarfile.open(archive, "w:xz") as packed:
         for each in CONTENT:
-            packed.add(place / each, each, filter=_anonymous)
+            if (place / each).exists():
+                packed.add(place / each, each, filter=_anonymous)
     return archive
 
 

@@ -4,45 +4,64 @@ from __future__ import annotations
 
 import json
 import subprocess
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.quotas import Quota
 from bleepstore.metadata.sql.sqlite import SqliteStore
+from tests.databases import Redis
 from tests.released.dump import differences, dump
 from tests.released.identities import dump_identities, outcomes
-from tests.released.stores import NAMES, WITHOUT_IDENTITIES, StoreServer, unpack
+from tests.released.stores import NAMES, WITHOUT_IDENTITIES, StoreServer, database_of, restored, unpack
+from tests.waiting import PATIENCE_S
 
 # Why a command may refuse: the bytes are those of the memory back end, or the store has just come from another machine.
 REFUSALS = ("are in the memory of the server process", "may still be running elsewhere")
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_everything_that_a_released_version_stored_is_there(name: str, tmp_path: Path) -> None:
+def _cases(names: list[str]) -> list[Any]:
+    """`make test` has no database servers, and CI has no Redis."""
+    marks = {None: (), Redis: pytest.mark.full}
+    return [pytest.param(name, marks=marks.get(database_of(name), pytest.mark.ci)) for name in names]
+
+
+def _is_sampled(key: str) -> bool:
+    """Of the 1,200 similar objects that make a listing long, every hundredth."""
+    return not key.startswith("public/") or key.endswith("00")
+
+
+@pytest.mark.parametrize(
+    "is_read", [pytest.param(_is_sampled, id="sample"), pytest.param(bool, id="all", marks=pytest.mark.full)]
+)
+@pytest.mark.parametrize("name", _cases(NAMES))
+def test_everything_that_a_released_version_stored_is_there(
+    name: str, is_read: Callable[[str], bool], tmp_path: Path
+) -> None:
     """R-31: nothing is lost or changed by two starts and a sweep; answers may have gained fields.
 
     Seen to fail: the test below takes bytes away from such a store.
     """
-    server = unpack(name, tmp_path)
-    before = json.loads((tmp_path / "dump.json").read_text())
-    try:
+    with restored(name, tmp_path) as server:
+        before = json.loads((tmp_path / "dump.json").read_text())
+        for bucket in before.values():
+            bucket["versions"] = [each for each in bucket["versions"] if is_read(each["key"])]
         server.start().kill9()
         _command(server, "sweep")
-        now = dump(server.start().client())  # the second start reads what the first one converted
-    finally:
+        now = dump(server.start().client(), is_read=is_read)  # the second start reads what the first one converted
         server.kill9()
-    assert list(now) == list(before)
-    assert differences(before, now) == []
-    _command(server, "fsck")
+        assert list(now) == list(before)
+        assert differences(before, now) == []
+        _command(server, "fsck")
 
 
-@pytest.mark.parametrize("name", [name for name in NAMES if name not in WITHOUT_IDENTITIES])
+@pytest.mark.parametrize("name", _cases([name for name in NAMES if name not in WITHOUT_IDENTITIES]))
 def test_keys_policies_and_quotas_of_a_released_store_hold(name: str, tmp_path: Path) -> None:
-    server = unpack(name, tmp_path)
-    before = json.loads((tmp_path / "identities.json").read_text())
-    try:
+    with restored(name, tmp_path) as server:
+        before = json.loads((tmp_path / "identities.json").read_text())
         assert differences(before["dump"], dump_identities(server.start())) == []
         assert outcomes(server, before["keys"]) == {
             "reads": "ok",
@@ -51,8 +70,6 @@ def test_keys_policies_and_quotas_of_a_released_store_hold(name: str, tmp_path: 
             "passes the quota in the role": "QuotaExceeded",
             "writes in the role": "ok",
         }
-    finally:
-        server.kill9()
 
 
 def test_users_of_a_released_store_are_counted(tmp_path: Path) -> None:
@@ -69,14 +86,11 @@ def test_users_of_a_released_store_are_counted(tmp_path: Path) -> None:
 
 
 def test_missing_bytes_are_noticed(tmp_path: Path) -> None:
-    server = unpack("schema5-local", tmp_path)
-    before = {"versioned": json.loads((tmp_path / "dump.json").read_text())["versioned"]}
-    largest = max((tmp_path / "data/objects/blobs").rglob("*"), key=lambda path: path.is_file() and path.stat().st_size)
-    largest.unlink()
-    try:
+    with restored("schema5-local", tmp_path) as server:
+        before = {"versioned": json.loads((tmp_path / "dump.json").read_text())["versioned"]}
+        blobs = (tmp_path / "data/objects/blobs").rglob("*")
+        max(blobs, key=lambda path: path.is_file() and path.stat().st_size).unlink()
         now = dump(server.start().client(), "versioned")
-    finally:
-        server.kill9()
     assert any(each.endswith("/sha256: lost") for each in differences(before, now))
 
 
@@ -94,6 +108,6 @@ def _command(server: StoreServer, name: str) -> None:
     """Run a command on the store while its server is stopped."""
     command = [*server.command()[:3], name, "--config", "bleepstore.yaml"]
     done = subprocess.run(
-        command, cwd=server.cwd, env=server.environment(), capture_output=True, text=True, timeout=120
+        command, cwd=server.cwd, env=server.environment(), capture_output=True, text=True, timeout=2 * PATIENCE_S
     )
     assert done.returncode == 0 or any(each in done.stderr for each in REFUSALS), f"{done.stdout[-2000:]}{done.stderr}"
