@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from tests import emulators, engines, storages
 from tests.components import MISSING
@@ -26,6 +27,9 @@ settings.register_profile(
 settings.register_profile("random", parent=settings.get_profile("default"), derandomize=False)
 settings.register_profile("nightly", parent=settings.get_profile("random"), max_examples=2_000)
 settings.load_profile(os.environ.get("BLEEPSTORE_TEST_PROFILE", "default"))
+# Hypothesis mixes the literals of all imported modules into its examples, so these would depend on which tests ran before.
+# It has no setting against that. test_groups.py notices if this stops working.
+providers._get_local_constants = providers.Constants
 
 # Where these say "CI", pytest shows whole differences, and takes hours for that of two large bodies.
 for variable in ("CI", "BUILD_NUMBER"):

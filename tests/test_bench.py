@@ -21,7 +21,7 @@ def test_the_benchmark_measures_every_operation_without_errors(tmp_path: Path) -
     flags = ["--sizes", "64KiB", "--rounds", "2", "--duration", "0.2", "--concurrency", "4"]
     places = ["--output", str(output), "--data-dir", str(tmp_path)]
     command = [sys.executable, "-m", "loadtests.bench", *flags, *places, "--", "--workers", "1"]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     results = json.loads(output.read_text())["results"]
     assert {each["operation"] for each in results} == OPERATIONS

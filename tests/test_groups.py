@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import os
 import re
 import subprocess
@@ -10,6 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
+from hypothesis import given, settings, strategies
 
 from tests import components
 from tests.groups import CI_MARKS, FULL, OTHERS, ROOT, USUAL, Group, group_of
@@ -81,3 +83,20 @@ def test_make_test_refuses_a_program_even_where_it_is_installed(monkeypatch: pyt
     monkeypatch.setenv(components.PYTHON_ONLY, "1")
     with pytest.raises(pytest.fail.Exception, match="needs sh.*mark it `full`"):
         components.require("sh")
+
+
+def test_examples_do_not_depend_on_what_was_imported(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    drawn = []
+
+    @settings(derandomize=True, max_examples=200)
+    @given(strategies.text())
+    def draw(text: str) -> None:
+        drawn.append(text)
+
+    draw()
+    before, drawn[:] = list(drawn), []
+    (tmp_path / "many_literals.py").write_text(f"WORDS = {[f'word{number}' for number in range(1_000)]}")
+    monkeypatch.syspath_prepend(tmp_path)
+    importlib.import_module("many_literals")
+    draw()
+    assert drawn == before

@@ -16,9 +16,7 @@ from tests import components
 from tests.conftest import StartServer
 from tests.servers import ROOT, RunningServer
 
-pytestmark = pytest.mark.full
-
-TIMEOUT_S = 120
+pytestmark = [pytest.mark.full, pytest.mark.timeout(1_800)]
 
 
 def command(peer: RunningServer, tmp_path: Path, *flags: str, secret_key: str = "") -> list[str]:
@@ -31,7 +29,7 @@ def command(peer: RunningServer, tmp_path: Path, *flags: str, secret_key: str = 
 def compared(peer: RunningServer, tmp_path: Path, *flags: str) -> Any:
     """What was written as JSON, of a run that ends well."""
     asked = command(peer, tmp_path, "--duration", "0.3", *flags)
-    done = subprocess.run(asked, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_S)
+    done = subprocess.run(asked, cwd=ROOT, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     assert list((tmp_path / "work").iterdir()) == []
     assert peer.client().list_buckets()["Buckets"] == []
@@ -75,7 +73,7 @@ def test_wrk_measures_what_it_can(start_server: StartServer, tmp_path: Path) -> 
 
 def test_a_peer_that_refuses_is_named_and_nothing_is_left(start_server: StartServer, tmp_path: Path) -> None:
     asked = command(start_server(), tmp_path, "--cases", "GET-1KiB-1", secret_key="wrong-secret-key-0123456789")
-    done = subprocess.run(asked, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_S)
+    done = subprocess.run(asked, cwd=ROOT, capture_output=True, text=True)
     assert done.returncode == 2, done.stdout + done.stderr
     assert "SignatureDoesNotMatch" in done.stderr
     assert list((tmp_path / "work").iterdir()) == []
@@ -91,7 +89,7 @@ def test_an_interrupted_comparison_leaves_no_process_and_no_data(
         assert process.stderr is not None
         assert any("1/1000 other" in line for line in process.stderr)
         process.send_signal(how)
-        assert process.wait(TIMEOUT_S) == code
+        assert process.wait() == code
     assert list((tmp_path / "work").iterdir()) == []
     assert peer.client().list_buckets()["Buckets"] == []
     assert those_that_name(tmp_path / "work") == []

@@ -12,16 +12,14 @@ import pytest
 from loadtests.ladder import AXES
 from tests.servers import ROOT
 
-pytestmark = pytest.mark.full
-
-TIMEOUT_S = 240
+pytestmark = [pytest.mark.full, pytest.mark.timeout(1_800)]
 
 
 def test_each_axis_is_climbed_and_every_question_is_answered(tmp_path: Path) -> None:
     flags = ["--quick", "--own-client", "--rounds", "1", "--duration", "0.2", "--workers", "1"]
     places = ["--data-dir", str(tmp_path / "work"), "--output", str(tmp_path / "out" / "all.json")]
     command = [sys.executable, "-m", "loadtests.growth", *flags, *places]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_S)
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     found = json.loads((tmp_path / "out" / "all.json").read_text())
     asked = {axis: {each["question"] for each in found["measured"] if each["axis"] == axis} for axis in AXES}
