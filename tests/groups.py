@@ -19,10 +19,11 @@ import pytest
 
 from tests import engines, storages
 from tests.components import PYTHON_ONLY
+from tests.s3 import endpoint
 
 ROOT = Path(__file__).parent.parent
 WITH_ENGINE = ROOT / ".ci" / "with-container-engine"
-ENDPOINT = "BLEEPSTORE_ENDPOINT"
+ENDPOINT = (endpoint.URL, endpoint.ACCESS_KEY, endpoint.SECRET_KEY, endpoint.REGION)
 JOBS_MAX = 4  # each process collects all tests and starts its own servers
 USUAL = "not nightly and not image"
 
@@ -110,7 +111,9 @@ OTHERS = {
         is_random=True,
     ),
     "limits": Group("limits", "not nightly", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
-    "endpoint": Group("s3", environ={ENDPOINT: os.environ.get(ENDPOINT, "")}, is_serial=True),
+    "endpoint": Group(
+        "s3", environ={name: os.environ.get(name, "") for name in ENDPOINT}, arguments=("-rfE",), is_serial=True
+    ),
 }
 
 
@@ -122,7 +125,7 @@ def group_of(name: str) -> Group:
 def run(group: Group, jobs: int, seed: int, arguments: Sequence[str]) -> int:
     """Return pytest's exit code. Paths among the `arguments` take the place of the group's."""
     # Without bytecode, each process would rewrite the assertions of all tests again.
-    environ = {name: value for name, value in os.environ.items() if name not in (ENDPOINT, "PYTHONDONTWRITEBYTECODE")}
+    environ = {name: value for name, value in os.environ.items() if name not in (*ENDPOINT, "PYTHONDONTWRITEBYTECODE")}
     environ["PYTHONHASHSEED"] = str(seed if group.is_random else 0)
     paths = " ".join(f"tests/{path}" for path in group.paths.split())
     command = [sys.executable, "-m", "pytest", "-o", f"testpaths={paths}", "-m", group.marks, *group.arguments]
@@ -149,6 +152,8 @@ def main(words: list[str]) -> int:
     except KeyError as unknown:
         parser.error(f"there is no group, back end or engine {unknown}. The groups: {' '.join(FULL | OTHERS)}")
 
+    if os.environ.get(endpoint.URL) and "endpoint" not in groups:
+        print(f"These tests start their own servers. `make test-endpoint` tests the one at {endpoint.URL}.")
     outcomes, lines = {}, []
     for name, group in groups.items():
         print(f"== {name}{f' (SEED={options.seed})' if group.is_random else ''}", flush=True)
