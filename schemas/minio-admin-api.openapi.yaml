@@ -337,6 +337,21 @@ paths:
             application/octet-stream: {schema: {$ref: '#/components/schemas/AccessKey'}}
         default: {$ref: '#/components/responses/Error'}
 
+  /info-access-key:
+    get:
+      operationId: MinioInfoAccessKey
+      description: >-
+        Describe an access key. Newer releases of mc ask this instead of /info-service-account.
+      x-iam-action: [admin:ListServiceAccounts]
+      parameters:
+        - {name: accessKey, in: query, required: true, schema: {type: string}}
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/octet-stream: {schema: {$ref: '#/components/schemas/AccessKey'}}
+        default: {$ref: '#/components/responses/Error'}
+
   /list-service-accounts:
     get:
       operationId: MinioListServiceAccounts

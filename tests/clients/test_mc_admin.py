@@ -218,7 +218,6 @@ def test_access_keys_of_a_user(mc: Mc, policy: Path) -> None:
     mc("admin", "user", "remove", "b", "eve")
 
 
-@pytest.mark.xfail(reason="mc of 2025 asks for info-access-key, which the server does not have", raises=AssertionError)
 def test_accesskey_info(mc: Mc) -> None:
     key = lines(mc, "admin", "accesskey", "create", "b", "--name", "described")[0]["accessKey"]
     try:

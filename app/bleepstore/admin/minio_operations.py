@@ -66,6 +66,7 @@ OPERATIONS: Final[Mapping[str, Operation]] = _all(
     ("update-service-account", "POST", minio_keys.update, _NO_KEY, ("UpdateServiceAccount",)),
     ("delete-service-account", "DELETE", minio_keys.delete, _NO_KEY, ("RemoveServiceAccount",)),
     ("info-service-account", "GET", minio_keys.info, _NO_KEY, ("ListServiceAccounts",)),
+    ("info-access-key", "GET", minio_keys.info, _NO_KEY, ("ListServiceAccounts",)),
     ("list-service-accounts", "GET", minio_keys.list_of_user, _NO_USER, ("ListServiceAccounts",)),
     ("list-access-keys-bulk", "GET", minio_keys.list_all, _NO_USER, ("ListServiceAccounts",)),
     (
