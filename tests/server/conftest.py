@@ -21,7 +21,7 @@ import pytest
 from tests.ports import free_port
 from tests.server.application import READY
 from tests.server.wire import Wire, get
-from tests.servers import ROOT
+from tests.servers import ROOT, RunningServer
 from tests.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
 
 DEADLINES = (
@@ -142,14 +142,24 @@ def state_of(pid: int) -> str:
 
 
 @contextmanager
-def paused(pid: int) -> Iterator[None]:
-    """Stop a process for the block."""
-    os.kill(pid, signal.SIGSTOP)
+def paused(*pids: int) -> Iterator[None]:
+    """Stop these processes for the block."""
     try:
-        wait_until(lambda: state_of(pid) == "T", "the process to stop")
+        for pid in pids:
+            os.kill(pid, signal.SIGSTOP)
+        wait_until(lambda: all(state_of(pid) == "T" for pid in pids), "the processes to stop")
         yield
     finally:
-        os.kill(pid, signal.SIGCONT)
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+
+
+def connect_with(server: AppServer | RunningServer, sent: bytes) -> Wire:
+    """Open a connection whose first bytes are there before a worker accepts it, so it cannot time out as silent."""
+    with paused(*server.worker_pids()):
+        wire = Wire(server.port)
+        wire.send(sent)
+    return wire
 
 
 def announced(target: str, length: int = 0) -> bytes:

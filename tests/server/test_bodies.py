@@ -10,8 +10,8 @@ import struct
 
 import pytest
 
-from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin
-from tests.server.wire import Wire, get
+from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin, connect_with
+from tests.server.wire import get
 from tests.waiting import attempts, eventually, takes_at_least
 
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
@@ -282,14 +282,6 @@ def drip_head(server: AppServer) -> None:
         assert wire.has_input(), "each byte prolonged the deadline"
         answer = wire.answer()
         assert (answer.status, answer.code) == (400, "RequestTimeout")
-
-
-def connect_with(server: AppServer, sent: bytes) -> Wire:
-    """Open a connection whose first bytes are there before the worker accepts it, so it cannot time out as silent."""
-    with server.paused():
-        wire = server.wire()
-        wire.send(sent)
-    return wire
 
 
 def test_a_new_connection_that_stays_silent_is_closed_without_a_word(shared_app: StartApp) -> None:

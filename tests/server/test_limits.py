@@ -17,9 +17,9 @@ import pytest
 from tests.conftest import StartServer
 from tests.exchange import exchange
 from tests.server.clocked import Clock
-from tests.server.halted import wire_to
+from tests.server.conftest import paused
 from tests.server.test_metrics import wait_for_workers
-from tests.server.wire import Answer
+from tests.server.wire import Answer, Wire, get
 from tests.servers import RunningServer, boto_client
 from tests.signing import Draft, Keys, anonymous, sign
 from tests.waiting import NEVER_S, eventually
@@ -75,6 +75,18 @@ def ask(limited: RunningServer) -> Iterator[Ask]:
             return answers
 
         yield in_turn
+
+
+def wire_to(server: RunningServer, worker_pid: int) -> Wire:
+    """Return a connection that this worker has accepted.
+
+    All workers must have finished their start, because one that is starting may hold a lock.
+    """
+    with paused(*(pid for pid in server.worker_pids() if pid != worker_pid)):
+        wire = Wire(server.port)
+        wire.send(get("/healthz"))
+        assert wire.answer().status == 200
+    return wire
 
 
 def read(keys: Keys | None, address: str, target: str = "/", method: str = "GET", body: bytes = b"") -> bytes:

@@ -15,7 +15,7 @@ import pytest
 from bleepstore.observe.families import FAMILIES, PREFIX
 from tests.components import require_promtool
 from tests.reliability.counting import ask, samples, scrape
-from tests.server.halted import halted
+from tests.server.conftest import connect_with, paused
 from tests.server.wire import Wire, get
 from tests.servers import RunningServer
 from tests.waiting import NEVER_S, PATIENCE_S, eventually, wait_until
@@ -109,22 +109,14 @@ def test_a_request_that_waits_is_in_flight(server: RunningServer) -> None:
 @pytest.mark.full
 def test_refusals_are_counted_by_reason(start_server: StartServer) -> None:
     server = start_server("--server.limits.header_timeout_s", "1")
-    bad = _sent(server, b"GET / HTTP/1.1\r\nBad header\r\n\r\n")
-    with bad, _sent(server, b"GET / HT") as silent:
+    bad = connect_with(server, b"GET / HTTP/1.1\r\nBad header\r\n\r\n")
+    with bad, connect_with(server, b"GET / HT") as silent:
         assert bad.answer().status == silent.answer().status == 400
-    with _sent(server, get("/metrics")) as scraper:
+    with connect_with(server, get("/metrics")) as scraper:
         text = scraper.answer().body.decode()
     assert _labelled(text, "s3_rejected_total", reason="bad_request") == 1
     assert _labelled(text, "s3_rejected_total", reason="head_timeout") == 1
     assert _labelled(text, "s3_rejected_total", reason="failed") == 0
-
-
-def _sent(server: RunningServer, data: bytes) -> Wire:
-    """Return a connection whose bytes are there when it is accepted, so that they arrive before any timeout."""
-    with halted(server.worker_pids()):
-        wire = Wire(server.port)
-        wire.send(data)
-    return wire
 
 
 @pytest.mark.full
@@ -221,7 +213,7 @@ def lags_with_one_halted(server: RunningServer) -> list[float]:
         lags = sorted(samples(scrape(server), "bleepstore_hub_lag_seconds").values())
         return lags if lags[1] - lags[0] > 1.0 else None
 
-    with halted(server.worker_pids()[:1]):
+    with paused(server.worker_pids()[0]):
         return wait_until(apart, "the lag of one worker to grow")
 
 

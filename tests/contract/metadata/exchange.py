@@ -121,10 +121,6 @@ def whole() -> tuple[str, ...]:
     return tuple(export(source))
 
 
-def kinds_of(lines: list[str]) -> list[str]:
-    return [json.loads(line)["kind"] for line in lines]
-
-
 def lasting(lines: list[str]) -> list[str]:
     """A store that had data keeps its own id, and some engines do not begin an upload again that was aborted."""
     return [line for line in lines if json.loads(line)["kind"] not in ("note", "upload", "end")]
