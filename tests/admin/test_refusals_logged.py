@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
 
 from tests.admin.api import Admin
 from tests.admin.conftest import user_with
+from tests.server.test_audit import lines as audit_lines
 from tests.server.wire import Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, sign
@@ -23,7 +23,7 @@ def test_who_was_refused_what_is_logged(administered: RunningServer, admin: Admi
     path = Path(administered.environ["BLEEPSTORE_OBSERVABILITY_AUDIT_FILE"])
 
     def logged() -> list[tuple[str, str, str]]:
-        found = [json.loads(line) for line in path.read_text().splitlines()]
+        found = audit_lines(path)
         operations = {each["request_id"]: each["operation"] for each in found if "event" not in each}
         return [
             (each["code"], each["action"], operations[each["request_id"]])

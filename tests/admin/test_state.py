@@ -9,6 +9,7 @@ from pathlib import Path
 from bleepstore.version import __version__
 from tests.admin.api import Admin
 from tests.admin.conftest import ROOT, TOKEN
+from tests.server.test_audit import lines as audit_lines
 from tests.server.test_scrape import START_EARLY_S
 from tests.servers import SECRET_KEY, RunningServer
 from tests.waiting import eventually
@@ -74,13 +75,13 @@ def test_each_request_and_each_change_is_logged_with_who_made_it(
 
     # The line of a request follows its answer, and each of the three may come from another worker.
     def has_all() -> bool:
-        found = {each["request_id"] for each in map(json.loads, path.read_text().splitlines()) if "event" not in each}
+        found = {each["request_id"] for each in audit_lines(path) if "event" not in each}
         return (
             found >= {by_root, by_token, refused} and by_root in administered.log() and by_token in administered.log()
         )
 
     assert eventually(has_all)
-    lines = {each["request_id"]: each for each in map(json.loads, path.read_text().splitlines())}
+    lines = {each["request_id"]: each for each in audit_lines(path)}
     made, deleted = lines[by_root], lines[by_token]
     assert (made["operation"], made["principal"], made["access_key"]) == ("AdminCreateUser", "root", ROOT.access_key)
     assert (deleted["operation"], deleted["principal"], deleted["status"]) == ("AdminDeleteUser", "admin token", 204)

@@ -22,7 +22,8 @@ from tests.waiting import eventually, let_pass, wait_until
 
 
 def lines(path: Path) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
+    """Return the complete lines. A worker may be in the middle of writing the last one."""
+    return [json.loads(line) for line in path.read_text().split("\n")[:-1]] if path.exists() else []
 
 
 def wait_for(path: Path, count: int) -> list[dict[str, Any]]:

@@ -233,7 +233,7 @@ def _shown(heard: Heard) -> str:
 
 def events(server: RunningServer) -> list[dict[str, Any]]:
     found = []
-    for line in server.log().splitlines():
+    for line in server.log().split("\n")[:-1]:  # the last may be half written
         fields = json.loads(line) if line.startswith("{") else {"event": "response.none", "line": line}
         if str(fields["event"]).startswith(_COMPARED_EVENTS):
             found.append({name: value for name, value in fields.items() if name not in _OWN_FIELDS})

@@ -21,7 +21,7 @@ from bleepstore.metadata.sql.sqlite import SqliteStore
 from bleepstore.metadata.sql.writer import GROUP_BYTES_MAX, Writer
 from tests.unit.metadata.sqlite_faults import FaultyDisk
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, new_version, put, running_writer
-from tests.waiting import PATIENCE_S, eventually, wait_until
+from tests.waiting import NEVER_S, PATIENCE_S, eventually, wait_until
 
 pytestmark = pytest.mark.usefixtures("still_writer_clock")
 
@@ -150,7 +150,7 @@ def test_our_own_long_reads_are_interrupted_at_the_limit(tmp_path: Path) -> None
     assert store._reader is not None
     readers = store._reader.scans
     with readers.long() as connection:
-        assert readers.interrupt(checkpoint.READ_MAX_S) == 0
+        assert readers.interrupt(NEVER_S) == 0
         count = 0
 
         def slow(*_: object) -> int:
