@@ -13,8 +13,10 @@ from tests.contract.metadata.buckets import BucketContract
 from tests.contract.metadata.durable import Reopen
 from tests.contract.metadata.publishing import PublishContract
 from tests.contract.metadata.removing import RemoveContract
+from tests.contract.metadata.scene import Scene
 from tests.contract.metadata_contract import DurableMetadataContract
 from tests.contract.suites import MANY_ROWS, is_cheap, is_first_order
+from tests.unit.conftest import still_writer_clock  # noqa: F401 - a fixture
 
 pytest.importorskip("bleepstore.metadata.sql.sqlite")
 
@@ -37,6 +39,10 @@ class TestSqlite(DurableMetadataContract):
     @pytest.fixture
     def reopen(self, engine: Engine) -> Reopen:
         return engine.open
+
+    @pytest.mark.usefixtures("still_writer_clock")  # housekeeping that takes a second makes the writer unhealthy
+    def test_an_open_engine_is_healthy_and_says_what_it_is(self, scene: Scene) -> None:
+        super().test_an_open_engine_is_healthy_and_says_what_it_is(scene)
 
 
 class TestSqliteWithCache(TestSqlite):
