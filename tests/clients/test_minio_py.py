@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from tests.clients.scenarios import ODD_KEY, PART_BYTES
-from tests.clients.serve_later import JUMP_S, TRIGGER
 from tests.components import require_python
 from tests.conftest import StartServer
+from tests.s3 import clock_ahead
 from tests.servers import RunningServer, boto_client
 from tests.waiting import NEVER_S, PATIENCE_S
 
@@ -265,12 +265,12 @@ def test_an_access_key_ends_with_its_time(start_server: StartServer, tmp_path: P
     from minio.error import MinioAdminException
 
     trigger = tmp_path / "later"
-    server = start_server(module="tests.clients.serve_later", environ={TRIGGER: str(trigger)})
+    server = start_server(module="tests.s3.clock_ahead", environ={clock_ahead.VARIABLE: str(trigger)})
     root = administrator(server)
     with pytest.raises(MinioAdminException, match="in the past"):
         root.add_service_account(expiration="2001-01-01T00:00:00Z")
     made = json.loads(root.add_service_account(expiration="2099-01-01T00:00:00Z"))["credentials"]
-    soon = (dt.datetime.now(dt.UTC) + dt.timedelta(seconds=JUMP_S / 2)).isoformat()
+    soon = (dt.datetime.now(dt.UTC) + dt.timedelta(seconds=clock_ahead.AHEAD_S / 2)).isoformat()
     root.update_service_account(access_key=made["accessKey"], expiration=soon)
     assert readwrite(server, made["accessKey"], made["secretKey"])
     trigger.touch()

@@ -1,6 +1,6 @@
 """R-35: an expensive request does not block the other clients of its worker.
 
-Seen to fail: tests/mutants/test_reliability_mutants.py.
+Seen to fail: tests/limits/test_long_work_mutants.py.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""A worker's memory does not grow with the size of the objects that pass through it."""
+"""A worker's memory does not grow with the size of the objects that pass through it.
+
+The largest size runs only on request: `make bench-limits ARGS="-m nightly"`.
+"""
 
 from __future__ import annotations
 

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import sys
 
-from bleepstore.cli import main
-from bleepstore.storage.local import LocalStorage
+from tests.reliability import patient
 
 
-def sync_directory(self: LocalStorage, directory: str) -> None:
+def sync_directory(self: object, directory: str) -> None:
     """Forgotten."""
 
 
 if __name__ == "__main__":
+    patient.lift_timeouts()
+    from bleepstore.storage.local import LocalStorage
+
     setattr(LocalStorage, "_sync_directory", sync_directory)  # noqa: B010  # an assignment is no business of the type checker
-    sys.exit(main())
+    sys.exit(patient.main())

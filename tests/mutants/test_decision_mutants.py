@@ -195,7 +195,6 @@ ACTIONS: dict[Seed, tuple[str, ...]] = {
     lets_owners_lock_themselves_out: ("GetBucketPolicy",),
     judges_many_keys_by_the_bucket_alone: ("DeleteObject",),
 }
-COMMON = (forgets_denials_of_buckets, gives_what_others_own, lets_owners_lock_themselves_out)
 
 
 @pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
@@ -209,11 +208,7 @@ def test_a_wrong_decision_is_found(seed: Seed, monkeypatch: pytest.MonkeyPatch) 
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize(
-    "seed",
-    [seed if seed in COMMON else pytest.param(seed, marks=pytest.mark.nightly) for seed in MUTANTS],
-    ids=lambda seed: seed.__name__,
-)
+@pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
 def test_generated_requests_reach_a_wrong_decision(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
     """S-09. The search ends with the first find, which takes minutes for the rare faults together."""
     seed(monkeypatch)

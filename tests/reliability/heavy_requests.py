@@ -107,9 +107,3 @@ def longest_wait_s(server: RunningServer, heavy: Heavy) -> float:
         assert {answer.status for answer in answers} == {heavy.status}
         waits_s.append(waited_s / slowness())
     return min(waits_s)
-
-
-def check_nobody_waits(server: RunningServer, heavy: Heavy) -> None:
-    """For mutants, which have to fail this."""
-    waited_s = longest_wait_s(server, heavy)
-    assert waited_s < WAIT_MAX_S, f"another client waited for {waited_s:.3f} s"

@@ -3,6 +3,9 @@
 A write that was acknowledged holds from its answer on. One that was cut off may have happened at any moment between its
 beginning and the moment at which its connection broke, or not at all: a process's connections are closed only when the
 last of its threads has ended. So a state may still be there unless an acknowledged write began after it had ended.
+
+A database in another process may still commit what a dead worker has sent it. With `commits_late`, a write that was cut
+off may therefore happen at any moment until its key is settled.
 """
 
 from __future__ import annotations
@@ -42,6 +45,7 @@ class Attempt:
 class History:
     """Writes by key. A key that was never written holds nothing. Used by many threads."""
 
+    commits_late: bool = False
     _attempts: dict[str, list[Attempt]] = field(default_factory=dict)
     _touched: set[str] = field(default_factory=set)
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -59,9 +63,9 @@ class History:
             attempt.ended_s, attempt.is_acknowledged = now_s, True
 
     def cut_off(self, attempt: Attempt, now_s: float) -> None:
-        """It may have happened up to now, and will not any more."""
+        """It may have happened up to now, and will not any more unless `commits_late`."""
         with self._lock:
-            attempt.ended_s = now_s
+            attempt.ended_s = math.inf if self.commits_late else now_s
 
     def refuse(self, key: str, attempt: Attempt) -> None:
         """It certainly did not happen."""

@@ -31,6 +31,12 @@ TIMEOUTS = (
     "bleepstore.metadata.threads.WAIT_MAX_S",
     "bleepstore.core.custodian.FIRST_MEETING_MAX_S",
 )
+POSTGRES_TIMEOUTS = {
+    "bleepstore.metadata.kv.postgres.FREE_MAX_S": NEVER_S,
+    "bleepstore.metadata.kv.postgres_connections.CONNECT_MAX_S": NEVER_S,
+    "bleepstore.metadata.kv.postgres_connections.Connection.__init__.__defaults__": (NEVER_S,),  # for an answer
+    "bleepstore.metadata.kv.postgres_connections.Pool.__init__.__defaults__": (NEVER_S,),
+}
 BACKGROUND = ("bleepstore.core.background.Background.run_forever", "bleepstore.core.custodian.Custodian.watch_forever")
 
 
@@ -55,9 +61,17 @@ def resume(process: subprocess.Popen[str]) -> None:
     process.stdin.flush()
 
 
-def main() -> int:
+def lift_timeouts() -> None:
+    """Call this before importing an engine or a back end: they copy the timeouts."""
     for name in TIMEOUTS:
         _replace(name, lambda _: NEVER_S)
+    if os.environ.get("BLEEPSTORE_METADATA_ENGINE") == "postgres":  # its driver may be missing otherwise
+        for name, value in POSTGRES_TIMEOUTS.items():
+            _replace(name, lambda _, value=value: value)  # type: ignore[misc]
+
+
+def main() -> int:
+    lift_timeouts()
     for name in BACKGROUND if NO_BACKGROUND.keys() <= os.environ.keys() else ():
         _replace(name, lambda _: lambda *_: None)
     for variable, action in (("TEST_KILL_AT", _die), ("TEST_PAUSE_AT", _pause)):

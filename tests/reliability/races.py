@@ -7,7 +7,7 @@ import itertools
 import random
 import secrets
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
@@ -16,6 +16,7 @@ from urllib.parse import quote
 from tests.exchange import exchange
 from tests.reliability.racing import volley, wire_of_each_worker
 from tests.reliability.register import Operation, violations
+from tests.reliability.ticks import tick
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, sign
@@ -59,11 +60,10 @@ class Arena:
 
 @dataclass
 class _Register:
-    """One key under writers and readers, and what each of them saw. Only order matters, so a counter is the clock."""
+    """One key under writers and readers, and what each of them saw."""
 
     arena: Arena
     history: list[Operation] = field(default_factory=list)
-    clock: Iterator[int] = field(default_factory=itertools.count)
 
     def write(self, writer: int, count: int) -> None:
         dice = random.Random(writer)
@@ -78,7 +78,7 @@ class _Register:
 
     def put(self, wire: Wire, body: bytes) -> None:
         request, etag = self.arena.request("PUT", "/register", body), hashlib.md5(body).hexdigest()
-        start, answer, end = next(self.clock), _ask(wire, request), next(self.clock)
+        start, answer, end = tick(), _ask(wire, request), tick()
         assert (answer.status, answer.header("etag")) == (200, f'"{etag}"'), (
             f"a write was answered {answer.status} {answer.header('etag')}"
         )
@@ -86,7 +86,7 @@ class _Register:
 
     def get(self, wire: Wire) -> None:
         request = self.arena.request("GET", "/register")
-        start, answer, end = next(self.clock), _ask(wire, request), next(self.clock)
+        start, answer, end = tick(), _ask(wire, request), tick()
         etag = (answer.header("etag") or "").strip('"')
         assert (answer.status, hashlib.md5(answer.body).hexdigest()) == (200, etag), (
             f"a read was answered {answer.status}, {len(answer.body)} bytes that are not {etag}"

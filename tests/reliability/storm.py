@@ -42,7 +42,7 @@ class Plan:
     uptime_s: tuple[float, float]
     cycles_min: int
     writes_min: int
-    cycles_max: int = 1_000
+    commits_late: bool = False  # see history.py
     seed: int = 1
 
 
@@ -73,7 +73,7 @@ class Storm:
     """Over a running server, whose data it fills; it runs again when this ends."""
 
     def __init__(self, server: RunningServer, plan: Plan) -> None:
-        self.history = History()
+        self.history = History(plan.commits_late)
         self.report = Report()
         self._server = server
         self._plan = plan
@@ -136,7 +136,7 @@ class Storm:
     # -- the one who kills ---------------------------------------------------------------------------------------
 
     def _has_enough(self) -> bool:
-        return self.report.kills >= min(self._plan.cycles_min, self._plan.cycles_max) or self._has_failed()
+        return self.report.kills >= self._plan.cycles_min or self._has_failed()
 
     def _has_failed(self) -> bool:
         has_lost_a_writer = not all(thread.is_alive() for thread in self._threads)

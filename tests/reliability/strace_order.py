@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.waiting import attempts
+from tests.waiting import eventually
 
 CALLS = "openat,write,writev,pwrite64,pwritev,fsync,fdatasync,rename,renameat,renameat2,link,linkat,sendto,sendmsg"
 SYNCS = ("fsync", "fdatasync")
@@ -65,12 +65,18 @@ def command(strace: str, output: Path) -> list[str]:
 def attach(strace: str, output: Path, pid: int) -> subprocess.Popen[bytes]:
     """Watch a running process with all its threads; whoever has seen enough terminates what this gives."""
     watching = subprocess.Popen([*command(strace, output), "-p", str(pid)])
-    for _ in attempts():
-        threads = [path.read_text() for path in Path(f"/proc/{pid}/task").glob("*/status")]
-        if all(f"TracerPid:\t{watching.pid}\n" in status for status in threads):
-            return watching
+    if eventually(lambda: is_attached(watching, [pid])):
+        return watching
     watching.terminate()
     raise AssertionError(f"strace did not attach to {pid}")
+
+
+def is_attached(watching: subprocess.Popen[bytes], pids: Sequence[int]) -> bool:
+    try:
+        tasks = [task.read_text() for pid in pids for task in Path(f"/proc/{pid}/task").glob("*/status")]
+    except (FileNotFoundError, ProcessLookupError):  # a thread has just ended
+        return False
+    return all(f"TracerPid:\t{watching.pid}\n" in status for status in tasks)
 
 
 def parse(lines: Iterable[str]) -> Iterator[Call]:

@@ -13,7 +13,7 @@ import pytest
 
 from tests.components import require_python
 from tests.conftest import StartServer
-from tests.fault_proxy import ALWAYS, Action, Exchange, Fault, FaultProxy, cut_download, spoil_download
+from tests.fault_proxy import ALWAYS, Action, Fault, FaultProxy, cut_download, hang, spoil_download
 from tests.gateways import BUCKET, aws_environment
 from tests.reliability.caller import Caller, CutOff
 from tests.reliability.counting import wait_for_requests_in_flight
@@ -116,9 +116,6 @@ def let_the_service_hang(gateway: RunningServer, proxy: FaultProxy) -> list[Repl
         with Caller(gateway, NEVER_S) as caller, contextlib.suppress(CutOff):  # at the end
             reply = caller.call("GET", "/bucket/large") if number % 2 else caller.call("PUT", f"/bucket/{number}", BLOB)
             replies.append(reply)
-
-    def hang(exchange: Exchange) -> None:
-        exchange.proxy.is_over.wait()
 
     with Caller(gateway.start()) as caller:
         assert caller.call("PUT", "/bucket").status == 200

@@ -18,8 +18,8 @@ from tests.servers import RunningServer
 from tests.waiting import let_pass
 
 PLAN = Plan(uptime_s=(0.7, 1.5), cycles_min=4, writes_min=200)
-DATABASE_PLAN = Plan(uptime_s=(1.5, 2.5), cycles_min=3, writes_min=60)
-SERVICE_PLAN = Plan(uptime_s=(2.0, 3.0), cycles_min=3, writes_min=30)
+DATABASE_PLAN = Plan(uptime_s=(1.5, 2.5), cycles_min=3, writes_min=60, commits_late=True)
+SERVICE_PLAN = Plan(uptime_s=(2.0, 3.0), cycles_min=3, writes_min=30, commits_late=True)
 ALONE_S = 0.3  # how long the server lives without its database
 
 
@@ -59,7 +59,7 @@ def test_services_lose_and_tear_nothing_of_a_killed_server(
 
 @dataclass
 class WithDatabase(RunningServer):
-    """A server whose database dies a moment before it, and comes back with it."""
+    """A server whose database dies a moment before it, and comes back with it. So no commit outlives a restart."""
 
     database: Database | None = None
 

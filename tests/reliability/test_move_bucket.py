@@ -18,6 +18,7 @@ import pytest
 from tests.conftest import StartServer
 from tests.reliability.aftermath import ORPHAN_AGE_S, without_progress
 from tests.reliability.patient import PATIENT, killed_at
+from tests.reliability.ticks import tick
 from tests.s3.backends import MIB, blobs, body, flags
 from tests.servers import ROOT, RunningServer
 from tests.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
@@ -57,9 +58,8 @@ class Case:
         return process.returncode, out + without_progress(errors)
 
     def sweep(self) -> None:
-        """Delete all garbage now, and from here on."""
-        self.flags = self._flags(0)
-        code, text = self.run("sweep")
+        """Delete all garbage now, without a grace period."""
+        code, text = self.run("sweep", *self._flags(0))
         assert code == 0, text
 
     def fill(self) -> None:
@@ -176,12 +176,13 @@ def test_killed_again_and_again_it_loses_nothing(case: Case) -> None:
 
 
 def test_readers_and_writers_notice_nothing(start_server: StartServer, tmp_path: Path) -> None:
-    case = Case(start_server, tmp_path, NEVER_S)  # a read has to end within the grace period
+    case = Case(start_server, tmp_path, NEVER_S)  # only the test sweeps
     traffic = Traffic(case)
     with traffic:
         code, text = case.run("move-bucket", BUCKET, "cold")
         assert code == 0, text
         traffic.move_bucket(("main", "cold"), requests_min=50)
+        assert len(blobs(case.main)) < OBJECTS, "the old blobs are deleted while the clients go on"
     assert traffic.errors == []
     traffic.check()
     code, text = case.run("move-bucket", BUCKET, "cold")
@@ -202,6 +203,7 @@ class Traffic:
         self._written: dict[str, bytes] = {}
         self._dice = random.Random(6)
         self._is_over = False
+        self._begun: dict[threading.Thread, int] = {}  # the tick at which each client began its current step
         self._threads = [threading.Thread(target=self._watch, args=(self._read_one,)) for _ in range(3)]
         self._threads += [threading.Thread(target=self._watch, args=(self._write_one, name)) for name in ("a", "b")]
 
@@ -216,11 +218,13 @@ class Traffic:
             thread.join()
 
     def move_bucket(self, backends: Sequence[str], requests_min: int) -> None:
-        """Move the bucket to each back end in turn, and repeat that until there were more than so many reads and writes."""
+        """Move the bucket to each back end in turn, and sweep. Repeat until there were more than so many reads and writes."""
         while True:
             for backend in backends:
                 code, text = self._case.run("move-bucket", BUCKET, backend)
                 assert code == 0, text
+                self._outlast_steps()  # in place of the grace period: they may still need the old blobs
+                self._case.sweep()
             assert self.errors == []
             if min(self.reads, self.writes) > requests_min:
                 return
@@ -231,11 +235,17 @@ class Traffic:
         for key, data in self._written.items():
             assert self._case.read(key) == data
 
+    def _outlast_steps(self) -> None:
+        """Wait until each client has finished the step that it is in."""
+        now = tick()
+        wait_until(lambda: self.errors or all(self._begun.get(each, 0) > now for each in self._threads), "the clients")
+
     def _watch(self, work: Callable[..., None], *arguments: str) -> None:
         try:
             for number in itertools.count(1):
                 if self._is_over:
                     return
+                self._begun[threading.current_thread()] = tick()
                 work(number, *arguments)
         except Exception as error:
             self.errors.append(repr(error))

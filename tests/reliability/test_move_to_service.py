@@ -52,10 +52,11 @@ def case(start_server: StartServer, tmp_path: Path) -> ServiceCase:
 
 
 def test_there_and_back_under_readers_and_writers(start_server: StartServer, tmp_path: Path) -> None:
-    case = ServiceCase(start_server, tmp_path, NEVER_S)  # a read has to end within the grace period
+    case = ServiceCase(start_server, tmp_path, NEVER_S)  # only the test sweeps
     traffic = Traffic(case)
     with traffic:
         traffic.move_bucket(("cold", "main"), requests_min=20)
+        assert case.there() < OBJECTS, "the old blobs are deleted while the clients go on"
     assert traffic.errors == []
     traffic.check()
     code, text = case.run("move-bucket", BUCKET, "main")

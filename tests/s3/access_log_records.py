@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from tests.waiting import PATIENCE_S, attempts
+from tests.waiting import attempts
 
 FIELDS = (
     "bucket_owner", "bucket", "time", "remote_ip", "requester", "request_id", "operation", "key", "request_uri",
@@ -35,11 +35,9 @@ def delivered(s3: Any, target: str, prefix: str = "") -> list[Record]:
     return [parse(line) for text in texts for line in text.splitlines()]
 
 
-def wait_for(
-    s3: Any, target: str, prefix: str, is_enough: Callable[[list[Record]], bool], timeout_s: float = PATIENCE_S
-) -> list[Record]:
+def wait_for(s3: Any, target: str, prefix: str, is_enough: Callable[[list[Record]], bool]) -> list[Record]:
     """The delivered records, as soon as they are enough."""
-    for _ in attempts(timeout_s, pause_s=0.1):
+    for _ in attempts(pause_s=0.1):
         records = delivered(s3, target, prefix)
         if is_enough(records):
             return records

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.components import require
+from tests.reliability.strace_order import is_attached
 from tests.servers import ROOT
 from tests.waiting import wait_until
 
@@ -36,7 +37,7 @@ def watched_files(pids: Sequence[int], trace: Path) -> Iterator[None]:
     command = [require("strace"), "-f", "-qq", "-s", "4096", "-e", "trace=%file", "-e", "signal=none", "-o", str(trace)]
     watching = subprocess.Popen([*command, *attached])
     try:
-        wait_until(lambda: _is_attached(watching, pids), f"strace to attach to {pids}")
+        wait_until(lambda: is_attached(watching, pids), f"strace to attach to {pids}")
         yield
     finally:
         watching.terminate()
@@ -65,11 +66,3 @@ def _is_own(path: str, line: str, data_dir: Path) -> bool:
     # SQLite asks of each directory on the way whether it is a link.
     is_above = (root + "/").startswith(path.rstrip("/") + "/")
     return not _CHANGES.search(line) and (path == "" or is_above or path.startswith(CODE))
-
-
-def _is_attached(watching: subprocess.Popen[bytes], pids: Sequence[int]) -> bool:
-    try:
-        tasks = [task.read_text() for pid in pids for task in Path(f"/proc/{pid}/task").glob("*/status")]
-    except (FileNotFoundError, ProcessLookupError):  # a thread has just ended
-        return False
-    return all(f"TracerPid:\t{watching.pid}\n" in status for status in tasks)

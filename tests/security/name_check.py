@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.exchange import exchange
+from tests.reliability.racing import wire_of_each_worker
 from tests.security.file_watch import foreign_files, foreign_paths, watched_files
 from tests.security.odd_names import KEYS, escaped, escaped_whole
 from tests.server.wire import Answer
@@ -50,8 +51,7 @@ def check_no_path_is_made_of_a_key(server: RunningServer, client: Any, work_dir:
     marker = f"marked-{secrets.token_hex(8)}"
     keys = [key for each in KEYS if len(each.encode()) < 900 for key in (each, f"{each}{marker}", f"{marker}{each}")]
     ask = Asking(server, bucket)
-    ask.all("PUT", ["warm"], escaped, lambda _: bytes(LARGE_BYTES))
-    ask.all("GET", ["warm"], escaped)
+    ask.warm_up()
     trace = work_dir / "trace"
     outside = _tree(server.data_dir.parent, server.data_dir)
     with watched_files(server.worker_pids(), trace):
@@ -73,6 +73,14 @@ class Asking:
     def __init__(self, server: RunningServer, bucket: str) -> None:
         self._server, self._bucket = server, bucket
         self._keys = Keys(server.access_key, server.secret_key)
+
+    def warm_up(self) -> None:
+        """Have every worker load the libraries that it imports with its first upload and download."""
+        with wire_of_each_worker(self._server) as wires:
+            for wire in wires:
+                for method, body in (("PUT", bytes(LARGE_BYTES)), ("GET", b"")):
+                    wire.send(sign(Draft(method, f"/{self._bucket}/warm", body=body), self._keys).wire())
+                    assert wire.answer(method).status == 200
 
     def all(
         self,

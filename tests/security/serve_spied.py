@@ -10,6 +10,8 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from tests.reliability import patient
+
 _BYTES = ("create", "restore", "read", "read_at_once", "delete")
 
 
@@ -24,9 +26,9 @@ def _spied(call: Callable[..., Any], name: str, file: int) -> Callable[..., Any]
 
 
 def main() -> int:
+    patient.lift_timeouts()
     from bleepstore.metadata.sql.sqlite import SqliteStore
     from bleepstore.storage.local import LocalStorage
-    from tests.reliability import patient
 
     file = os.open(os.environ["SPY_FILE"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     for owner, names in ((LocalStorage, _BYTES), (SqliteStore, ("submit",))):
