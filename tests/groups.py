@@ -110,7 +110,7 @@ OTHERS = {
         ("--timeout", "14400", "-k", "not mutant"),
         is_random=True,
     ),
-    "limits": Group("limits", "not nightly", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
+    "limits": Group("limits", "", arguments=("--timeout", "1500"), is_serial=True, needs_containers=True),
     "endpoint": Group(
         "s3", environ={name: os.environ.get(name, "") for name in ENDPOINT}, arguments=("-rfE",), is_serial=True
     ),

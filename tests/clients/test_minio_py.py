@@ -15,7 +15,7 @@ import pytest
 from tests.clients.scenarios import ODD_KEY, PART_BYTES
 from tests.components import require_python
 from tests.conftest import StartServer
-from tests.s3 import clock_ahead
+from tests.server.clocked import TEN_MINUTES_S, Clock
 from tests.servers import RunningServer, boto_client
 from tests.waiting import NEVER_S, PATIENCE_S
 
@@ -264,16 +264,16 @@ def test_service_accounts(root: Any, service: RunningServer) -> None:
 def test_an_access_key_ends_with_its_time(start_server: StartServer, tmp_path: Path) -> None:
     from minio.error import MinioAdminException
 
-    trigger = tmp_path / "later"
-    server = start_server(module="tests.s3.clock_ahead", environ={clock_ahead.VARIABLE: str(trigger)})
+    clock = Clock(tmp_path)
+    server = start_server(**clock.fields)
     root = administrator(server)
     with pytest.raises(MinioAdminException, match="in the past"):
         root.add_service_account(expiration="2001-01-01T00:00:00Z")
     made = json.loads(root.add_service_account(expiration="2099-01-01T00:00:00Z"))["credentials"]
-    soon = (dt.datetime.now(dt.UTC) + dt.timedelta(seconds=clock_ahead.AHEAD_S / 2)).isoformat()
+    soon = (dt.datetime.now(dt.UTC) + dt.timedelta(seconds=TEN_MINUTES_S / 2)).isoformat()
     root.update_service_account(access_key=made["accessKey"], expiration=soon)
     assert readwrite(server, made["accessKey"], made["secretKey"])
-    trigger.touch()
+    clock.advance(TEN_MINUTES_S)
     assert not readwrite(server, made["accessKey"], made["secretKey"])
     assert readwrite(server, server.access_key, server.secret_key), "the jump alone refuses nobody"
     root.delete_service_account(made["accessKey"])

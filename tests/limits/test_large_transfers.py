@@ -1,7 +1,4 @@
-"""A worker's memory does not grow with the size of the objects that pass through it.
-
-The largest size runs only on request: `make bench-limits ARGS="-m nightly"`.
-"""
+"""A worker's memory does not grow with the size of the objects that pass through it."""
 
 from __future__ import annotations
 

@@ -18,9 +18,9 @@ from botocore.exceptions import ClientError
 from bleepstore.s3.rule import Level, Rule
 from bleepstore.s3.views import BLUEPRINTS
 from tests.conftest import StartServer
-from tests.s3 import clock_ahead
 from tests.s3.conftest import Crowd, Person
 from tests.s3.naming import fresh_name
+from tests.server.clocked import TEN_MINUTES_S, Clock
 
 pytestmark = pytest.mark.any_storage
 
@@ -306,14 +306,14 @@ MAY_BYPASS = {"DeleteObject", "DeleteObjects", "PutObjectRetention"}
 
 
 def test_a_lock_ends_in_its_time(start_server: StartServer, tmp_path: Path) -> None:
-    jump = tmp_path / "jump"
-    s3 = start_server(module="tests.s3.clock_ahead", environ={clock_ahead.VARIABLE: str(jump)}).client()
+    clock = Clock(tmp_path)
+    s3 = start_server(**clock.fields).client()
     s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
-    until = datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=clock_ahead.AHEAD_S - 2)
+    until = datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=TEN_MINUTES_S - 2)
     version = s3.put_object(
         Bucket="locked", Key="k", Body=b"k", ObjectLockMode="COMPLIANCE", ObjectLockRetainUntilDate=until
     )["VersionId"]
     assert code(s3.delete_object, Bucket="locked", Key="k", VersionId=version) == "AccessDenied"
-    jump.touch()
+    clock.advance(TEN_MINUTES_S)
     s3.delete_object(Bucket="locked", Key="k", VersionId=version)
     assert "Versions" not in s3.list_object_versions(Bucket="locked")

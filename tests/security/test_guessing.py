@@ -18,6 +18,7 @@ import pytest
 
 from tests.exchange import exchange
 from tests.reliability.racing import wire_of_each_worker
+from tests.server.clocked import Clock
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, presign, sign
@@ -32,9 +33,8 @@ def strict(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
     environ = {"BLEEPSTORE_SERVER_LIMITS_ADDRESS_FAILURES_PER_MIN": str(PER_MIN)}
     place = tmp_path_factory.mktemp("strict")
     args = ("--server.trusted_proxies", "127.0.0.1", "--observability.audit_file", str(place / "audit.log"))
-    server = RunningServer(
-        place / "data", args=args, workers=2, environ=environ, module="tests.security.serve_frozen_limits"
-    )
+    # The clock of its limits stands still, so an allowance that is used up never comes back.
+    server = RunningServer(place / "data", args=args, workers=2, **Clock(place).with_environ(environ))
     try:
         yield server.start()
     finally:

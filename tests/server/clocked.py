@@ -17,6 +17,7 @@ from typing import Any
 from tests.waiting import NEVER_S
 
 VARIABLE = "TEST_CLOCK_FILE"
+TEN_MINUTES_S = 600  # a jump after which signatures are still valid: their time may differ by 15 minutes
 
 
 class Clock:
@@ -44,12 +45,14 @@ class Clock:
 
 
 def main() -> int:
-    path, wall_s = Path(os.environ[VARIABLE]), time.time
+    path, wall_ns = Path(os.environ[VARIABLE]), time.time_ns
 
     def added_s() -> float:
         return float(path.read_bytes())
 
-    time.time = lambda: wall_s() + added_s()  # before the imports, which take it as a default argument
+    # Before the imports, which take these as default arguments.
+    time.time_ns = lambda: wall_ns() + int(added_s() * 1e9)
+    time.time = lambda: time.time_ns() / 1e9
 
     from bleepstore import cli
     from bleepstore.core.identities import issuers
