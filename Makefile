@@ -33,6 +33,7 @@ run: $(BIN)/bleepstore ## Start the server on 127.0.0.1:9000 with its data in ./
 
 .PHONY: test
 test: $(VENV)/.test ## Run the tests that need nothing but Python
+	@$(if $(GROUPS),echo "GROUPS belongs to make test-full." >&2; exit 1)
 	@$(RUN_GROUPS) quick -- $(ARGS)
 
 .PHONY: test-full
@@ -106,7 +107,8 @@ test-deps: ## Install the programs that make test-full needs (Debian; as root)
 
 .PHONY: version
 version: ## Copy the version in app/bleepstore/version.py into the chart, the schemas and the manual
-	@number=$$(sed -n 's/^__version__ = "\(.*\)"$$/\1/p' app/bleepstore/version.py); \
+	@number=$$(sed -n 's/^__version__ = "\([0-9]*\.[0-9]*\.[0-9]*\)"$$/\1/p' app/bleepstore/version.py); \
+	if [ -z "$$number" ]; then echo "The version in app/bleepstore/version.py must have the form 1.2.3." >&2; exit 1; fi; \
 	sed -E -i 's/((version|appVersion): "?|bleepstore[-:])[0-9]+\.[0-9]+\.[0-9]+/\1'"$$number/g" \
 		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/install.md schemas/*.openapi.yaml
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 import argparse
 import os
 import random
+import re
+import shlex
 import subprocess
 import sys
 import time
@@ -136,7 +138,11 @@ def run(group: Group, jobs: int, seed: int, arguments: Sequence[str]) -> int:
         command += ["-n", str(jobs), "--dist", "loadfile", "--no-loadscope-reorder"]
     if group.needs_containers and WITH_ENGINE.exists():
         command = [str(WITH_ENGINE), *command]
-    return subprocess.run([*command, *arguments], cwd=ROOT, env=environ | dict(group.environ)).returncode
+    process = subprocess.Popen([*command, *arguments], cwd=ROOT, env=environ | dict(group.environ))
+    try:
+        return process.wait()
+    finally:
+        process.wait()  # Ctrl-C reaches pytest too, which then stops its servers and removes its buckets
 
 
 def main(words: list[str]) -> int:
@@ -152,7 +158,10 @@ def main(words: list[str]) -> int:
     except KeyError as unknown:
         parser.error(f"there is no group, back end or engine {unknown}. The groups: {' '.join(FULL | OTHERS)}")
 
-    if os.environ.get(endpoint.URL) and "endpoint" not in groups:
+    if "endpoint" in groups:
+        if any(re.match(r"(\./)?tests(?!/s3\b)(/|$)", each) for each in arguments):
+            parser.error("only the tests in tests/s3 can run against an endpoint")
+    elif os.environ.get(endpoint.URL):
         print(f"These tests start their own servers. `make test-endpoint` tests the one at {endpoint.URL}.")
     outcomes, lines = {}, []
     for name, group in groups.items():
@@ -168,7 +177,11 @@ def main(words: list[str]) -> int:
     if len(groups) > 1:
         print("", *lines, sep="\n")
         if failed:
-            print(f'\nTo repeat what failed: make test-full GROUPS="{" ".join(failed)}" SEED={options.seed}')
+            again = {"GROUPS": " ".join(failed), "SEED": str(options.seed), "ARGS": shlex.join(arguments)}
+            variables = (f"{name}={shlex.quote(value)}" for name, value in again.items() if value)
+            print("\nTo repeat what failed: make test-full", *variables)
+    elif outcomes.get("quick") == pytest.ExitCode.NO_TESTS_COLLECTED:
+        print("`make test` leaves out the tests that are marked `full` or `ci`. `make test-full` runs them.")
     return 1 if failed else 0
 
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import importlib
 import os
 import re
+import signal
 import subprocess
 import sys
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -15,7 +17,6 @@ from hypothesis import given, settings, strategies
 
 from tests import components
 from tests.groups import CI_MARKS, FULL, OTHERS, ROOT, USUAL, Group, group_of
-from tests.waiting import PATIENCE_S
 
 TESTS = ROOT / "tests"
 FILES = {
@@ -31,7 +32,9 @@ def files_of(groups: Iterable[Group]) -> set[Path]:
 def run(*words: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "tests.groups", "--jobs", "0", *words]
     environ = {"PATH": os.environ["PATH"]}
-    return subprocess.run(command, cwd=ROOT, env=environ, capture_output=True, text=True, timeout=4 * PATIENCE_S)
+    # As in a terminal. A shell starts its background jobs with SIGINT ignored, and children inherit that.
+    as_job = {"start_new_session": True, "preexec_fn": partial(signal.signal, signal.SIGINT, signal.SIG_DFL)}
+    return subprocess.run(command, cwd=ROOT, env=environ, capture_output=True, text=True, **as_job)
 
 
 def test_make_test_full_runs_every_file() -> None:
@@ -72,11 +75,36 @@ def test_the_run_goes_on_after_a_failure_and_says_what_to_repeat(tmp_path: Path)
         ("long-way", "FAILED"),
         ("s3", "passed"),
     ]
-    assert done.stdout.endswith('make test-full GROUPS="long-way" SEED=7\n')
+    assert done.stdout.endswith(f"make test-full GROUPS=long-way SEED=7 ARGS='{sample} -p no:cacheprovider'\n")
 
 
 def test_a_run_without_any_test_fails(tmp_path: Path) -> None:
     assert run("s3", "--", str(tmp_path), "-p", "no:cacheprovider").returncode == 1
+
+
+def test_ctrl_c_lets_the_tests_clean_up(tmp_path: Path) -> None:
+    """The fixture cleans up for longer than `subprocess.run` would wait before it kills pytest."""
+    (tmp_path / "test_sample.py").write_text(
+        "import os, pathlib, signal, time, pytest\n"
+        "@pytest.fixture\n"
+        "def tidy():\n"
+        "    yield\n"
+        "    time.sleep(0.5)\n"
+        "    pathlib.Path(__file__).with_name('cleaned').touch()\n"
+        "def test_interrupted(tidy):\n"
+        "    os.killpg(0, signal.SIGINT)\n"
+        "    time.sleep(3600)\n"
+    )
+    done = run("s3", "unit", "--", str(tmp_path), "-p", "no:cacheprovider")
+    assert done.returncode == pytest.ExitCode.INTERRUPTED
+    assert (tmp_path / "cleaned").exists()
+    assert "== unit" not in done.stdout
+
+
+def test_only_the_tests_of_s3_run_against_an_endpoint() -> None:
+    done = run("endpoint", "--", "tests/iam")
+    assert done.returncode == 2
+    assert "only the tests in tests/s3" in done.stderr
 
 
 def test_make_test_refuses_a_program_even_where_it_is_installed(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -142,6 +142,7 @@ def test_a_bucket_in_the_account_regional_namespace_is_named_after_both(s3: Any)
     assert s3.get_object(Bucket=name, Key="k")["Body"].read() == b"x"
 
 
+@pytest.mark.usefixtures("first_region")
 @pytest.mark.parametrize("ending", ["", "-111122223333-us-east-1-an", "-000000000000-eu-west-1-an", "-an"])
 def test_other_names_do_not_belong_to_the_account_regional_namespace(s3: Any, ending: str) -> None:
     name = f"{fresh_name()}{ending}"

@@ -108,4 +108,5 @@ def test_the_chart_the_schemas_and_the_manual_have_this_version() -> None:
 
 
 def test_the_changelog_begins_with_this_version() -> None:
-    assert re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)[0] == __version__
+    versions = re.findall(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+    assert versions[0] == __version__, "give CHANGELOG.md a section for this version"
