@@ -14,7 +14,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import pytest
@@ -41,7 +41,7 @@ class Group:
     needs_containers: bool = False
 
 
-def on(choice: str, paths: str = "") -> Group:
+def on(choice: str) -> Group:
     """The S3 tests on a back end (`aws`), an engine (`metadata-redis`), or both (`aws+metadata-redis`)."""
     environ, marks = {}, [USUAL]
     for part in choice.split("+"):
@@ -55,10 +55,11 @@ def on(choice: str, paths: str = "") -> Group:
         else:
             raise KeyError(part)
     clients = " clients/test_boto3.py clients/test_boto3_transfers.py" if storages.VARIABLE in environ else ""
-    return Group(paths or f"s3{clients}", " and not ".join(marks), environ)
+    return Group(f"s3{clients}", " and not ".join(marks), environ)
 
 
 QUICK = "admin conformance contract iam released s3 security server unit test_*.py"
+SMOKE = "clients/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
 QUICK_MARKS = f"not full and not ci and {USUAL}"
 # The engines of one process are left to tests/contract. So are DynamoDB, Firestore and Cosmos DB: their emulators take hours.
@@ -102,8 +103,8 @@ OTHERS = {
     "ci-chart": Group("helm", CI_MARKS),
     "ci-clients": Group("clients", CI_MARKS),
     "ci-engines": Group(QUICK, CI_MARKS),
-    "ci-postgres-aws": on("aws+metadata-postgres", "clients/test_boto3.py"),
-    "ci-rqlite": on("metadata-raft", "clients/test_boto3.py"),
+    "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, is_serial=True),
+    "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, is_serial=True),
     "ci-durability": Group("reliability", CI_MARKS),
     "nightly": Group(
         f"{QUICK} clients reliability",
