@@ -18,7 +18,10 @@ from tests.s3.backends import MIB, blobs, body, flags
 from tests.servers import RunningServer
 from tests.waiting import PATIENCE_S
 
-pytestmark = pytest.mark.skipif(storages.VARIABLE in os.environ, reason="these servers have back ends of their own")
+pytestmark = [
+    pytest.mark.any_storage,
+    pytest.mark.skipif(storages.VARIABLE in os.environ, reason="these servers have back ends of their own"),
+]
 
 
 def read(s3: Any, bucket: str, key: str, **options: Any) -> bytes:

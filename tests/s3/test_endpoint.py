@@ -19,9 +19,14 @@ from tests.s3.naming import fresh_name
 from tests.server.certificates import self_signed
 from tests.servers import PASSED_ON, ROOT, RunningServer, boto_client
 
-pytestmark = pytest.mark.skipif(
-    storages.VARIABLE in os.environ or engines.VARIABLE in os.environ, reason="the same on every back end and engine"
-)
+pytestmark = [
+    pytest.mark.any_storage,
+    pytest.mark.needs_sqlite,
+    pytest.mark.skipif(
+        storages.VARIABLE in os.environ or engines.VARIABLE in os.environ,
+        reason="the same on every back end and engine",
+    ),
+]
 
 # Names that tests use on servers of their own, and one that looks like a bucket of another run.
 FOREIGN = ("abc", "a.b", "absent-bucket", "region", f"{PREFIX}00000000-test-0000")

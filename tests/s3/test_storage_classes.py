@@ -20,7 +20,10 @@ from tests.waiting import eventually
 
 WAIT_MAX_S = 120.0  # for the server's next pass over the rules
 
-pytestmark = pytest.mark.skipif(storages.VARIABLE in os.environ, reason="this server has back ends of its own")
+pytestmark = [
+    pytest.mark.any_storage,
+    pytest.mark.skipif(storages.VARIABLE in os.environ, reason="this server has back ends of its own"),
+]
 
 MIB = 1 << 20
 
