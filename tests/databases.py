@@ -176,7 +176,7 @@ class Postgres(Database):
         return subprocess.check_output([self._programs / "pg_dump", "--no-owner", self.url])
 
     def load(self, dump: bytes) -> None:
-        command = [self._programs / "psql", "--no-psqlrc", "--quiet", "--set", "ON_ERROR_STOP=1", self.url]
+        command = [str(self._programs / "psql"), "--no-psqlrc", "--quiet", "--set", "ON_ERROR_STOP=1", self.url]
         subprocess.check_output(command, input=dump)
 
     def remove(self) -> None:
