@@ -7,7 +7,6 @@ import json
 import os
 import shutil
 import signal
-import stat
 import subprocess
 import tempfile
 import urllib.request
@@ -136,25 +135,22 @@ class Redis(Database):
 class Postgres(Database):
     """PostgreSQL refuses to run as root, so root runs it as the user `nobody`.
 
-    That user cannot enter a test's folder, so the data are elsewhere. If it cannot enter the checkout, so are the programs.
+    That user cannot enter a test's folder, so the data are elsewhere.
     """
 
     package = "psycopg"
 
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
-        self._programs = Path(require_database("postgres")).parent
+        self._programs = Path(require_database("postgres")).resolve().parent
         self._folder = Path(tempfile.mkdtemp(prefix="postgres-"))
         self._user = NOBODY if os.getuid() == 0 else None
         if self._user is not None:
             os.chown(self._folder, self._user, -1)
-            if not all(parent.stat().st_mode & stat.S_IXOTH for parent in self._programs.parents):
-                self._programs = (
-                    shutil.copytree(self._programs.parent, self._folder / "programs", symlinks=True) / "bin"
-                )
         self.url = f"postgresql://test@127.0.0.1:{self.port}/postgres"
         self.environ = {f"{METADATA_PREFIX}ENGINE": "postgres", f"{METADATA_PREFIX}POSTGRES_URL": self.url}
-        self._run("initdb", "--auth", "trust", "--username", "test", "--encoding", "UTF8", "--no-sync").wait()
+        code = self._run("initdb", "--auth", "trust", "--username", "test", "--encoding", "UTF8", "--no-sync").wait()
+        assert code == 0, f"initdb failed. May the user {self._user or os.getuid()} read {self._programs.parent}?"
 
     def start(self, *args: str) -> None:
         """It ends at once while a process that was killed still holds its memory. Later it listens before it accepts anybody."""

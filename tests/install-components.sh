@@ -3,6 +3,7 @@
 # installs all of them. What is there already stays. Debian's packages need root; all else goes into .tools.
 set -eu
 cd "$(dirname "$0")/.."
+umask 022
 
 ALL="strace openssl curl postgres rqlite redis aws mc rclone helm opentofu vault node azurite fake-gcs-server
      chromium docker-compose nginx prometheus restic s3cmd s3fs wrk"
@@ -18,7 +19,7 @@ install() {
     nginx) unpacked nginx usr/sbin/nginx ;;
     node) npm_packages tests/clients tests/clients ;;
     opentofu) conda opentofu opentofu=1.11.5 terraform-provider-aws=6.46.0 ;;
-    postgres) conda postgres postgresql=17.10 ;;
+    postgres) postgres ;;
     prometheus) unpacked prometheus usr/bin/prometheus ;; # with promtool
     rclone) conda rclone rclone=1.73.3 ;;
     redis) redis ;;
@@ -70,17 +71,29 @@ is_current() {
 
 installed() { echo "$2" >".tools/$1/.installed"; }
 
-# conda NAME PACKAGE…: installs packages of conda-forge into .tools/NAME.
+# conda NAME PACKAGE…: installs packages of conda-forge into .tools/NAME. With `outside` set, that is a link into /var/tmp.
 conda() {
   name=$1
   shift
   if ! has micromamba; then
     echo "$name was not installed: that takes micromamba. Without it on the PATH, its tests are skipped." >&2
   elif ! is_current "$name" "$*"; then
-    micromamba create --quiet --yes --prefix "$PWD/.tools/$name" --override-channels --channel conda-forge "$@" >/dev/null ||
+    prefix=$PWD/.tools/$name
+    if [ -n "${outside:-}" ]; then
+      prefix=$(mktemp -d /var/tmp/bleepstore-tests.XXXXXX)/$name
+      chmod 755 "$(dirname "$prefix")"
+      ln -s "$prefix" ".tools/$name"
+    fi
+    micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge "$@" >/dev/null ||
       fail "could not install $*"
     installed "$name" "$*"
   fi
+}
+
+# Root's tests run PostgreSQL as the user nobody, who may be unable to enter the checkout. It cannot be moved once installed.
+postgres() {
+  if [ "$(id -u)" -eq 0 ] && ! setpriv --reuid 65534 --regid 65534 --clear-groups test -x "$PWD/.tools"; then outside=1; fi
+  conda postgres postgresql=17.10
 }
 
 # Debian's package redis-server would start a server. Its program is that of redis-tools, under another name.
