@@ -148,7 +148,7 @@ go_program() {
   fi
   # Nobody debugs these programs, and the compiler may take more memory: both save time.
   GOFLAGS="${GOFLAGS:-} -gcflags=all=-dwarf=false -ldflags=-w" GOGC=400 CC=gcc CGO_ENABLED=1 CGO_CFLAGS=-O2 \
-    GOBIN="$PWD/.tools/$program/bin" "$go" "$@"
+    GOTOOLCHAIN=auto GOBIN="$PWD/.tools/$program/bin" "$go" "$@"
   installed "$program" "$source"
 }
 

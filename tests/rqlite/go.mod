@@ -1,6 +1,6 @@
 module rqlite-for-tests
 
-go 1.26.8
+go 1.26.0
 
 require github.com/rqlite/rqlite/v8 v8.43.4
 
