@@ -15,7 +15,6 @@ from tests import databases, emulators, servers
 from tests.servers import METADATA_PREFIX
 
 VARIABLE = "BLEEPSTORE_TEST_METADATA"
-EMBEDDED = ("local", "memory", "rocksdb")  # only one process can use them
 
 Place = str | Callable[[str], str]  # a function gives each server its own, by the server's name
 Running = contextlib.AbstractContextManager[Mapping[str, Place]]

@@ -15,15 +15,14 @@ import sys
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 import pytest
 
 from tests import engines, storages
 from tests.components import PYTHON_ONLY
 from tests.s3 import endpoint
+from tests.servers import EMBEDDED_ENGINES, ROOT
 
-ROOT = Path(__file__).parent.parent
 WITH_ENGINE = ROOT / ".ci" / "with-container-engine"
 ENDPOINT = (endpoint.URL, endpoint.ACCESS_KEY, endpoint.SECRET_KEY, endpoint.REGION)
 JOBS_MAX = 4  # each process collects all tests and starts its own servers
@@ -46,9 +45,9 @@ def on(choice: str) -> Group:
     environ, marks = {}, [USUAL]
     for part in choice.split("+"):
         engine = part.removeprefix("metadata-")
-        if engine != part and engine in (*engines.SERVICES, *engines.EMBEDDED):
+        if engine != part and engine in (*engines.SERVICES, *EMBEDDED_ENGINES):
             environ[engines.VARIABLE] = engine
-            marks += ["needs_sqlite", *(["beside_the_server"] if engine in engines.EMBEDDED else [])]
+            marks += ["needs_sqlite", *(["beside_the_server"] if engine in EMBEDDED_ENGINES else [])]
         elif part in storages.SERVICES:
             environ[storages.VARIABLE] = part
             marks.append("any_storage")

@@ -33,6 +33,7 @@ SECRET_KEY = "test-secret-key-0123456789"
 PASSED_ON = ("PATH", "HOME", "LANG", "TMPDIR", "PYTHONHASHSEED", "BLEEPSTORE_SERVER_SHORT_WAY")
 STORAGE_PREFIX = "BLEEPSTORE_STORAGE_"
 METADATA_PREFIX = "BLEEPSTORE_METADATA_"
+EMBEDDED_ENGINES = ("local", "memory", "rocksdb")  # only one process can use them
 # Further variables, of which each server gets a value of its own: a function's, of the server's name (tests/engines.py).
 OWN: dict[str, Callable[[str], str]] = {}
 # Tests of signatures send more wrong ones in a minute than any client.
@@ -70,7 +71,7 @@ class RunningServer:
 
     def __post_init__(self) -> None:
         storage, metadata = os.environ.get(f"{STORAGE_PREFIX}BACKEND"), os.environ.get(f"{METADATA_PREFIX}ENGINE")
-        if storage == "memory" or metadata in ("local", "memory", "rocksdb"):
+        if storage == "memory" or metadata in EMBEDDED_ENGINES:
             self.workers = 1  # all that it can have
 
     @property

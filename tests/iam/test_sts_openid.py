@@ -29,9 +29,10 @@ from minio.credentials import WebIdentityProvider
 from bleepstore.core.identities.issuers import RETRY_S, SILENCE_MAX_S
 from tests.conftest import StartServer
 from tests.iam.conftest import Account, code_of, policy
-from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider, certificate
+from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.iam.test_sts import ACCOUNT, NO_ROLE, s3_with, trust
 from tests.ports import free_port
+from tests.server.certificates import LOOPBACK, self_signed
 from tests.server.clocked import Clock
 from tests.servers import GUARD, ROOT, RunningServer
 from tests.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
@@ -42,7 +43,7 @@ CALLERS = 12  # that wait for one provider at the same time
 @pytest.fixture(scope="module")
 def secured(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The certificate of providers with https, which the server trusts."""
-    return certificate(tmp_path_factory.mktemp("certificate"))
+    return self_signed(tmp_path_factory.mktemp("certificate"), LOOPBACK)
 
 
 @pytest.fixture(scope="module")

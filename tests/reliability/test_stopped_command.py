@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import signal
 import subprocess
@@ -13,6 +12,7 @@ from pathlib import Path
 
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.conftest import StartServer
+from tests.file_locks import is_locked
 from tests.reliability.patient import PATIENT, paused_at, resume, wait_for_pause
 from tests.reliability.test_move_bucket import COPY_BLOB
 from tests.waiting import PATIENCE_S, let_pass
@@ -66,7 +66,7 @@ def is_free_when_stopped(program: str, path: Path, stopping: Around = nullcontex
             process.send_signal(signal.SIGTSTP)
             resume(process)
             _wait_until_stopped(process)
-        free = [_is_free(f"{path}.{name}") for name in ("next", "turn")]
+        free = [not is_locked(f"{path}.{name}") for name in ("next", "turn")]
         process.send_signal(signal.SIGCONT)
         resume(process)
         assert process.stdout.readline() == "in its turn\n"  # it goes on
@@ -76,15 +76,6 @@ def is_free_when_stopped(program: str, path: Path, stopping: Around = nullcontex
 def _wait_until_stopped(process: subprocess.Popen[str]) -> None:
     _, status = os.waitpid(process.pid, os.WUNTRACED)
     assert os.WIFSTOPPED(status)
-
-
-def _is_free(path: str) -> bool:
-    with open(path, "rb+") as file:
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return False
-        return True
 
 
 def test_a_command_stops_when_its_turn_to_write_is_over(tmp_path: Path) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import signal
 import subprocess
@@ -16,6 +15,7 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.sql.turnstile import Turnstile
+from tests.file_locks import is_locked
 from tests.unit.metadata.sqlite_faults import impatient
 from tests.unit.metadata.sqlite_scenes import made_store
 from tests.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
@@ -39,15 +39,6 @@ def stopped_holder(path: str) -> Iterator[subprocess.Popen[bytes]]:
             yield holder
         finally:
             holder.kill()
-
-
-def is_locked(path: str) -> bool:
-    with open(path, "rb") as file:
-        try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return True
-    return False
 
 
 def wait_for_a_waiter(path: str) -> None:
