@@ -5,13 +5,15 @@ from __future__ import annotations
 from pathlib import Path
 
 COMMAND_MAX = 100  # characters that are shown
+# The kernel returns /proc/locks a page at a time, and skips a line if any process releases a lock between two pages.
+READINGS = 3
 _STOPPED = {"T", "t"}
 
 
 def lock_holders(inode: int, table: Path = Path("/proc/locks")) -> list[int]:
     """Return the ids of the processes that hold an flock on a file, ascending. Empty if the kernel does not tell."""
     try:
-        lines = table.read_text(encoding="ascii").splitlines()
+        lines = {line for _ in range(READINGS) for line in table.read_text(encoding="ascii").splitlines()}
     except OSError:
         return []
     pids = set()

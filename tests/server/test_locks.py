@@ -8,7 +8,10 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from itertools import chain, repeat
 from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
@@ -115,14 +118,19 @@ def test_the_kernels_table_is_read(tmp_path: Path) -> None:
     assert lock_holders(77, tmp_path / "absent") == []
 
 
+def test_a_holder_is_found_although_the_kernel_skipped_its_line_once() -> None:
+    readings = chain([""], repeat("1: FLOCK  ADVISORY  WRITE 22 fe:01:77 0 EOF\n"))
+    table: Any = SimpleNamespace(read_text=lambda encoding: next(readings))
+    assert lock_holders(77, table) == [22]
+
+
 # -- The real server ---------------------------------------------------------------------------------------------
 
 LOCAL = ("--metadata.engine", "memory", "--storage.backend", "local")
 
 
 def lock_of(server: RunningServer) -> Path:
-    (path,) = [*server.data_dir.rglob(".lock"), *server.data_dir.parent.glob(".lock")][:1]
-    return path
+    return server.data_dir / ".lock"
 
 
 def test_a_second_server_on_the_same_data_is_refused_by_name(start_server: StartServer) -> None:
