@@ -159,6 +159,7 @@ def _settings(s3: Any) -> None:
     s3.put_bucket_cors(**name, CORSConfiguration={"CORSRules": [rule]})
     pages = {"IndexDocument": {"Suffix": "index.html"}, "ErrorDocument": {"Key": "error.html"}}
     s3.put_bucket_website(**name, WebsiteConfiguration=pages)
+    # Logs are never delivered to a Requester Pays bucket, so its keys stay as they were dumped.
     logging = {"LoggingEnabled": {"TargetBucket": "settings", "TargetPrefix": "log/"}}
     s3.put_bucket_logging(**name, BucketLoggingStatus=logging)
     s3.put_bucket_accelerate_configuration(**name, AccelerateConfiguration={"Status": "Suspended"})

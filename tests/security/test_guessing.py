@@ -6,7 +6,6 @@ Seen to fail: without `FailureLimit.judge`.
 
 from __future__ import annotations
 
-import json
 import time
 from collections import Counter
 from collections.abc import Iterator
@@ -19,6 +18,7 @@ import pytest
 from tests.exchange import exchange
 from tests.reliability.racing import wire_of_each_worker
 from tests.server.clocked import Clock
+from tests.server.test_audit import lines as audit_lines
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, presign, sign
@@ -113,9 +113,12 @@ def test_failures_are_counted_by_reason_and_logged_without_guesses(strict: Runni
         'auth_failures_total{reason="unknown_key"}': 50,
     }
     audit = strict.data_dir.parent / "audit.log"
-    wait_until(lambda: audit.read_text().count('"remote_address": "203.0.113.5"') >= 100, "the audit log")
-    text = audit.read_text()
-    lines = [each for each in map(json.loads, text.splitlines()) if each.get("remote_address") == "203.0.113.5"]
+
+    def of_the_guesser() -> list[dict[str, Any]]:
+        return [each for each in audit_lines(audit) if each.get("remote_address") == "203.0.113.5"]
+
+    wait_until(lambda: len(of_the_guesser()) >= 100, "the audit log")
+    text, lines = audit.read_text(), of_the_guesser()
     assert Counter(each.get("access_key") for each in lines) == {strict.access_key: 50, None: 50}
     assert not any("principal" in each for each in lines)
     assert "my-secret-by-mistake" not in text + strict.log()

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import time
 import uuid
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -99,9 +101,10 @@ TARGETS = (
 @pytest.mark.parametrize("first", TARGETS)
 @pytest.mark.parametrize("signs_id", [True, False])
 def test_reads_of_one_client_are_alike(short_way: ShortWay, first: str, signs_id: bool) -> None:
-    samples = learned(short_way, read(first, KEYS, signs_id=signs_id))
+    signed = partial(read, keys=KEYS, signs_id=signs_id, moment_s=time.time())  # a sample holds only until midnight
+    samples = learned(short_way, signed(first))
     for target in TARGETS:
-        assert is_read_as_parsed(short_way, samples, read(target, KEYS, signs_id=signs_id).head()[:-4])
+        assert is_read_as_parsed(short_way, samples, signed(target).head()[:-4])
 
 
 PIECES = st.sampled_from([b"\r\n", b"\n", b" ", b"\t", b":", b"\0", b"%2F", b"?", b"#", b"..", b"/", b"\xff", b"HEAD"])

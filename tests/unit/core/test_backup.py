@@ -428,7 +428,9 @@ def test_a_backup_that_stood_still_for_too_long_gives_up(site: Site) -> None:
         presence.renew()
 
 
-def test_two_backups_at_once_are_both_whole(site: Site) -> None:
+def test_two_backups_at_once_are_both_whole(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    new_id, suffixes = backup_format.new_id, iter(("aaaa", "bbbb"))  # random ones could be equal
+    monkeypatch.setattr(backup_format, "new_id", lambda now_ms, others, _: new_id(now_ms, others, next(suffixes)))
     for number in range(100):
         site.world.put(f"k{number}", os.urandom(10_000))
     made: list[Manifest] = []
@@ -589,11 +591,10 @@ def test_an_interrupted_restore_goes_on(site: Site, monkeypatch: pytest.MonkeyPa
         site.world.put(f"k{number}", os.urandom(1_000))
     manifest = site.back_up()
     read = FolderTarget.get
-    seen: list[str] = []
+    numbers = itertools.count(1)
 
     def get(self: FolderTarget, name: str) -> Iterator[bytes]:
-        seen.append(name)
-        if len([each for each in seen if each.startswith("objects/")]) == 20:
+        if name.startswith("objects/") and next(numbers) == 20:
             raise TargetError("the connection is cut")
         return read(self, name)
 

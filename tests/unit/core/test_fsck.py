@@ -28,6 +28,7 @@ def world(metadata: MetadataStore, tmp_path: Path) -> World:
     """Files, so that a test can harm them; every kind of object once."""
     world = World(metadata, LocalStorage(str(tmp_path), reserve_bytes=0))
     world.clock_ms = max(int(tmp_path.stat().st_mtime * 1_000), 0) + 60_000
+    world.later(1)  # the store's clock sees the jump, so that garbage ages from now on
     world.put("plain", LARGE, Checksum("CRC32", checksum_of("CRC32", LARGE)))
     world.put("empty blob", b"")
     world.put_inline("inline", b"in the row")
@@ -199,6 +200,7 @@ def test_wherever_a_sweep_is_killed_fsck_finds_no_error(world: World, after: boo
     for key in ("plain", "copy", "multipart", "multipart copy"):
         world.delete(key)
     world.later(100)
+    before, crashes = world.blobs(), 0
     for fail_at in range(1, 12):
         countdown = Countdown(fail_at, after=after)
         broken = dataclasses.replace(
@@ -209,9 +211,11 @@ def test_wherever_a_sweep_is_killed_fsck_finds_no_error(world: World, after: boo
         try:
             Sweeper(broken, "test").run_once()
         except Crash:
-            pass
+            crashes += 1
         report = fsck(world.store)
         assert report.errors == 0, report.findings
+    assert crashes
+    assert world.blobs() < before
 
 
 def test_objects_that_go_while_fsck_looks_are_no_errors(world: World) -> None:

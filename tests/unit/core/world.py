@@ -33,7 +33,7 @@ from tests.contract.storage_contract import FAR_FUTURE_MS, put, read_all
 OWNER = "a" * 64
 BUCKET = "bucket"
 ALL_PARTS = (1, 10_000, 10_000)
-START_MS = 1_800_000_000_000  # years after any file that a test makes: only its own clock makes something old
+START_MS = 4_008_988_800_000  # in 2097, long after any file that a test makes: only its own clock makes something old
 
 
 class World:

@@ -104,6 +104,7 @@ def test_compaction_keeps_what_is_there_and_drops_the_rest(tmp_path: Path) -> No
         name, value = f"k{number % 7}", os.urandom(100)
         put(keyspace, **{name: value})
         expected[name.encode()] = value
+    settle(keyspace)  # a write starts no compaction while one runs, so the next write starts any that is overdue
     put(keyspace, k0=None)
     del expected[b"k0"]
     settle(keyspace)

@@ -177,6 +177,7 @@ def test_a_page_of_a_listing_keeps_no_snapshot(tmp_path: Path) -> None:
     page = store.list_current(ListQuery(BUCKET, limit=3))
     look = store.look_up(BUCKET, "k1")
     other = apsw.Connection(store.path)
+    other.set_busy_timeout(int(PATIENCE_S * 1_000))  # the store's upkeep may be reading for a moment
     other.execute("SELECT count(*) FROM versions").fetchall()
     frames, done = other.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
     assert (frames, done) == (0, 0)

@@ -13,6 +13,7 @@ from bleepstore.metadata.sql.content import ForeignLog, note_complete
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from bleepstore.metadata.sql.state import Record, State
 from tests.unit.metadata.sqlite_scenes import made_store, new_version
+from tests.waiting import PATIENCE_S
 
 
 def publish(store: SqliteStore, *keys: str) -> None:
@@ -184,6 +185,7 @@ def is_due(store: SqliteStore) -> bool:
 def checkpoint(store: SqliteStore) -> None:
     """As the writer does it when one is due."""
     connection = apsw.Connection(store.path)
+    connection.set_busy_timeout(int(PATIENCE_S * 1_000))  # the store's upkeep may be reading for a moment
     state = State(store.path)
     connection.execute("SELECT * FROM plan").fetchall()
     assert connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE) == (0, 0)

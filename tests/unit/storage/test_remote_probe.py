@@ -10,7 +10,7 @@ from bleepstore.storage import remote_probe
 from bleepstore.storage.remote_calls import Kind
 from bleepstore.storage.remote_probe import FRESH_S, SLOW_S, Probe
 from tests.unit.storage.service import Service, TestedStorage
-from tests.waiting import PATIENCE_S, eventually
+from tests.waiting import NEVER_S, PATIENCE_S, eventually
 
 
 def test_a_service_that_refuses_is_named_by_its_code() -> None:
@@ -20,7 +20,8 @@ def test_a_service_that_refuses_is_named_by_its_code() -> None:
     assert (health.ok, health.detail) == (False, "VendorCode")
 
 
-def test_a_probe_leaves_nothing_and_is_good_for_a_while() -> None:
+def test_a_probe_leaves_nothing_and_is_good_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(remote_probe, "FRESH_S", NEVER_S)
     service = Service()
     storage = TestedStorage(service)
     assert storage.check().ok
