@@ -17,6 +17,7 @@ from hypothesis.internal.conjecture import providers
 from tests import emulators, engines, storages
 from tests.components import MISSING
 from tests.guard import sitecustomize  # noqa: F401 - importing it is what it takes
+from tests.guard.long_timeouts import real_timeouts
 from tests.nowhere import NO_IDENTITY
 from tests.servers import RunningServer
 
@@ -37,6 +38,8 @@ for variable in ("CI", "BUILD_NUMBER"):
 
 # Before anything imports Google's library, which reads them then.
 os.environ.update(NO_IDENTITY)
+# Here and not in servers.py, because the programs in loadtests/ start their servers with that too.
+os.environ.update(real_timeouts())
 
 StartServer = Callable[..., RunningServer]
 

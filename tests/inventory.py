@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -16,13 +15,6 @@ def inventory(s3: Any, *only: str) -> Inventory:
     """
     names = [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
     return {name: _bucket(s3, name) if name in only or not only else None for name in names}
-
-
-def blob_files(data_dir: Path) -> dict[str, int]:
-    """Sizes of the stored blobs by path. Temporary files count too, the locks of living processes and the mark do not."""
-    root = data_dir / "objects"
-    files = (path for path in root.rglob("*") if path.is_file() and path.name not in ("lock", "identity.json"))
-    return {str(path.relative_to(root)): path.stat().st_size for path in files}
 
 
 def _bucket(s3: Any, name: str) -> Inventory:

@@ -57,15 +57,15 @@ def queued_s(pid: int) -> float:
     return _scheduled_s(pid, 1)
 
 
-def open_files() -> set[tuple[str, str]]:
-    """The descriptors of this process, each with what it refers to.
+def open_files(pid: int | str = "self") -> set[tuple[str, str]]:
+    """The descriptors of a process, each with what it refers to.
 
     Look for new ones. Old ones may go at any moment, when the garbage of an earlier test is collected.
     """
     found = set()
-    for descriptor in os.listdir("/proc/self/fd"):
+    for descriptor in os.listdir(f"/proc/{pid}/fd"):
         with suppress(FileNotFoundError):  # it has just been closed
-            found.add((descriptor, os.readlink(f"/proc/self/fd/{descriptor}")))
+            found.add((descriptor, os.readlink(f"/proc/{pid}/fd/{descriptor}")))
     return found
 
 

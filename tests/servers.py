@@ -18,6 +18,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from tests.guard import long_timeouts
 from tests.log_scan import leaks, secrets_in
 from tests.nowhere import NO_IDENTITY, NO_WAY_OUT
 from tests.ports import free_port
@@ -30,7 +31,7 @@ ENGINE_TIMEOUT_S = 280.0  # for an answer where the metadata are in a database: 
 ACCESS_KEY = "test-access-key"
 SECRET_KEY = "test-secret-key-0123456789"
 # All that a server has of the tests' environment. The last lets the whole suite run without the short way.
-PASSED_ON = ("PATH", "HOME", "LANG", "TMPDIR", "PYTHONHASHSEED", "BLEEPSTORE_SERVER_SHORT_WAY")
+PASSED_ON = ("PATH", "HOME", "LANG", "TMPDIR", "PYTHONHASHSEED", long_timeouts.VARIABLE, "BLEEPSTORE_SERVER_SHORT_WAY")
 STORAGE_PREFIX = "BLEEPSTORE_STORAGE_"
 METADATA_PREFIX = "BLEEPSTORE_METADATA_"
 EMBEDDED_ENGINES = ("local", "memory", "rocksdb")  # only one process can use them

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from bleepstore import runtime
+from bleepstore.metadata.kv import grouped
 from bleepstore.metadata.sql import connections, sqlite
 from bleepstore.storage import credentials, remote_calls, remote_memory, remote_probe, sqlite_file
 from tests.waiting import NEVER_S
@@ -16,11 +17,17 @@ from tests.waiting import NEVER_S
 def lift_common_timeouts(patch: pytest.MonkeyPatch) -> None:
     """Lift those of the modules that need no vendor's package."""
     lift(patch, sqlite, "CHECK_WAIT_MAX_S")
+    lift(patch, grouped, "CHECK_MAX_S")
     lift(patch, connections, "OPEN_WAIT_MS")
     lift(patch, sqlite_file, "BUSY_WAIT_MS")
     lift(patch, remote_probe, "WAIT_MAX_S")
     lift(patch, credentials, "AGAIN_S")
-    for function in (sqlite.SqliteStore.__init__, runtime.SerialThread.submit, remote_memory.PartMemory.__init__):
+    for function in (
+        sqlite.SqliteStore.__init__,
+        runtime.SerialThread.submit,
+        runtime.SerialThread.submit_all,
+        remote_memory.PartMemory.__init__,
+    ):
         set_default(patch, function, "wait_max_s", NEVER_S)
     for function in (remote_calls.Calls.run, remote_calls.Attempts.__init__):
         set_default(patch, function, "deadline_s", NEVER_S)

@@ -152,9 +152,9 @@ def test_bytes_go_past_the_page_cache_where_the_file_system_can_do_that(local: L
         (path,) = (root / "tmp").glob("*/" + "?" * 32)
         flags = [
             int(line.split()[1], 8)
-            for each in Path("/proc/self/fd").iterdir()
-            if os.path.realpath(each) == str(path)
-            for line in (Path("/proc/self/fdinfo") / each.name).read_text().splitlines()
+            for descriptor, target in open_files()
+            if target == str(path)
+            for line in Path("/proc/self/fdinfo", descriptor).read_text().splitlines()
             if line.startswith("flags:")
         ]
         assert [bool(each & os.O_DIRECT) for each in flags] == [local.writes_directly]

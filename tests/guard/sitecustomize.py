@@ -2,9 +2,12 @@
 
 Python reads this module when it starts, where this directory is on its path (tests/servers.py); the tests import it. The
 variables of tests/nowhere.py lead the vendors' libraries elsewhere before it comes to this.
+
+In the servers and commands of tests it also installs long_timeouts.py.
 """
 
 import ipaddress
+import os
 import sys
 
 NAMES = frozenset({"metadata", "metadata.google.internal", "instance-data", "instance-data.ec2.internal"})
@@ -41,3 +44,8 @@ def _refuse(event: str, args: tuple[object, ...]) -> None:
 
 
 sys.addaudithook(_refuse)
+
+if __name__ == "sitecustomize" and "TEST_REAL_TIMEOUTS" in os.environ:
+    import long_timeouts
+
+    long_timeouts.install()

@@ -15,7 +15,7 @@ from tests.helm.charts import Rendered, rendered
 from tests.helm.pods import Sandbox, image_environment
 from tests.ports import free_port
 from tests.server.certificates import self_signed
-from tests.servers import PASSED_ON, ROOT, RunningServer
+from tests.servers import GUARD, PASSED_ON, ROOT, RunningServer
 
 PLUGIN = "example-sql"
 
@@ -84,7 +84,7 @@ class PodServer(RunningServer):
             moved["BLEEPSTORE_SERVER_WEBSITE_BIND"] = f"{self.host}:{self.website_port}"
         if given["BLEEPSTORE_SERVER_ADMIN_BIND"] != "auto":
             moved["BLEEPSTORE_SERVER_ADMIN_BIND"] = f"{self.host}:{self.admin_port}"
-        return kept | given | moved | {"PYTHONPATH": self.search_path} | dict(self.environ)
+        return kept | given | moved | {"PYTHONPATH": f"{self.search_path}:{GUARD}"} | dict(self.environ)
 
     @property
     def probes_at(self) -> str:

@@ -28,6 +28,7 @@ from minio.credentials import WebIdentityProvider
 
 from bleepstore.core.identities.issuers import RETRY_S, SILENCE_MAX_S
 from tests.conftest import StartServer
+from tests.guard.long_timeouts import real_timeouts
 from tests.iam.conftest import Account, code_of, policy
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.iam.test_sts import ACCOUNT, NO_ROLE, s3_with, trust
@@ -354,7 +355,9 @@ def test_a_provider_that_hangs_is_given_up(impatient: Account, secured: Path) ->
 @pytest.fixture
 def impatient(start_server: StartServer, secured: Path) -> Account:
     """A server with the real timeouts for providers."""
-    server = start_server(workers=2, environ={"SSL_CERT_FILE": str(secured)})
+    server = start_server(
+        workers=2, environ={"SSL_CERT_FILE": str(secured), **real_timeouts("core.identities.issuers")}
+    )
     return Account(server, Account(server, None).client(server.access_key, server.secret_key))
 
 

@@ -7,6 +7,8 @@ from typing import Any, Protocol
 
 import pytest
 
+from tests.guard import long_timeouts
+
 PROPERTY = "figure"
 
 
@@ -14,6 +16,14 @@ class Figure(Protocol):
     def __call__(
         self, what: str, value: float, unit: str, *, at_most: float | None = None, at_least: float | None = None
     ) -> None: ...
+
+
+@pytest.fixture(scope="package", autouse=True)
+def product_timeouts() -> Iterator[None]:
+    """Benchmarks measure servers with the timeouts that users have."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delenv(long_timeouts.VARIABLE)
+        yield
 
 
 @pytest.fixture

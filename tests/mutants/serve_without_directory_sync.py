@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 
-from tests.reliability import patient
+from bleepstore.storage.local import LocalStorage
+from tests.reliability import instrumented
 
 
 def sync_directory(self: object, directory: str) -> None:
@@ -12,8 +13,5 @@ def sync_directory(self: object, directory: str) -> None:
 
 
 if __name__ == "__main__":
-    patient.lift_timeouts()
-    from bleepstore.storage.local import LocalStorage
-
     setattr(LocalStorage, "_sync_directory", sync_directory)  # noqa: B010  # an assignment is no business of the type checker
-    sys.exit(patient.main())
+    sys.exit(instrumented.main())

@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+from tests.data_files import blob_files
 from tests.reliability.caller import Caller
 from tests.reliability.history import History, State
 from tests.reliability.writers import BUCKET, read_target
@@ -92,9 +93,8 @@ def sweep(server: RunningServer, *flags: str) -> str:
 def complaints_of_disk(directory: Path, states: Iterable[State]) -> list[str]:
     """Where the files differ from what live objects need: each body was random, so its digest names its file."""
     found: dict[str, list[str]] = {}
-    for path in (directory / "objects").rglob("*"):
-        if path.is_file() and "blobs" in path.parts:
-            found.setdefault(hashlib.md5(path.read_bytes()).hexdigest(), []).append(path.name)
+    for path in blob_files(directory):
+        found.setdefault(hashlib.md5(path.read_bytes()).hexdigest(), []).append(path.name)
     needed = {digest for state in states for digest in state.blobs}
     too_many = [f"disk: {name} is not needed" for digest in found.keys() - needed for name in found[digest]]
     too_many += [f"disk: {names} are alike" for names in found.values() if len(names) > 1]

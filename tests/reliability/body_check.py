@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from tests.inventory import blob_files, inventory
+from tests.data_files import leaves_no_files
+from tests.inventory import inventory
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
 from tests.signing import (
@@ -53,11 +54,11 @@ class Place:
 def check_cut_bodies(server: RunningServer, client: Any) -> None:
     """Each is refused, and nothing of it stays."""
     cuts = cut_bodies(server, make_place(client))
-    before, blobs = inventory(client), blob_files(server.data_dir)
-    for name, request in cuts:
-        check_refused(server.port, name, request)
-    assert inventory(client) == before, "a body that was cut was stored"
-    assert blob_files(server.data_dir) == blobs, "a body that was cut left a file"
+    before = inventory(client)
+    with leaves_no_files(server.data_dir):
+        for name, request in cuts:
+            check_refused(server.port, name, request)
+        assert inventory(client) == before, "a body that was cut was stored"
 
 
 def cut_bodies(server: RunningServer, place: Place) -> Iterator[tuple[str, bytes]]:

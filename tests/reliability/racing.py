@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import os
 import select
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.process_tree import open_files
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
-from tests.waiting import attempts
+from tests.waiting import attempts, wait_until
 
 
 class Volley:
@@ -71,21 +71,19 @@ def wire_of_each_worker(server: RunningServer) -> Iterator[list[Wire]]:
 
 def _worker_of(wire: Wire, port: int, pids: Sequence[int]) -> int:
     """The process that holds the other end."""
-    link = f"socket:[{_inode(port, wire.sock.getsockname()[1])}]"
+    # The kernel's table is no snapshot: a reading may skip a line while other connections end.
+    inode = wait_until(lambda: _inode(port, wire.sock.getsockname()[1]), "the connection in the kernel's table")
+    link = f"socket:[{inode}]"
     for pid in pids:
-        for descriptor in Path(f"/proc/{pid}/fd").iterdir():
-            try:
-                if os.readlink(descriptor) == link:
-                    return pid
-            except FileNotFoundError:
-                continue
+        if any(target == link for _, target in open_files(pid)):
+            return pid
     raise AssertionError(f"no worker holds {link}")
 
 
-def _inode(port: int, peer: int) -> str:
+def _inode(port: int, peer: int) -> str | None:
     """Of the server's end of a connection on the loopback, as the kernel lists it."""
     for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
         fields = line.split()
         if fields[1].endswith(f":{port:04X}") and fields[2].endswith(f":{peer:04X}"):
             return fields[9]
-    raise AssertionError(f"no connection from {peer} to {port}")
+    return None

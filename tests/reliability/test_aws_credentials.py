@@ -14,7 +14,6 @@ from tests.conftest import StartServer
 from tests.credential_service import AwsCredentials, of_container, of_machine
 from tests.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, answer, late, passing
 from tests.reliability.caller import Caller
-from tests.reliability.patient import PATIENT
 from tests.reliability.test_back_end_away import BLOB, IN_COLD, is_unavailable, repeat_until_200
 from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 
@@ -47,7 +46,7 @@ def start(start_server: StartServer, aws: FaultProxy) -> Start:
     def start(environ: dict[str, str]) -> RunningServer:
         place = {"bucket": BUCKET, "region": "us-east-1", "endpoint_url": aws.url, "use_path_style": True}
         cold = {"backend": "aws", "location": "cold", "aws": {**place, "prefix": f"{time.time_ns()}/"}}
-        return start_server("--storage.backends", json.dumps({"cold": cold}), environ=environ, module=PATIENT)
+        return start_server("--storage.backends", json.dumps({"cold": cold}), environ=environ)
 
     return start
 

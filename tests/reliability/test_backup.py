@@ -20,7 +20,7 @@ import pytest
 
 from tests import emulators, nowhere, storages
 from tests.conftest import StartServer
-from tests.reliability.patient import PATIENT, killed_at
+from tests.reliability.instrumented import INSTRUMENTED, killed_at
 from tests.servers import ACCESS_KEY, ROOT, SECRET_KEY, RunningServer, boto_client
 from tests.waiting import eventually, let_pass, wait_until
 
@@ -59,7 +59,7 @@ class Command:
     def start(self, name: str, place: Place, *options: str, data: Path | None = None) -> subprocess.Popen[str]:
         arguments = ["--data-dir", str(data or self.server.data_dir), *self.server.args, *options, *place.arguments]
         return subprocess.Popen(
-            [sys.executable, "-m", PATIENT, name, *arguments], cwd=ROOT, env=self.server.environment() | place.environ,
+            [sys.executable, "-m", INSTRUMENTED, name, *arguments], cwd=ROOT, env=self.server.environment() | place.environ,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         )  # fmt: skip
 
@@ -172,7 +172,7 @@ def test_a_backup_under_load_restores_whole(
     """R-30. Objects are replaced all the time and their old bytes deleted with no grace. Each run copies only what is new."""
     with storages.running(back_end, tmp_path) as variables:
         environ = dict(variables) | {"BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "65536"}
-        server = start_server("--storage.garbage_grace_s", "0", environ=environ, workers=2, module=PATIENT)
+        server = start_server("--storage.garbage_grace_s", "0", environ=environ, workers=2)
         command = Command(server)
         server.client().create_bucket(Bucket=BUCKET)
         with Writers(server) as writers:
@@ -214,7 +214,7 @@ def test_kill_9_at_any_point_of_backup_and_restore(
     start_server: StartServer, place: Place, tmp_path: Path, backup_kills: list[Moment], restore_kills: list[Moment]
 ) -> None:
     """R-30. Killed backups leave the earlier ones whole and the next one less to do; a killed restore goes on."""
-    server = start_server("--storage.garbage_grace_s", "0", module=PATIENT)
+    server = start_server("--storage.garbage_grace_s", "0")
     command, s3 = Command(server), server.client()
     s3.create_bucket(Bucket=BUCKET)
     for number in range(60):
@@ -243,7 +243,7 @@ def test_kill_9_at_any_point_of_backup_and_restore(
 @pytest.mark.ci
 def test_the_command_says_what_is_wrong(start_server: StartServer, tmp_path: Path) -> None:
     """Exit code 1 and one line that names it; earlier backups are as they were."""
-    server = start_server(module=PATIENT)
+    server = start_server()
     command, s3 = Command(server), server.client()
     folder = Place((str(tmp_path / BACKUPS),))
     s3.create_bucket(Bucket=BUCKET)
@@ -271,7 +271,7 @@ def test_the_command_says_what_is_wrong(start_server: StartServer, tmp_path: Pat
 @pytest.mark.ci
 def test_metadata_alone_over_newer_blobs_delete_none_of_them(start_server: StartServer, tmp_path: Path) -> None:
     """R-30. Seconds after the backup: nothing but the restored notes tells that the place went on without these metadata."""
-    server = start_server("--storage.garbage_grace_s", "0", module=PATIENT)
+    server = start_server("--storage.garbage_grace_s", "0")
     command, s3 = Command(server), server.client()
     folder = Place((str(tmp_path / BACKUPS),))
     s3.create_bucket(Bucket=BUCKET)

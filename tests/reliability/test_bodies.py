@@ -14,7 +14,8 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.inventory import blob_files, inventory
+from tests.data_files import leaves_no_files
+from tests.inventory import inventory
 from tests.reliability.wrong_bodies import BODY, TABLE, Row
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
@@ -31,18 +32,18 @@ def test_a_body_that_is_not_what_it_is_said_to_be_is_refused(start_server: Start
 def check_wrong_bodies(server: RunningServer) -> None:
     client, keys = server.client(), Keys(server.access_key, server.secret_key)
     bucket, targets = _place(client)
-    before, blobs = inventory(client), blob_files(server.data_dir)
+    before = inventory(client)
     wrong = [row for row in TABLE if row.expected is not None]
     assert len(wrong) >= 40
-    for target in targets:
-        for row in wrong:
-            answer = _ask(server.port, row.make(target, keys))
-            assert row.expected is not None
-            assert (answer.status, answer.code) == (row.expected.status, row.expected.code), (
-                f"{row.name}: {answer.status}"
-            )
-    assert inventory(client) == before
-    assert blob_files(server.data_dir) == blobs
+    with leaves_no_files(server.data_dir):
+        for target in targets:
+            for row in wrong:
+                answer = _ask(server.port, row.make(target, keys))
+                assert row.expected is not None
+                assert (answer.status, answer.code) == (row.expected.status, row.expected.code), (
+                    f"{row.name}: {answer.status}"
+                )
+        assert inventory(client) == before
     assert client.get_object(Bucket=bucket, Key="there")["Body"].read() == b"as it was"
 
 

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.conftest import StartServer
-from tests.inventory import blob_files
+from tests.data_files import blob_files, temporary_files
 from tests.servers import RunningServer
 from tests.waiting import PATIENCE_S, eventually
 
@@ -30,7 +30,7 @@ def test_a_thousand_aborted_uploads_and_downloads_leave_nothing(start_server: St
     abort_many()
     assert [entry["Key"] for entry in server.client().list_objects_v2(Bucket="aborts")["Contents"]] == ["there"]
     # The writers are alive and have discarded for themselves: no sweep is needed for what a client leaves.
-    assert eventually(lambda: len(blob_files(server.data_dir)) == 1)
+    assert eventually(lambda: len(blob_files(server.data_dir)) == 1 and not temporary_files(server.data_dir))
 
 
 def warmed_up(start_server: StartServer, kind: str) -> tuple[RunningServer, Callable[[], None]]:

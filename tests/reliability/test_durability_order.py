@@ -13,7 +13,7 @@ from tests.components import require
 from tests.conftest import StartServer
 from tests.reliability.caller import Caller
 from tests.reliability.durability_child import REPLY_FIRST, REQUESTS
-from tests.reliability.patient import NO_BACKGROUND, PATIENT
+from tests.reliability.instrumented import INSTRUMENTED, NO_BACKGROUND
 from tests.reliability.strace_order import attach, command, parse, violations
 from tests.servers import ROOT, RunningServer
 
@@ -24,7 +24,7 @@ SERVER_KINDS = ("put", "put", "commit", "commit", "put", "commit", "commit", "co
 SERVER_ROUNDS = 25
 LARGE = bytes(300_000)  # above any inline limit
 # A commit or sync of the background work would be taken for one of the request that is under way.
-ONLY_REQUESTS: dict[str, Any] = {"module": PATIENT, "environ": NO_BACKGROUND}
+ONLY_REQUESTS: dict[str, Any] = {"module": INSTRUMENTED, "environ": NO_BACKGROUND}
 
 
 def test_every_request_of_the_engines_is_durable_before_its_reply(tmp_path: Path) -> None:

@@ -23,7 +23,7 @@ from tests.conftest import StartServer
 from tests.disks import mount_tmpfs, unmount
 from tests.released.stores import unpack
 from tests.reliability import aftermath
-from tests.reliability.patient import NO_BACKGROUND, PATIENT
+from tests.reliability.instrumented import INSTRUMENTED, NO_BACKGROUND
 from tests.servers import RunningServer, ServerDied
 from tests.waiting import wait_until
 
@@ -106,7 +106,7 @@ class Client:
 @pytest.mark.parametrize("backend", ["local", "sqlite"])
 def test_a_disk_that_gets_full_loses_nothing(disk: Path, start_server: StartServer, backend: str) -> None:
     """R-11, shortened. Without background work, whose commit could free the ballast while the disk is being filled."""
-    fill_again_and_again(disk, partial(start_server, module=PATIENT, environ=NO_BACKGROUND), backend, (0, 2))
+    fill_again_and_again(disk, partial(start_server, module=INSTRUMENTED, environ=NO_BACKGROUND), backend, (0, 2))
 
 
 @pytest.mark.nightly

@@ -15,9 +15,9 @@ from tests.components import require_python
 from tests.conftest import StartServer
 from tests.fault_proxy import ALWAYS, Action, Fault, FaultProxy, cut_download, hang, spoil_download
 from tests.gateways import BUCKET, aws_environment
+from tests.guard.long_timeouts import real_timeouts
 from tests.reliability.caller import Caller, CutOff
 from tests.reliability.counting import wait_for_requests_in_flight
-from tests.reliability.patient import PATIENT
 from tests.s3.raw import Reply
 from tests.servers import RunningServer
 from tests.waiting import NEVER_S, PATIENCE_S, wait_until
@@ -40,8 +40,8 @@ def proxy(start_server: StartServer, tmp_path: Path) -> Iterator[FaultProxy]:
 @pytest.fixture
 def gateway(start_server: StartServer, proxy: FaultProxy, tmp_path: Path) -> Iterator[RunningServer]:
     """Not started. Of one worker: all requests are to meet in the same."""
-    server = RunningServer(tmp_path / "gateway", module=PATIENT)
-    server.environ = aws_environment(proxy.url, server)
+    server = RunningServer(tmp_path / "gateway")
+    server.environ = aws_environment(proxy.url, server) | real_timeouts("storage.remote_probe")
     yield server
     server.kill9()
 

@@ -9,7 +9,6 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability import aftermath
-from tests.reliability.patient import PATIENT
 from tests.reliability.storm import Plan, Report, Storm
 from tests.servers import RunningServer
 
@@ -35,7 +34,7 @@ def weather(server: RunningServer, plan: Plan) -> tuple[Report, list[str]]:
 
 @pytest.mark.ci
 def test_nothing_acknowledged_is_lost_or_torn_in_a_short_storm(start_server: StartServer) -> None:
-    report, wrong = weather(start_server(workers=2, module=PATIENT), SHORT)
+    report, wrong = weather(start_server(workers=2), SHORT)
     assert wrong == []
     assert report.tally.writes >= SHORT.writes_min
     assert report.worker_kills > 0

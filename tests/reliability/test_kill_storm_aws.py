@@ -34,7 +34,6 @@ from tests.fault_proxy import (
 from tests.gateways import BUCKET, aws_environment
 from tests.reliability import aftermath
 from tests.reliability.caller import Caller, CutOff, NotSent
-from tests.reliability.patient import PATIENT
 from tests.reliability.storm import RETRY_S, Plan, Storm
 from tests.servers import RunningServer
 from tests.waiting import wait_until
@@ -118,13 +117,13 @@ def leftovers(client: Any) -> tuple[set[str], int]:
 @pytest.mark.ci
 def test_nothing_acknowledged_is_lost_by_a_gateway_to_aws(start_server: StartServer, tmp_path: Path) -> None:
     require_python("botocore", "boto3")
-    upstream = start_server(data_dir=tmp_path / "upstream", module=PATIENT)
+    upstream = start_server(data_dir=tmp_path / "upstream")
     client = upstream.client()
     client.create_bucket(Bucket=BUCKET)
     with FaultProxy(upstream.endpoint) as proxy:
         proxy.add(Fault(passing_faults(), times=ALWAYS))
         environ = aws_environment(proxy.url, upstream, prefix=PREFIX) | {"BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "0"}
-        gateway = start_server(data_dir=tmp_path / "gateway", workers=2, environ=environ, module=PATIENT)
+        gateway = start_server(data_dir=tmp_path / "gateway", workers=2, environ=environ)
         weather(gateway, proxy, client)
 
 

@@ -12,7 +12,6 @@ from tests.components import require_python
 from tests.conftest import StartServer
 from tests.databases import Database, Postgres, Redis, Rqlite
 from tests.reliability import aftermath
-from tests.reliability.patient import PATIENT
 from tests.reliability.storm import Plan, Storm
 from tests.servers import RunningServer
 from tests.waiting import let_pass
@@ -39,7 +38,7 @@ def weather(server: RunningServer, plan: Plan = PLAN, excused: str | None = None
 @pytest.mark.parametrize(("engine", "module"), [("local", "json"), ("rocksdb", "rocksdict")])
 def test_engines_in_files_lose_and_tear_nothing(start_server: StartServer, engine: str, module: str) -> None:
     require_python(module)
-    server = start_server(environ={"BLEEPSTORE_METADATA_ENGINE": engine}, module=PATIENT)
+    server = start_server(environ={"BLEEPSTORE_METADATA_ENGINE": engine})
     weather(server)
     server.kill9()
     aftermath.run(server, "fsck")
@@ -51,7 +50,7 @@ def test_services_lose_and_tear_nothing_of_a_killed_server(
     start_server: StartServer, tmp_path: Path, engine: str
 ) -> None:
     with engines.running(engine, tmp_path) as variables:
-        server = start_server(environ=variables, workers=2, module=PATIENT)
+        server = start_server(environ=variables, workers=2)
         weather(server, SERVICE_PLAN, excused="SlowDown")
         server.kill9()
         aftermath.run(server, "fsck")
@@ -80,7 +79,7 @@ class WithDatabase(RunningServer):
 def test_a_database_that_is_killed_loses_and_tears_nothing(tmp_path: Path, kind: type[Database]) -> None:
     (tmp_path / "database").mkdir()
     with kind.running(tmp_path / "database") as database:
-        server = WithDatabase(tmp_path / "data", environ=database.environ, workers=2, module=PATIENT, database=database)
+        server = WithDatabase(tmp_path / "data", environ=database.environ, workers=2, database=database)
         try:
             server.start()
             weather(server, DATABASE_PLAN, excused="ServiceUnavailable")

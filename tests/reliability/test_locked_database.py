@@ -14,9 +14,9 @@ from contextlib import contextmanager
 from typing import Any
 
 from tests.conftest import StartServer
+from tests.guard.long_timeouts import real_timeouts
 from tests.reliability.caller import Caller
 from tests.reliability.counting import wait_for_requests_in_flight
-from tests.reliability.patient import PATIENT
 from tests.s3.raw import Reply
 from tests.servers import RunningServer
 from tests.waiting import PATIENCE_S, eventually, takes_at_least
@@ -47,11 +47,11 @@ def filled(server: RunningServer) -> RunningServer:
 
 
 def test_reads_go_on_while_another_program_holds_the_database_and_writes_wait(start_server: StartServer) -> None:
-    assert complaints(filled(start_server(module=PATIENT))) == []
+    assert complaints(filled(start_server())) == []
 
 
 def test_a_write_that_waited_ten_seconds_is_told_to_slow_down_and_nothing_is_stored(start_server: StartServer) -> None:
-    server = filled(start_server())
+    server = filled(start_server(environ=real_timeouts("runtime", "metadata.sql.sqlite")))
     with held(server):
         refuse_writes(server)
         assert ask(server, "/readyz") == 503

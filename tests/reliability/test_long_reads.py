@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.reliability.test_sweep_running import blobs
+from tests.data_files import blob_files
 from tests.server.wire import Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, sign
@@ -41,7 +41,7 @@ def test_a_long_read_outlives_its_object(start_server: StartServer, readers: int
                 client.delete_object(Bucket="bucket", Key=str(number))
             else:
                 client.put_object(Bucket="bucket", Key=str(number), Body=b"another")
-        assert eventually(lambda: not blobs(server.data_dir))
+        assert eventually(lambda: not blob_files(server.data_dir))
         _read_on(reads, seconds)
         assert [_digest(wire) for wire in reads] == list(reads.values())
 
@@ -50,7 +50,7 @@ def test_a_file_that_changes_under_its_readers_is_noticed(start_server: StartSer
     """R-28."""
     server = start_server()
     with reading(server, server.client(), 1) as reads:
-        for path in blobs(server.data_dir):
+        for path in blob_files(server.data_dir):
             os.truncate(path, SIZE_BYTES // 2)
         (wire,) = reads
         with pytest.raises(AssertionError):

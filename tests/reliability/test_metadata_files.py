@@ -14,6 +14,7 @@ import urllib.request
 import pytest
 
 from tests.conftest import StartServer
+from tests.guard.long_timeouts import real_timeouts
 from tests.reliability.caller import Caller
 from tests.reliability.counting import kill_one
 from tests.servers import ROOT, RunningServer, ServerDied
@@ -111,7 +112,7 @@ def test_a_log_that_was_deleted_just_before_the_end_is_saved(start_server: Start
 
 
 def test_health_and_log_name_a_stopped_process_that_holds_the_turn_to_write(start_server: StartServer) -> None:
-    server = filled(start_server(workers=1))
+    server = filled(start_server(environ=real_timeouts("runtime", "metadata.sql.sqlite")))
     holder = subprocess.Popen(
         [sys.executable, "-c", HOLDS_THE_TURN, str(server.data_dir / "metadata.db")], cwd=ROOT, stdout=subprocess.PIPE
     )

@@ -17,7 +17,6 @@ from tests.reliability.counting import (
     scrape,
     wait_for_requests_in_flight,
 )
-from tests.reliability.patient import PATIENT
 from tests.servers import RunningServer
 from tests.waiting import eventually
 
@@ -27,7 +26,7 @@ CLIENTS = 6
 
 
 def test_a_scrape_sums_to_the_requests_answered_while_workers_are_killed(tmp_path: Path) -> None:
-    server = RunningServer(tmp_path / "data", workers=2, module=PATIENT).start()
+    server = RunningServer(tmp_path / "data", workers=2).start()
     try:
         client = server.client()
         client.create_bucket(Bucket=BUCKET)

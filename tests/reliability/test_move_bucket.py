@@ -17,7 +17,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.aftermath import ORPHAN_AGE_S, without_progress
-from tests.reliability.patient import PATIENT, killed_at
+from tests.reliability.instrumented import INSTRUMENTED, killed_at
 from tests.reliability.ticks import tick
 from tests.s3.backends import MIB, blobs, body, flags
 from tests.servers import ROOT, RunningServer
@@ -36,7 +36,7 @@ class Case:
         """`entry` says what "cold" is, if not a folder."""
         self._root, self._entry = root, entry
         self.flags = self._flags(grace_s)
-        self.server: RunningServer = start_server(*self.flags, workers=2, module=PATIENT)
+        self.server: RunningServer = start_server(*self.flags, workers=2)
         self.s3 = self.server.client(max_pool_connections=20)
         self.main, self.cold = self.server.data_dir / "objects", root / "cold"
         self.s3.create_bucket(Bucket=BUCKET)
@@ -47,7 +47,7 @@ class Case:
 
     def start(self, command: str, *arguments: str, environ: Mapping[str, str] | None = None) -> subprocess.Popen[str]:
         return subprocess.Popen(
-            [sys.executable, "-m", PATIENT, command, "--data-dir", str(self.server.data_dir), *self.flags, *arguments],
+            [sys.executable, "-m", INSTRUMENTED, command, "--data-dir", str(self.server.data_dir), *self.flags, *arguments],
             cwd=ROOT, env={**self.server.environment(), **(environ or {})},
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
         )  # fmt: skip

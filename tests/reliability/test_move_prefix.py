@@ -13,7 +13,7 @@ import pytest
 from tests.conftest import StartServer
 from tests.exchange import exchange
 from tests.reliability.aftermath import without_progress
-from tests.reliability.patient import PATIENT, paused_at, resume, wait_for_pause
+from tests.reliability.instrumented import INSTRUMENTED, paused_at, resume, wait_for_pause
 from tests.s3.naming import refusal
 from tests.servers import ROOT, RunningServer
 from tests.signing import Draft, Keys, sign
@@ -32,7 +32,7 @@ def server(start_server: StartServer) -> RunningServer:
 
 def start(server: RunningServer, *arguments: str, environ: Mapping[str, str] | None = None) -> subprocess.Popen[str]:
     return subprocess.Popen(
-        [sys.executable, "-m", PATIENT, "mv", "--data-dir", str(server.data_dir), *arguments],
+        [sys.executable, "-m", INSTRUMENTED, "mv", "--data-dir", str(server.data_dir), *arguments],
         cwd=ROOT, env={**server.environment(), **(environ or {})},
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
     )  # fmt: skip

@@ -15,7 +15,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.counting import wait_for_requests_in_flight
-from tests.reliability.patient import paused_at, resume, wait_for_pause
+from tests.reliability.instrumented import paused_at, resume, wait_for_pause
 from tests.reliability.test_move_bucket import BUCKET, COPY_BLOB, GRACE_S, OBJECTS, Case, Traffic
 from tests.s3.backends import MIB, blobs, body
 from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer

@@ -20,7 +20,6 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
-from tests.reliability.patient import PATIENT
 from tests.servers import ROOT, RunningServer, ServerDied
 from tests.waiting import PATIENCE_S, eventually, let_pass
 
@@ -53,7 +52,7 @@ def command(server: RunningServer, *arguments: str) -> tuple[int, str]:
 def refusal(start_server: StartServer, *args: str, **fields: Any) -> str:
     """What a server says that does not start."""
     with pytest.raises(ServerDied) as died:
-        start_server(*args, module=PATIENT, **fields)
+        start_server(*args, **fields)
     return str(died.value)
 
 

@@ -15,7 +15,6 @@ from bleepstore.domain.names import canonical_id, new_op_id
 from bleepstore.domain.quotas import Limits, Quota
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.conftest import StartServer
-from tests.reliability.patient import PATIENT
 from tests.servers import RunningServer, boto_client
 
 WRITERS = 64
@@ -29,7 +28,7 @@ def test_writers_fill_a_bucket_and_a_user_to_the_last_object_and_no_further(
     start_server: StartServer, size_bytes: int
 ) -> None:
     """R-21: of 64 writers at once, as many succeed as there is room for, before and after kills."""
-    server = start_server(workers=2, module=PATIENT, environ={"BLEEPSTORE_AUTH_USERS": json.dumps([ANN])})
+    server = start_server(workers=2, environ={"BLEEPSTORE_AUTH_USERS": json.dumps([ANN])})
     ann = boto_client(server.endpoint, ANN["access_key"], ANN["secret_key"], max_pool_connections=WRITERS)
     root = server.client(max_pool_connections=WRITERS)
     root.create_bucket(Bucket="limited")

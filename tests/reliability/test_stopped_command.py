@@ -13,7 +13,7 @@ from pathlib import Path
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.conftest import StartServer
 from tests.file_locks import is_locked
-from tests.reliability.patient import PATIENT, paused_at, resume, wait_for_pause
+from tests.reliability.instrumented import INSTRUMENTED, paused_at, resume, wait_for_pause
 from tests.reliability.test_move_bucket import COPY_BLOB
 from tests.waiting import PATIENCE_S, let_pass
 
@@ -96,14 +96,16 @@ def write_beside_a_stopped_move(start_server: StartServer, tmp_path: Path, writi
     cold = tmp_path / "cold"
     config = tmp_path / "b.yaml"
     config.write_text(f"storage: {{backends: {{cold: {{backend: local, local: {{root_dir: {cold}}}}}}}}}\n")
-    server = start_server("--config", str(config), module=PATIENT)
+    server = start_server("--config", str(config))
     client = server.client()
     client.create_bucket(Bucket="bucket")
     pauses = range(1, (STOPS + 1) * OBJECTS_BETWEEN, OBJECTS_BETWEEN)
     for number in range(pauses[-1]):
         client.put_object(Bucket="bucket", Key=f"k{number:03}", Body=os.urandom(70_000))
     arguments = ["move-bucket", "--data-dir", str(server.data_dir), "--config", str(config), "bucket", "cold"]
-    with running("-m", PATIENT, *arguments, environ=server.environment() | paused_at(COPY_BLOB, pauses)) as process:
+    with running(
+        "-m", INSTRUMENTED, *arguments, environ=server.environment() | paused_at(COPY_BLOB, pauses)
+    ) as process:
         for number in range(STOPS):
             wait_for_pause(process)
             resume(process)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import http.client
 import os
-from pathlib import Path
 
 from tests.conftest import StartServer
+from tests.data_files import blob_files, temporary_files
 from tests.waiting import PATIENCE_S, eventually
 
 LARGE = os.urandom(300_000)  # above any inline limit
@@ -25,7 +25,7 @@ def test_overwritten_deleted_and_aborted_bytes_leave_the_disk_and_the_rest_stays
     for number in (1, 2, 3):
         client.upload_part(**where, PartNumber=number, Body=LARGE)
     client.abort_multipart_upload(**where)
-    assert eventually(lambda: len(blobs(server.data_dir)) == 2)
+    assert eventually(lambda: len(blob_files(server.data_dir)) == 2)
     assert client.get_object(Bucket="bucket", Key="kept")["Body"].read() == LARGE
     assert client.get_object(Bucket="bucket", Key="overwritten")["Body"].read() == LARGE[::-1]
 
@@ -47,12 +47,4 @@ def test_what_writers_had_written_when_they_were_killed_is_gone_after_the_next_s
     server.start()
     assert eventually(lambda: not temporary_files(server.data_dir))
     assert [each["Key"] for each in server.client().list_objects_v2(Bucket="bucket")["Contents"]] == ["kept"]
-    assert len(blobs(server.data_dir)) == 1
-
-
-def blobs(data_dir: Path) -> list[Path]:
-    return [path for path in (data_dir / "objects" / "blobs").rglob("*") if path.is_file()]
-
-
-def temporary_files(data_dir: Path) -> list[Path]:
-    return [path for path in (data_dir / "objects" / "tmp").glob("*/*") if path.name != "lock"]
+    assert len(blob_files(server.data_dir)) == 1

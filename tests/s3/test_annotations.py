@@ -169,7 +169,7 @@ def test_annotations_are_encrypted_as_their_object_is(encrypting: RunningServer)
     assert get(s3, bucket) == secret
     s3.put_object(Bucket=bucket, Key="open", Body=b"")
     s3.put_object_annotation(Bucket=bucket, Key="open", AnnotationName="a", AnnotationPayload=open_text)
-    stored = b"".join(path.read_bytes() for path in encrypting.data_dir.rglob("metadata.db*") if path.is_file())
+    stored = b"".join(path.read_bytes() for path in encrypting.data_dir.glob("metadata.db*") if path.is_file())
     assert open_text in stored
     assert secret[:20] not in stored
 

@@ -139,7 +139,7 @@ def test_the_sweep_leaves_nothing_of_deleted_versions(server: RunningServer, s3:
     command = [*server.command()[:3], "sweep", "--data-dir", str(server.data_dir)]
     done = subprocess.run(command, env=server.environment(), capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr
-    (path,) = server.data_dir.rglob("metadata.db")
+    path = server.data_dir / "metadata.db"
     reader = apsw.Connection(str(path), flags=apsw.SQLITE_OPEN_READONLY)
     try:
         count = (

@@ -7,11 +7,9 @@ import hashlib
 import http.client
 import io
 import json
-import os
 import random
 import tarfile
 import zipfile
-from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
 from urllib.parse import quote, urlencode
@@ -24,6 +22,7 @@ from botocore.credentials import Credentials
 
 from bleepstore.core.archives import INCOMPLETE
 from bleepstore.s3.views.downloads import KEYS_MAX, LIST_MAX_BYTES
+from tests.process_tree import open_files
 from tests.s3 import raw
 from tests.s3.conftest import Crowd, Person
 from tests.s3.endpoint import own_server_only
@@ -278,8 +277,7 @@ def test_a_client_that_goes_away_leaves_nothing_open(crowd: Crowd, own: str) -> 
 
 
 def open_blobs(server: RunningServer) -> list[str]:
-    files = (path for pid in server.worker_pids() for path in Path(f"/proc/{pid}/fd").iterdir())
-    return [name for file in files if "/blobs/" in (name := os.path.realpath(file))]
+    return [name for pid in server.worker_pids() for _, name in open_files(pid) if "/blobs/" in name]
 
 
 # -- Encrypted objects and those in parts ------------------------------------------------------------------------

@@ -21,6 +21,7 @@ from botocore.exceptions import ClientError
 from tests.clients.drivers import run
 from tests.components import require_mc, require_python
 from tests.conftest import StartServer
+from tests.data_files import paths_below
 from tests.s3.conftest import Crowd
 from tests.s3.held_archive import HELD
 from tests.s3.naming import fresh_name
@@ -154,7 +155,7 @@ def test_an_archive_is_gone_when_it_is_unpacked_or_refused(crowd: Crowd, s3: Any
 
 def blobs(crowd: Crowd) -> set[Path]:
     """The files of the data directory, but for those of the database."""
-    return {path for path in crowd.server.data_dir.rglob("*") if path.is_file() and "metadata" not in path.name}
+    return {path for path in paths_below(crowd.server.data_dir) if path.is_file() and "metadata" not in path.name}
 
 
 def test_digests_are_verified_before_anything_is_stored(crowd: Crowd, bucket: str) -> None:

@@ -11,8 +11,9 @@ from typing import Any
 
 from bleepstore.domain.names import canonical_id
 from bleepstore.s3.rule import Level, Rule
+from tests.data_files import leaves_no_files
 from tests.exchange import exchange
-from tests.inventory import blob_files, inventory
+from tests.inventory import inventory
 from tests.reliability.races import completion
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.conftest import user_keys
@@ -168,16 +169,16 @@ def check_table(world: World, caller: str, kind: str) -> None:
 def check_refusals_change_nothing(world: World, caller: str, kind: str) -> None:
     alice, bob = world.client(ALICE), world.client(BOB)
     scene = world.scene(kind, "hers", alice, bob)
-    before, blobs = inventory(alice, scene.bucket), blob_files(world.server.data_dir)
+    before = inventory(alice, scene.bucket)
     drafts = [_draft(rule, scene) for rule in RULES if not is_allowed(caller, kind, "hers", rule.operation)]
     named = [rule for rule in RULES if rule.version_action and not is_allowed(caller, kind, "hers", rule.operation)]
     drafts += [_of_null_version(_draft(rule, scene)) for rule in named]
     # Deleting a version is the bucket owner's, whoever may write.
     drafts.append(Draft("DELETE", f"/{scene.bucket}/hers?versionId=null"))
     requests = [(draft.method, world.signed(draft, caller).wire()) for draft in drafts]
-    assert {answer.status for answer in exchange(scene.port, requests)} == {403}
-    assert inventory(alice, scene.bucket) == before
-    assert blob_files(world.server.data_dir) == blobs
+    with leaves_no_files(world.server.data_dir):
+        assert {answer.status for answer in exchange(scene.port, requests)} == {403}
+        assert inventory(alice, scene.bucket) == before
 
 
 def _draft(rule: Rule, scene: Scene) -> Draft:

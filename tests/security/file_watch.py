@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.components import require
+from tests.data_files import paths_below
 from tests.reliability.strace_order import is_attached
 from tests.servers import ROOT
 from tests.waiting import wait_until
@@ -56,7 +57,7 @@ def foreign_files(data_dir: Path) -> list[str]:
 
 
 def _files(data_dir: Path) -> Iterable[str]:
-    return ("/" + str(path.relative_to(data_dir)) for path in data_dir.rglob("*"))
+    return ("/" + str(path.relative_to(data_dir)) for path in paths_below(data_dir))
 
 
 def _is_own(path: str, line: str, data_dir: Path) -> bool:

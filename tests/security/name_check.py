@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
+from tests.data_files import paths_below
 from tests.exchange import exchange
 from tests.reliability.racing import wire_of_each_worker
 from tests.security.file_watch import foreign_files, foreign_paths, watched_files
@@ -110,4 +111,4 @@ def listed(client: Any, bucket: str, **query: Any) -> list[str]:
 
 
 def _tree(root: Path, without: Path) -> set[str]:
-    return {str(path) for path in root.rglob("*") if path != without and without not in path.parents}
+    return {str(path) for path in paths_below(root) if path != without and without not in path.parents}

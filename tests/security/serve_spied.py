@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from tests.reliability import patient
+from tests.reliability import instrumented
 
 _BYTES = ("create", "restore", "read", "read_at_once", "delete")
 
@@ -26,7 +26,6 @@ def _spied(call: Callable[..., Any], name: str, file: int) -> Callable[..., Any]
 
 
 def main() -> int:
-    patient.lift_timeouts()
     from bleepstore.metadata.sql.sqlite import SqliteStore
     from bleepstore.storage.local import LocalStorage
 
@@ -34,7 +33,7 @@ def main() -> int:
     for owner, names in ((LocalStorage, _BYTES), (SqliteStore, ("submit",))):
         for name in names:
             setattr(owner, name, _spied(getattr(owner, name), name, file))
-    return patient.main()
+    return instrumented.main()
 
 
 if __name__ == "__main__":

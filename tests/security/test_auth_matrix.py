@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from bleepstore.s3.rule import Rule
-from tests.inventory import blob_files, inventory
+from tests.data_files import leaves_no_files
+from tests.inventory import inventory
 from tests.security.auth_matrix import MODES, RULES, SOME_RULES, Scene, check_right_is_let_in, check_wrong_is_denied
 from tests.security.flaws import FLAWS, Flaw
 from tests.servers import RunningServer
@@ -29,11 +30,11 @@ def test_every_wrong_signature_is_denied_on_every_route_and_nothing_is_stored(
     guarded: RunningServer, client: Any, scene: Scene, rules: Sequence[Rule], flaws: Sequence[Flaw]
 ) -> None:
     """S-01."""
-    before, blobs = inventory(client, scene.bucket), blob_files(guarded.data_dir)
-    count = check_wrong_is_denied(scene, rules, flaws)
-    assert count == len(rules) * len(MODES) * (1 + 2 * len(flaws))
-    assert inventory(client, scene.bucket) == before
-    assert blob_files(guarded.data_dir) == blobs
+    before = inventory(client, scene.bucket)
+    with leaves_no_files(guarded.data_dir):
+        count = check_wrong_is_denied(scene, rules, flaws)
+        assert count == len(rules) * len(MODES) * (1 + 2 * len(flaws))
+        assert inventory(client, scene.bucket) == before
 
 
 def test_the_same_requests_without_a_flaw_are_let_in(scene: Scene) -> None:

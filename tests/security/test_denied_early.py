@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from bleepstore.s3.rule import Rule
-from tests.inventory import blob_files, inventory
+from tests.data_files import leaves_no_files
+from tests.inventory import inventory
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.conftest import user_keys
 from tests.server.wire import Answer, Wire
@@ -32,14 +33,14 @@ CALLERS: dict[str, Caller] = {
 def test_who_may_not_write_is_refused_before_the_body_is_asked_for(
     guarded: RunningServer, client: Any, scene: Scene, caller: str
 ) -> None:
-    before, blobs = inventory(client, scene.bucket), blob_files(guarded.data_dir)
-    for rule in WRITING:
-        if caller == "another user" and rule.operation == "CreateBucket":
-            continue  # everybody who signs may; that this name is taken is learned later
-        answer = _first_answer(scene, rule, CALLERS[caller])
-        assert answer.status == 403, f"{caller}, {rule.operation}: {answer.status} {answer.code}"
-    assert inventory(client, scene.bucket) == before
-    assert blob_files(guarded.data_dir) == blobs
+    before = inventory(client, scene.bucket)
+    with leaves_no_files(guarded.data_dir):
+        for rule in WRITING:
+            if caller == "another user" and rule.operation == "CreateBucket":
+                continue  # everybody who signs may; that this name is taken is learned later
+            answer = _first_answer(scene, rule, CALLERS[caller])
+            assert answer.status == 403, f"{caller}, {rule.operation}: {answer.status} {answer.code}"
+        assert inventory(client, scene.bucket) == before
 
 
 def test_who_may_write_is_asked_for_the_body(scene: Scene) -> None:

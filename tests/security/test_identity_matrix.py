@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.identities import identities_of
-from tests.reliability.patient import NO_BACKGROUND
+from tests.reliability.instrumented import NO_BACKGROUND
 from tests.security.conftest import users_setting
 from tests.security.identity_matrix import check_identities, places
 from tests.servers import RunningServer

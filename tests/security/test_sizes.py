@@ -13,8 +13,9 @@ from typing import Any
 
 import pytest
 
+from tests.data_files import leaves_no_files
 from tests.footprint import MIB
-from tests.inventory import blob_files, inventory
+from tests.inventory import inventory
 from tests.security.auth_matrix import RULES, Scene, draft_of
 from tests.security.document_check import HASHED
 from tests.security.xml_attacks import ROOTS
@@ -156,10 +157,10 @@ def test_what_passes_a_bound_is_refused_and_nothing_is_done(
     guarded: RunningServer, client: Any, scene: Scene, make: Make
 ) -> None:
     """S-04: 400 or 413, and nothing executed."""
-    before, blobs = inventory(client, scene.bucket), blob_files(guarded.data_dir)
-    check_bounds(scene, list(make(scene)))
-    assert inventory(client, scene.bucket) == before
-    assert blob_files(guarded.data_dir) == blobs
+    before = inventory(client, scene.bucket)
+    with leaves_no_files(guarded.data_dir):
+        check_bounds(scene, list(make(scene)))
+        assert inventory(client, scene.bucket) == before
 
 
 def check_bounds(scene: Scene, cases: Sequence[Oversized]) -> None:

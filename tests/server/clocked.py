@@ -1,7 +1,7 @@
 """The server with a clock that the test advances: `start_server(**clock.fields)`.
 
-Request limits and the retries of identity providers see no time pass but what the test adds, and providers have an hour to
-answer. The wall clock runs, and is ahead by what the test has added.
+Request limits and the retries of identity providers see no time pass but what the test adds. The wall clock runs,
+and is ahead by what the test has added.
 """
 
 from __future__ import annotations
@@ -13,8 +13,6 @@ import time
 from functools import partial
 from pathlib import Path
 from typing import Any
-
-from tests.waiting import NEVER_S
 
 VARIABLE = "TEST_CLOCK_FILE"
 TEN_MINUTES_S = 600  # a jump after which signatures are still valid: their time may differ by 15 minutes
@@ -62,7 +60,6 @@ def main() -> int:
     Rate.take = lambda rate, name, _, count_max=1: take(rate, name, added_s(), count_max)  # type: ignore[method-assign, assignment, misc]
     Rate.wait_s = lambda rate, name, _: wait_s(rate, name, added_s())  # type: ignore[method-assign, assignment]
     issuers.Issuers = partial(issuers.Issuers, added_s)  # type: ignore[misc, assignment]
-    issuers.SILENCE_MAX_S = issuers.FETCH_MAX_S = NEVER_S  # type: ignore[misc]
     return cli.main(sys.argv[1:])
 
 

@@ -10,14 +10,15 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import StartServer
+from tests.guard.long_timeouts import real_timeouts
 from tests.nowhere import ADDRESS
 from tests.server.certificates import self_signed
-from tests.servers import ROOT, RunningServer
+from tests.servers import GUARD, ROOT, RunningServer
 from tests.waiting import PATIENCE_S
 
 
 def healthcheck(*arguments: str, **environ: str) -> tuple[int, str]:
-    kept = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "app")}
+    kept = {"PATH": os.environ["PATH"], "PYTHONPATH": f"{ROOT}/app:{GUARD}", **real_timeouts()}
     command = [sys.executable, "-m", "bleepstore", "healthcheck", *arguments]
     done = subprocess.run(command, env=kept | environ, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
     return done.returncode, done.stderr

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import signal
 import socket
@@ -12,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.process_tree import open_files
 from tests.server.conftest import SHORT_MS, UNTIMED, AppServer, StartApp, Timed, begin, state_of
 from tests.server.wire import Truncated, get
 from tests.waiting import NEVER_S, attempts, eventually, takes_at_least, wait_until
@@ -24,11 +24,7 @@ def is_alive(pid: int) -> bool:
 
 def targets(pid: int) -> list[str]:
     """What a process's descriptors lead to."""
-    found = []
-    for each in Path(f"/proc/{pid}/fd").iterdir():
-        with contextlib.suppress(OSError):
-            found.append(os.readlink(each))
-    return found
+    return [target for _, target in open_files(pid)]
 
 
 def test_the_master_has_no_hub_no_thread_and_no_control_socket(shared_app: StartApp) -> None:

@@ -198,7 +198,7 @@ def test_many_scrapes_at_once_are_answered_and_requests_go_on(start_server: Star
 def test_a_reading_that_fails_takes_nothing_else_with_it(start_server: StartServer) -> None:
     server = start_server()
     server.client().create_bucket(Bucket="photos")
-    shutil.rmtree(Path(server.data_dir) / "objects")
+    (server.data_dir / "objects").rename(server.data_dir / "gone")
     samples: dict[Any, float] = scraped(server)
     assert ("disk_free_bytes", (("disk", "storage"),)) not in samples
     assert ("disk_free_bytes", (("disk", "metadata"),)) in samples

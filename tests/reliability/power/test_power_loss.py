@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.reliability.patient import PATIENT
 from tests.reliability.power.disk import Disk
 from tests.reliability.power.load import INLINE_MAX_BYTES, Ledger, load, make_buckets
 from tests.reliability.power.recording import RecordedServer
@@ -27,7 +26,7 @@ class Plan:
     states: int
     changes: int  # by each client, in the first burst
     meets_the_sweep: bool = False  # the first start lasts until the sweep has deleted blobs; the second always does
-    module: str = PATIENT
+    module: str = "bleepstore"
     backend: str = "local"
     synchronous: str = "full"
 

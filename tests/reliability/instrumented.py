@@ -1,7 +1,6 @@
-"""The command `bleepstore` without the timeouts that a stalled machine would trip: `python -m tests.reliability.patient …`.
+"""The command `bleepstore`, killed or paused at a chosen call, or without the server's background work.
 
-These timeouts have no settings. A test can also have the command killed or paused at a chosen call, or leave out the
-server's background work. The variables for that come from this module too.
+Run it as `python -m tests.reliability.instrumented …`, with variables that this module gives.
 """
 
 from __future__ import annotations
@@ -16,27 +15,9 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from tests.waiting import NEVER_S
-
-PATIENT = "tests.reliability.patient"
+INSTRUMENTED = "tests.reliability.instrumented"
 NO_BACKGROUND = {"TEST_NO_BACKGROUND": "1"}  # only requests write to the disk
 
-# Other modules copy these when they are imported, so the order matters.
-TIMEOUTS = (
-    "bleepstore.runtime.QUEUE_WAIT_MAX_S",
-    "bleepstore.storage.remote_calls.CONNECT_TIMEOUT_S",
-    "bleepstore.storage.remote_calls.READ_TIMEOUT_S",
-    "bleepstore.storage.remote_memory.WAIT_MAX_S",
-    "bleepstore.storage.remote.THREAD_WAIT_MAX_S",
-    "bleepstore.metadata.threads.WAIT_MAX_S",
-    "bleepstore.core.custodian.FIRST_MEETING_MAX_S",
-)
-POSTGRES_TIMEOUTS = {
-    "bleepstore.metadata.kv.postgres.FREE_MAX_S": NEVER_S,
-    "bleepstore.metadata.kv.postgres_connections.CONNECT_MAX_S": NEVER_S,
-    "bleepstore.metadata.kv.postgres_connections.Connection.__init__.__defaults__": (NEVER_S,),  # for an answer
-    "bleepstore.metadata.kv.postgres_connections.Pool.__init__.__defaults__": (NEVER_S,),
-}
 BACKGROUND = ("bleepstore.core.background.Background.run_forever", "bleepstore.core.custodian.Custodian.watch_forever")
 
 
@@ -61,17 +42,7 @@ def resume(process: subprocess.Popen[str]) -> None:
     process.stdin.flush()
 
 
-def lift_timeouts() -> None:
-    """Call this before importing an engine or a back end: they copy the timeouts."""
-    for name in TIMEOUTS:
-        _replace(name, lambda _: NEVER_S)
-    if os.environ.get("BLEEPSTORE_METADATA_ENGINE") == "postgres":  # its driver may be missing otherwise
-        for name, value in POSTGRES_TIMEOUTS.items():
-            _replace(name, lambda _, value=value: value)  # type: ignore[misc]
-
-
 def main() -> int:
-    lift_timeouts()
     for name in BACKGROUND if NO_BACKGROUND.keys() <= os.environ.keys() else ():
         _replace(name, lambda _: lambda *_: None)
     for variable, action in (("TEST_KILL_AT", _die), ("TEST_PAUSE_AT", _pause)):

@@ -1,0 +1,42 @@
+"""The files of a server that is running. Use these instead of `rglob`, which fails if a folder vanishes during the walk.
+
+The server rewrites its mark (identity.json) in the background, through a temporary folder and file in objects/tmp.
+So a temporary file that is there at one moment proves nothing. Only one that stays does.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from tests.waiting import wait_until
+
+
+def paths_below(folder: Path) -> set[Path]:
+    """Return all files and folders."""
+    return {Path(parent, name) for parent, folders, files in os.walk(folder) for name in (*folders, *files)}
+
+
+def blob_files(data_dir: Path) -> set[Path]:
+    return set((data_dir / "objects" / "blobs").glob("*/*/*"))
+
+
+def temporary_files(data_dir: Path) -> set[Path]:
+    """Return the files that are being written, or that a writer has left behind."""
+    return {path for path in paths_below(data_dir / "objects" / "tmp") if path.is_file() and path.name != "lock"}
+
+
+@contextmanager
+def leaves_no_files(data_dir: Path) -> Iterator[None]:
+    """Assert that the block adds, removes and resizes no blob, and that no temporary file stays."""
+
+    def sizes() -> dict[Path, int]:
+        return {path: path.stat().st_size for path in blob_files(data_dir)}
+
+    before = sizes()
+    yield
+    after = sizes()
+    assert after == before, f"these blobs differ: {sorted(after.items() ^ before.items())}"
+    wait_until(lambda: not temporary_files(data_dir), "the temporary files to go")

@@ -1,0 +1,83 @@
+"""Lengthens the fixed timeouts of every server and command that a test starts, so that a stalled machine fails no test.
+
+These timeouts have no settings. They are replaced while their module is imported, so default arguments and other
+modules get the long value too, and nothing is imported earlier than in production. A test of a timeout keeps it with
+`start_server(environ=real_timeouts(…))`. Tests without a server use tests/contract/patience.py.
+"""
+
+import os
+import sys
+from collections import ChainMap
+from collections.abc import Sequence
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+from types import ModuleType
+
+VARIABLE = "TEST_REAL_TIMEOUTS"
+NEVER_S = 3_600  # as in tests/waiting.py, which is not on the path of every server
+
+# By module below `bleepstore`. Deadlines for retries are not here: they matter only after a failure.
+TIMEOUTS = {
+    "admin.minio_sealing": ("KEY_WAIT_MAX_S",),
+    "cli.health": ("TIMEOUT_S",),
+    "core.custodian": ("FIRST_MEETING_MAX_S",),
+    "core.identities.issuers": ("SILENCE_MAX_S", "FETCH_MAX_S"),
+    "keys.aws": ("TIMEOUT_S",),
+    "keys.vault": ("TIMEOUT_S",),
+    "metadata.kv.grouped": ("CHECK_MAX_S",),
+    "metadata.kv.postgres": ("FREE_MAX_S", "CHECK_MAX_S"),
+    "metadata.kv.postgres_connections": ("CONNECT_MAX_S", "ANSWER_MAX_S"),
+    "metadata.kv.redis": ("ANSWER_MAX_S", "CHECK_MAX_S"),
+    "metadata.sql.connections": ("OPEN_WAIT_MS",),
+    "metadata.sql.open_files": ("ENTER_MAX_S",),
+    "metadata.sql.rqlite_client": ("ANSWER_MAX_S", "CHECK_MAX_S", "NEARBY_MAX_S"),
+    "metadata.sql.sqlite": ("CHECK_WAIT_MAX_S",),
+    "metadata.threads": ("WAIT_MAX_S",),
+    "observe.health": ("ANSWER_MAX_S",),
+    "observe.shared": ("WAIT_MAX_S", "CHEAP_S"),  # a reading that took longer than CHEAP_S would be cached
+    "observe.traces": ("SEND_TIMEOUT_S",),
+    "runtime": ("QUEUE_WAIT_MAX_S",),
+    "storage.aws_credentials": ("METADATA_TIMEOUT_S",),
+    "storage.local": ("PROBE_SLOW_S",),
+    "storage.remote": ("THREAD_WAIT_MAX_S",),
+    "storage.remote_calls": ("CONNECT_TIMEOUT_S", "READ_TIMEOUT_S"),
+    "storage.remote_memory": ("WAIT_MAX_S",),
+    "storage.remote_probe": ("SLOW_S", "WAIT_MAX_S"),
+    "storage.sqlite_file": ("BUSY_WAIT_MS",),
+}
+
+
+def real_timeouts(*modules: str) -> dict[str, str]:
+    """Return the variables with which these modules of TIMEOUTS keep the product's values, and all others get long ones."""
+    assert TIMEOUTS.keys() >= set(modules), modules
+    return {VARIABLE: " ".join(modules)}
+
+
+def install() -> None:
+    sys.meta_path.insert(0, _Finder())
+
+
+class _Finder:
+    def __init__(self) -> None:
+        self._modules = {f"bleepstore.{module}" for module in TIMEOUTS.keys() - os.environ[VARIABLE].split()}
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
+        spec = PathFinder.find_spec(name, path) if name in self._modules else None
+        if spec is not None and spec.origin is not None:
+            spec.loader = _Loader(name, spec.origin)
+        return spec
+
+
+class _Loader(SourceFileLoader):
+    def exec_module(self, module: ModuleType) -> None:
+        code = self.get_code(self.name)
+        assert code is not None
+        exec(code, vars(module), _Namespace(vars(module)))  # as every import does
+
+
+class _Namespace(ChainMap[str, object]):
+    """Passes a module's assignments on to its globals, with another value for a timeout."""
+
+    def __setitem__(self, name: str, value: object) -> None:
+        if name in TIMEOUTS[str(self["__name__"]).removeprefix("bleepstore.")]:
+            value = NEVER_S * 1_000 if name.endswith("_MS") else NEVER_S
+        super().__setitem__(name, value)

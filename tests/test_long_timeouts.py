@@ -1,0 +1,35 @@
+"""tests/guard/long_timeouts.py reaches every timeout that it names, in a process with a test server's environment."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.guard.long_timeouts import TIMEOUTS, real_timeouts
+from tests.servers import ROOT, RunningServer
+from tests.waiting import NEVER_S
+
+
+def values_in_a_server(tmp_path: Path, names: list[str], environ: dict[str, str]) -> list[object]:
+    code = "import json, pkgutil, sys; print(json.dumps([pkgutil.resolve_name(name) for name in sys.argv[1:]]))"
+    environment = RunningServer(tmp_path, environ=environ).environment()
+    done = subprocess.run([sys.executable, "-c", code, *names], env=environment, capture_output=True, check=True)
+    return json.loads(done.stdout)
+
+
+def test_default_arguments_are_long_too_and_a_module_can_keep_its_timeouts(tmp_path: Path) -> None:
+    names = ["bleepstore.runtime:SerialThread.submit.__defaults__", "bleepstore.metadata.sql.connections:OPEN_WAIT_MS"]
+    assert values_in_a_server(tmp_path, names, {}) == [[NEVER_S], NEVER_S * 1_000]
+    assert values_in_a_server(tmp_path, names, real_timeouts("runtime")) == [[10], NEVER_S * 1_000]
+
+
+@pytest.mark.parametrize("module", TIMEOUTS)
+def test_the_product_has_every_timeout_of_the_table(module: str) -> None:
+    """By the source, because some modules need packages that `make test` does not install."""
+    source = (ROOT / "app" / "bleepstore" / f"{module.replace('.', '/')}.py").read_text()
+    assigned = {line.split()[0].removesuffix(":") for line in source.splitlines() if line[:1].isupper()}
+    assert assigned >= set(TIMEOUTS[module])
