@@ -20,7 +20,10 @@ def paths_below(folder: Path) -> set[Path]:
 
 
 def blob_files(data_dir: Path) -> set[Path]:
-    return set((data_dir / "objects" / "blobs").glob("*/*/*"))
+    """Return the files of the local back end, wherever they lie, but for its mark and temporary files."""
+    root = data_dir / "objects"
+    files = {path for path in paths_below(root) if root / "tmp" not in path.parents and path.is_file()}
+    return files - {root / "identity.json"}
 
 
 def temporary_files(data_dir: Path) -> set[Path]:

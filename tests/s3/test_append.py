@@ -16,6 +16,7 @@ from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.types import Completion, Content, Manifest, NewVersion, PartRun
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.conftest import StartServer
+from tests.data_files import blob_files
 from tests.s3.conftest import Crowd, ring
 from tests.s3.naming import fresh_name, refusal
 from tests.servers import ROOT
@@ -203,9 +204,7 @@ def test_encrypted_objects_grow(start_server: StartServer) -> None:
     assert refusal(s3.put_object, **named, Body=b"x", WriteOffsetBytes=1, ServerSideEncryption="AES256") == (
         400, "EncryptionTypeMismatch",
     )  # fmt: skip
-    stored = b"".join(
-        path.read_bytes() for path in (server.data_dir / "objects" / "blobs").rglob("*") if path.is_file()
-    )
+    stored = b"".join(path.read_bytes() for path in blob_files(server.data_dir))
     assert b"appended text" not in stored
 
 
@@ -266,7 +265,7 @@ def test_the_sweep_keeps_what_is_needed_and_nothing_else(start_server: StartServ
             s3.delete_object(Bucket=bucket, Key=each["Key"], VersionId=each["VersionId"])
     for _ in attempts(pause_s=1.1):
         run("sweep")
-        left = [path for path in (server.data_dir / "objects" / "blobs").rglob("*") if path.is_file()]
+        left = blob_files(server.data_dir)
         if not left:
             return
     raise AssertionError(f"{len(left)} blobs are left")

@@ -14,6 +14,7 @@ from botocore.exceptions import ClientError
 
 from tests import storages
 from tests.conftest import StartServer
+from tests.data_files import blob_files
 from tests.s3.backends import MIB, blobs, body, flags
 from tests.servers import RunningServer
 from tests.waiting import PATIENCE_S
@@ -163,7 +164,7 @@ def test_a_copy_of_a_source_that_has_changed_on_disk_is_refused(start_server: St
     s3.create_bucket(Bucket="plain")
     s3.create_bucket(Bucket="frozen", **in_location("cold"))
     s3.put_object(Bucket="plain", Key="k", Body=body(1))
-    (path,) = (server.data_dir / "objects" / "blobs").glob("*/*/*")
+    (path,) = blob_files(server.data_dir)
     path.write_bytes(body(2))
     with pytest.raises(ClientError, match="InternalError"):
         s3.copy_object(Bucket="frozen", Key="k", CopySource="plain/k")

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -15,6 +13,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import BlobRef, Checksum, Part
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from tests.conftest import StartServer
+from tests.data_files import blob_files
 from tests.s3.naming import refusal
 from tests.servers import RunningServer
 
@@ -52,7 +51,7 @@ def server(start_server: StartServer, etags: list[str]) -> RunningServer:
     s3 = server.client()
     s3.create_bucket(Bucket=NAMED["Bucket"])
     s3.put_object(Bucket=NAMED["Bucket"], Key="model", Body=b"x" * 200_000)
-    (model,) = blobs(server)
+    (model,) = blob_files(server.data_dir)
     os.truncate(model, 0)
     with open(model, "r+b") as file:
         os.pwrite(file.fileno(), BEGIN, 0)
@@ -68,10 +67,6 @@ def server(start_server: StartServer, etags: list[str]) -> RunningServer:
     finally:
         metadata.close()
     return server
-
-
-def blobs(server: RunningServer) -> Iterator[Path]:
-    return (path for path in (server.data_dir / "objects" / "blobs").rglob("*") if path.is_file())
 
 
 def read(s3: Any, first: int, last: int, **options: Any) -> bytes:
