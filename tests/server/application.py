@@ -173,7 +173,11 @@ def stuck(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Itera
 def _wait(environ: dict[str, Any], query: dict[str, str], sleep: Callable[[float], object]) -> None:
     """Wait for `seconds`, and then until the file `until` exists. A client can ask for 100 Continue to see it begin."""
     environ["bleepstore.body"].receive(1)
-    sleep(float(query.get("seconds", 0)))
+    # In slices: a signal that arrives just before a blocking sleep begins is handled only when that sleep ends.
+    whole_s, rest_s = divmod(float(query.get("seconds", 0)), 1)
+    for _ in range(int(whole_s)):
+        sleep(1)
+    sleep(rest_s)
     while "until" in query and not os.path.exists(query["until"]):
         sleep(0.01)
 
