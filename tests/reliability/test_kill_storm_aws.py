@@ -36,7 +36,7 @@ from tests.reliability import aftermath
 from tests.reliability.caller import Caller, CutOff, NotSent
 from tests.reliability.storm import RETRY_S, Plan, Storm
 from tests.servers import RunningServer
-from tests.waiting import wait_until
+from tests.waiting import let_pass, wait_until
 
 PLAN = Plan(uptime_s=(1.0, 2.0), cycles_min=3, writes_min=100)
 PREFIX = "gateway/"
@@ -144,6 +144,7 @@ def weather(gateway: RunningServer, proxy: FaultProxy, client: Any) -> None:
     aftermath.abort_uploads(gateway)
     kill_during_a_large_body(gateway, proxy)
     before = leftovers(client)
+    let_pass(1)  # ages come from the service's Date header, which has whole seconds and so makes them a second too low
     aftermath.sweep(gateway, *FASTEST)
     after = leftovers(client)
     found = aftermath.run(gateway, "fsck")
