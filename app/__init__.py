@@ -9,6 +9,6 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent))
 
-from bleepstore import former_name
+from bleepstore.util import legacy_imports
 
-former_name.accept()
+legacy_imports.accept()

@@ -25,10 +25,10 @@ class LastResort:
         return None
 
     def exec_module(self, module: object) -> None:
-        from bleepstore import former_name
+        from bleepstore.util import legacy_imports
 
-        former_name.warn(stacklevel=2)
-        former_name.accept()  # it replaces `module` in sys.modules, from where the import takes its result
+        legacy_imports.warn(stacklevel=2)
+        legacy_imports.accept()  # it replaces `module` in sys.modules, from where the import takes its result
 
 
 sys.meta_path.append(LastResort())

@@ -299,7 +299,7 @@ def _require_oidc(config: Config) -> None:
 def read_lifecycle_rules(document: bytes) -> Configuration:
     """Read lifecycle rules from a file: S3's XML, or the JSON of `aws s3api`. Raises: S3Error, ValueError."""
     from bleepstore.s3.xml.lifecycle import read_lifecycle, read_lifecycle_json
-    from bleepstore.text_files import decoded
+    from bleepstore.util.text_files import decoded
 
     text = decoded(document)
     return read_lifecycle(text.strip().encode()) if text.lstrip().startswith("<") else read_lifecycle_json(text)

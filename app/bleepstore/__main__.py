@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import sys
 
-from bleepstore import former_name
 from bleepstore.cli import main
+from bleepstore.util import legacy_imports
 
 if __name__ == "__main__":
-    if __package__ == former_name.FORMER:
+    if __package__ == legacy_imports.FORMER:
         # Python hides the warning of the import here: by default it shows only those that __main__ causes.
-        former_name.warn(stacklevel=1)
+        legacy_imports.warn(stacklevel=1)
     sys.exit(main())

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from bleepstore.later import Later
 from bleepstore.s3.refusals import MINIO_ADMIN_PATHS
 from bleepstore.s3.routed import Api, Incoming
+from bleepstore.util.lazy_import import Later
 
 _FORM: Final = "application/x-www-form-urlencoded"
 

@@ -15,8 +15,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from bleepstore import private
 from bleepstore.core.backup_target import Entry, FileMissing, Target, TargetError
+from bleepstore.util import file_modes
 
 READ_BYTES: Final = 1 << 20
 _PARTIAL = re.compile(r"[0-9a-f]{16}\.partial", re.ASCII)
@@ -31,9 +31,9 @@ class FolderTarget(Target):
         self._unsettled: set[str] = set()  # folders whose entries may not be durable
         with self._explained(path):
             if makes and not os.path.isdir(path):
-                private.make_directory(path)
-            self._mode = private.file_mode(path)
-            self._folder_mode = private.directory_mode(path)
+                file_modes.make_directory(path)
+            self._mode = file_modes.file_mode(path)
+            self._folder_mode = file_modes.directory_mode(path)
             status = os.stat(path)
             # Files that root creates are given to the folder's owner, who may run the next backup.
             self._owner = (status.st_uid, status.st_gid) if os.geteuid() == 0 else None

@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
-from bleepstore import private
 from bleepstore.cli.progress import size
 from bleepstore.core.backup_presence import Presence
 from bleepstore.core.backup_target import BackupError, Target, TargetError
 from bleepstore.settings import ConfigError
 from bleepstore.storage import local_files, own_directory
+from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -71,7 +71,7 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
     Raises: BackupError if fewer than `needed_bytes` and the usual reserve are free.
     """
     place = os.path.join(parent, SCRATCH)
-    private.make_directories(place)
+    file_modes.make_directories(place)
     own_directory.remove_dead(place)
     status = os.statvfs(place)
     free_bytes = status.f_bavail * status.f_frsize

@@ -8,7 +8,7 @@ from google.auth.exceptions import GoogleAuthError
 from google.oauth2 import service_account
 
 from bleepstore.settings import ConfigError
-from bleepstore.text_files import read_text
+from bleepstore.util.text_files import read_text
 
 
 def credentials_in(path: str, scope: str, setting: str) -> service_account.Credentials:

@@ -11,8 +11,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, cast
 
-from bleepstore import former_name
 from bleepstore.settings import ConfigError
+from bleepstore.util import legacy_imports
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -125,7 +125,7 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
     """Return the class that a name stands for. It has `from_config`. Raises: ConfigError."""
     entry = entries.get(name)
     if entry is None and (entry := _third_party(group).get(name)) is not None:
-        former_name.accept()
+        legacy_imports.accept()
     if entry is None:
         raise ConfigError(f"{setting}: {name} does not exist; choose one of {', '.join(names(group))}")
     module_name, _, class_name = entry.target.partition(":")

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from datetime import date
 from typing import Any, Literal, Protocol, TypeVar
 
-from bleepstore.text_files import TypedNumber
+from bleepstore.util.text_files import TypedNumber
 
 Auto = Literal["auto"]
 T = TypeVar("T")

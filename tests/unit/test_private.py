@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore import private
+from bleepstore.util import file_modes
 from tests.components import require_root
 
 
@@ -30,8 +30,8 @@ def test_a_new_file_is_private_to_its_owner_or_to_the_directorys_group(
 ) -> None:
     tmp_path.chmod(directory)
     with umask_of(umask):
-        os.close(os.open(tmp_path / "file", os.O_CREAT | os.O_RDWR, private.file_mode(tmp_path)))
-        private.make_directories(tmp_path / "one" / "two")
+        os.close(os.open(tmp_path / "file", os.O_CREAT | os.O_RDWR, file_modes.file_mode(tmp_path)))
+        file_modes.make_directories(tmp_path / "one" / "two")
     assert mode_of(tmp_path / "file") == made
     assert mode_of(tmp_path / "one") & 0o666 == made
     assert mode_of(tmp_path / "one") & 0o007 == mode_of(tmp_path / "one" / "two") & 0o007 == 0
@@ -45,7 +45,7 @@ def test_an_existing_file_loses_what_others_may_do(tmp_path: Path, directory: in
     file = tmp_path / "file"
     file.touch()
     file.chmod(before)
-    private.restrict(file)
+    file_modes.restrict(file)
     assert mode_of(file) == after
 
 
@@ -53,27 +53,27 @@ def test_an_existing_file_loses_what_others_may_do(tmp_path: Path, directory: in
 def test_what_root_makes_belongs_to_the_directorys_owner(tmp_path: Path) -> None:
     require_root()
     os.chown(tmp_path, 10_001, 0)
-    os.close(private.open_file(tmp_path / "file", os.O_RDWR))
+    os.close(file_modes.open_file(tmp_path / "file", os.O_RDWR))
     assert ((tmp_path / "file").stat().st_uid, mode_of(tmp_path / "file")) == (10_001, 0o600)
     (tmp_path / "roots").touch()
-    os.close(private.open_file(tmp_path / "roots", os.O_RDWR))
+    os.close(file_modes.open_file(tmp_path / "roots", os.O_RDWR))
     assert (tmp_path / "roots").stat().st_uid == 0
 
 
 def test_a_missing_file_needs_no_restriction(tmp_path: Path) -> None:
-    private.restrict(tmp_path / "missing" / "file")
+    file_modes.restrict(tmp_path / "missing" / "file")
 
 
 def test_an_existing_directory_keeps_its_mode(tmp_path: Path) -> None:
     tmp_path.chmod(0o755)
-    private.make_directories(tmp_path)
+    file_modes.make_directories(tmp_path)
     assert mode_of(tmp_path) == 0o755
 
 
 def test_a_file_in_the_way_is_an_error(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(FileExistsError):
-        private.make_directories(tmp_path / "file")
+        file_modes.make_directories(tmp_path / "file")
 
 
 def mode_of(path: Path) -> int:

@@ -17,7 +17,7 @@ from bleepstore.config.sources import SECRET_FILES
 from bleepstore.core.import_file import ImportRefused, checked, parse
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.worker import _tls_context
-from bleepstore.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
+from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
 from tests.components import require_python
 from tests.contract.metadata.importing import BRANCHED, appended
 from tests.saved_as import ENCODED, WAYS, saved_as

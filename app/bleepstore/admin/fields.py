@@ -10,7 +10,7 @@ from bleepstore.domain.dates import parse_date
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
 from bleepstore.settings import nearest
-from bleepstore.text_files import decoded
+from bleepstore.util.text_files import decoded
 
 
 class Fields:

@@ -17,7 +17,7 @@ from bleepstore.domain.errors import InvalidAccessKeyId, S3Error
 from bleepstore.domain.identities import ROOT, Actor
 from bleepstore.s3.body import read_all
 from bleepstore.s3.request import S3Request, S3Response
-from bleepstore.text_files import decoded
+from bleepstore.util.text_files import decoded
 
 BODY_MAX_BYTES: Final = 256 << 10
 

@@ -25,7 +25,7 @@ from bleepstore.config import ConfigError
 from bleepstore.config.document import read_document
 from bleepstore.config.variables import Variables
 from bleepstore.settings import nearest, without_value
-from bleepstore.text_files import read_secret
+from bleepstore.util.text_files import read_secret
 
 PAUSE_S: Final = 1.0  # between two attempts to reach a server that does not answer yet
 WAIT_MAX_S: Final = 3_600

@@ -20,7 +20,7 @@ from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
 from bleepstore.config.addresses import AUTO
 from bleepstore.domain.principals import Principal
 from bleepstore.settings import fill, host_and_port
-from bleepstore.text_files import plain_path
+from bleepstore.util.text_files import plain_path
 
 ENDPOINT_VARIABLE: Final = "BLEEPSTORE_ADMIN_ENDPOINT"
 TIMEOUT_S: Final = 60.0

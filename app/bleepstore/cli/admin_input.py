@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from bleepstore.config import ConfigError
 from bleepstore.domain.dates import iso_date, parse_date
-from bleepstore.text_files import SECRET_MAX_BYTES, decoded, read_bytes, text_stream
+from bleepstore.util.text_files import SECRET_MAX_BYTES, decoded, read_bytes, text_stream
 
 FILE_MAX_BYTES: Final = 256 << 10
 NEVER: Final = ""

@@ -165,11 +165,12 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
 
 
 def _restore(options: argparse.Namespace, config: Config) -> int:
-    from bleepstore import private, registry
+    from bleepstore import registry
     from bleepstore.backup_places import opened_target, seen
     from bleepstore.core.backup_restore import Restore, find
     from bleepstore.server.locks import DataLock
     from bleepstore.server.recovery import run_recovery
+    from bleepstore.util import file_modes
 
     directory = config.data_dir
     if config.metadata.engine == "memory" or directory is None:
@@ -185,7 +186,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         target = stack.enter_context(opened_target(options.place, options.endpoint_url, makes=False))
         renew = stack.enter_context(seen(target))
         manifest = find(target, options.snapshot)
-        private.make_directories(directory)
+        file_modes.make_directories(directory)
         stack.enter_context(DataLock(directory).exclusive(wait_ms=0))
         _require_no_metadata(config)
         run = Restore(metadata, storage, target, manifest, os.path.join(directory, MARK), _both(display, renew))

@@ -17,8 +17,8 @@ from bleepstore.cli import backup, exchange
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation
 from bleepstore.config import ConfigError, all_settings, folders, load_with_places, minio
 from bleepstore.config.sources import data_dir
-from bleepstore.private import with_user_advice
 from bleepstore.settings import Setting, nearest
+from bleepstore.util.file_modes import with_user_advice
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:

@@ -93,12 +93,13 @@ def export(invocation: Invocation) -> int:
 
 
 def import_(invocation: Invocation) -> int:
-    from bleepstore import private, registry
+    from bleepstore import registry
     from bleepstore.cli.failures import tell
     from bleepstore.core.import_file import ImportRefused, checked
     from bleepstore.core.importing import Importer, abandon, bucket_being_filled
     from bleepstore.domain.errors import S3Error
     from bleepstore.server.locks import DataLock, DataLocked
+    from bleepstore.util import file_modes
 
     options, config = invocation.options, invocation.config
     if config.metadata.engine == "memory":
@@ -108,7 +109,7 @@ def import_(invocation: Invocation) -> int:
             scratch = config.data_dir if config.data_dir is not None and os.path.isdir(config.data_dir) else None
             file = None if options.abandon else stack.enter_context(checked(options.file, scratch))
             if config.data_dir is not None:
-                private.make_directories(config.data_dir)
+                file_modes.make_directories(config.data_dir)
                 stack.enter_context(DataLock(config.data_dir).exclusive(wait_ms=0))
             metadata = registry.metadata_store(config.metadata.engine, config)
             metadata.migrate()

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import sys
 
-from bleepstore.private import with_user_advice
 from bleepstore.server.locks import DataLocked
+from bleepstore.util.file_modes import with_user_advice
 
 
 def tell(error: Exception, where: str = "") -> int:

@@ -16,7 +16,7 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.domain.lifecycle import Action, Verdict, abortion, check
 from bleepstore.domain.object_lock import Lock
 from bleepstore.settings import ConfigError
-from bleepstore.text_files import read_bytes
+from bleepstore.util.text_files import read_bytes
 
 if TYPE_CHECKING:
     from bleepstore.core.store import Store

@@ -12,7 +12,7 @@ from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.config.users import User
 from bleepstore.domain.names import canonical_id
 from bleepstore.settings import ConfigError, Given, host_and_port, walk
-from bleepstore.text_files import read_bytes
+from bleepstore.util.text_files import read_bytes
 
 ROOT_NAME = "root"
 MASK = "********"  # what `config show` prints instead of a secret

@@ -12,7 +12,7 @@ from bleepstore.config.model import Config, entry_settings
 from bleepstore.config.paths import DATA_PATHS, FilePath, Folders, as_meant
 from bleepstore.config.sources import FILE
 from bleepstore.settings import Given, Setting, fill, walk
-from bleepstore.text_files import read_bytes
+from bleepstore.util.text_files import read_bytes
 
 
 def with_files(

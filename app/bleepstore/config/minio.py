@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.config.paths import unquoted
 from bleepstore.settings import ConfigError, Given
-from bleepstore.text_files import read_text
+from bleepstore.util.text_files import read_text
 
 if TYPE_CHECKING:
     from bleepstore.config.model import Config

@@ -13,7 +13,7 @@ from bleepstore.config.keys import MasterKeyRing
 from bleepstore.config.paths import FilePath, as_meant, unquoted
 from bleepstore.config.variables import names_in
 from bleepstore.settings import ConfigError, Given, Setting, Text, unknown
-from bleepstore.text_files import read_secret, read_text
+from bleepstore.util.text_files import read_secret, read_text
 
 DEFAULT, FILE, MINIO, ENVIRONMENT, FLAG = range(5)
 

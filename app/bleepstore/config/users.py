@@ -11,7 +11,7 @@ from bleepstore.config.paths import as_meant
 from bleepstore.config.variables import Variables
 from bleepstore.domain.names import canonical_id
 from bleepstore.settings import from_json, unknown
-from bleepstore.text_files import TypedNumber, read_secret, read_text
+from bleepstore.util.text_files import TypedNumber, read_secret, read_text
 
 USERS_MAX = 10_000
 

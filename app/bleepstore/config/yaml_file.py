@@ -6,7 +6,7 @@ import re
 from typing import Any, Final
 
 from bleepstore.settings import ConfigError
-from bleepstore.text_files import TypedNumber, position
+from bleepstore.util.text_files import TypedNumber, position
 
 DEPTH_MAX: Final = 100  # nested brackets; PyYAML's C parser crashes the process somewhere above 10,000
 

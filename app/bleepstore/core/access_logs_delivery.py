@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, NamedTuple
 
-from bleepstore import private, runtime
+from bleepstore import runtime
 from bleepstore.core import access_logs_spool as spools, objects
 from bleepstore.core.access_logs import UNIQUE_LENGTH, acl_for, encryption_for, target_for
 from bleepstore.core.access_logs_spool import Spool, Waiting, WaitingFile
@@ -34,6 +34,7 @@ from bleepstore.domain.access_logs import Configuration, Source
 from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.payload import BytesPayload
 from bleepstore.domain.types import Attributes
+from bleepstore.util import file_modes
 
 NAME: Final = "access_logs"
 KEEP_S: Final = 86_400.0
@@ -100,7 +101,7 @@ class Deliverer(Background):
             return True
         if not os.path.isdir(self._spool.directory):
             return False  # no bucket has had access logs so far
-        fd = private.open_file(os.path.join(self._spool.directory, ".lock"), os.O_RDWR)
+        fd = file_modes.open_file(os.path.join(self._spool.directory, ".lock"), os.O_RDWR)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:

@@ -31,8 +31,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple, Protocol
 
-from bleepstore import private, runtime
+from bleepstore import runtime
 from bleepstore.domain.access_logs import Source
+from bleepstore.util import file_modes
 
 FOLDER: Final = "access_logs"  # no name of a bucket: with MinIO's settings, a folder in the data directory may be one
 INTERVAL_S: Final = 300.0
@@ -143,7 +144,7 @@ class Spool:
 
     def _open(self) -> _File:
         if self._is_alone:
-            private.make_directories(self.directory)
+            file_modes.make_directories(self.directory)
         self._file = file = _File(self.directory)
         if not self._will_seal:
             self._will_seal = True
@@ -188,12 +189,12 @@ class _File:
     def __init__(self, directory: str) -> None:
         if not os.path.isdir(directory):
             with suppress(FileExistsError):
-                private.make_directory(directory)
+                file_modes.make_directory(directory)
         name = secrets.token_hex(8)
         self.path = os.path.join(directory, name + OPEN)
         # The file gets its name when it is locked. Else it would look like that of a dead worker.
         unlocked = os.path.join(directory, name)
-        self._fd = private.open_file(unlocked, os.O_WRONLY | os.O_APPEND)
+        self._fd = file_modes.open_file(unlocked, os.O_WRONLY | os.O_APPEND)
         try:
             fcntl.flock(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
             os.rename(unlocked, self.path)
@@ -326,7 +327,7 @@ def keep(directory: str, records: Sequence[Waiting], sealed_ms: int) -> None:
     """
     path = sealed_path(directory, sealed_ms, KEPT)
     unfinished = path.removesuffix(KEPT)
-    fd = private.open_file(unfinished, os.O_WRONLY)
+    fd = file_modes.open_file(unfinished, os.O_WRONLY)
     try:
         with os.fdopen(fd, "w", encoding="ascii") as file:
             file.writelines(_lines("R", records, {}))

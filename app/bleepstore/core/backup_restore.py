@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Final
 
-from bleepstore import private
 from bleepstore.core import backup_bytes, backup_format
 from bleepstore.core.backup_bytes import Damaged
 from bleepstore.core.backup_format import Manifest, Needed
@@ -24,6 +23,7 @@ from bleepstore.core.quarantine import NOTE as ORPHANS
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import EditNotes, MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage
+from bleepstore.util import file_modes
 
 # Notes that concern only the server that was backed up: who held garbage back, its session, and where it had the blobs.
 # So do its lists of ORPHANS: rows may have referred to such a blob since, so its time in quarantine begins again.
@@ -236,7 +236,7 @@ class Mark:
         return True
 
     def write(self) -> None:
-        with open(private.open_file(self._path, os.O_WRONLY | os.O_TRUNC), "w", encoding="utf-8") as file:
+        with open(file_modes.open_file(self._path, os.O_WRONLY | os.O_TRUNC), "w", encoding="utf-8") as file:
             json.dump({"snapshot": self._snapshot}, file)
             file.flush()
             os.fsync(file.fileno())

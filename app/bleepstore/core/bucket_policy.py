@@ -12,7 +12,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.public_access import block_of
 from bleepstore.domain.types import Bucket
 from bleepstore.runtime import Pace
-from bleepstore.text_files import decoded
+from bleepstore.util.text_files import decoded
 
 # Policies for everybody by their usual names: the actions that they allow on the bucket, and on its objects.
 _SHOWS = ("s3:GetBucketLocation", "s3:ListBucket")

@@ -21,7 +21,7 @@ from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.plain import from_plain
 from bleepstore.domain.types import Manifest, NewBucket, Part, PartRun, Upload, Version, Versioning
-from bleepstore.text_files import text_stream
+from bleepstore.util.text_files import text_stream
 
 GZIP_MAGIC: Final = b"\x1f\x8b"
 

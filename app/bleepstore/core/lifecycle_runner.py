@@ -36,8 +36,8 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.lifecycle import DOCUMENT, Action, Configuration, Verdict, abortion, chosen
 from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
-from bleepstore.later import Later
 from bleepstore.metadata.base_aging import Reminder
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.core import access_logs

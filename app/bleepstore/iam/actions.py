@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from bleepstore.iam.call import Call
-from bleepstore.later import Later
+from bleepstore.util.lazy_import import Later
 
 # Returns the content of the result element, as XML; None for actions that have no result.
 View = Callable[[Call], str | None]

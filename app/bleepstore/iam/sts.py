@@ -30,8 +30,8 @@ from bleepstore.iam.sts_sessions import (
     tags_of_token,
 )
 from bleepstore.iam.sts_trust import log_refusal, may_assume, may_federate, warn_of_useless_session
-from bleepstore.later import Later
 from bleepstore.s3.xml.text import element
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.iam import openid

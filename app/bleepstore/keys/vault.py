@@ -17,7 +17,7 @@ from bleepstore.keys.base import (
     failed,
     unreachable,
 )
-from bleepstore.text_files import SECRET_MAX_BYTES, decoded, read_bytes
+from bleepstore.util.text_files import SECRET_MAX_BYTES, decoded, read_bytes
 
 TIMEOUT_S: Final = 5
 MOUNT: Final = "transit"

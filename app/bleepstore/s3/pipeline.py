@@ -31,7 +31,6 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import HOST_ID, bucket_of_host, check_key, is_version_id, new_request_id
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, FileSpan, Lookup
-from bleepstore.later import Later
 from bleepstore.observe.repeats import PACKED_PER_S, QUICK_S
 from bleepstore.s3.body import RequestPayload
 from bleepstore.s3.headers import ENCRYPTED_AT_REST, refuse_unbuilt
@@ -44,6 +43,7 @@ from bleepstore.s3.routing import Router
 from bleepstore.s3.rule import Needs, Rule
 from bleepstore.s3.sending import describe
 from bleepstore.s3.target import ACCOUNT_ID, is_control, parse_target
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.s3 import access_logs, cross_origin, preflight

@@ -6,7 +6,7 @@ import ssl
 from typing import TYPE_CHECKING
 
 from bleepstore.settings import ConfigError
-from bleepstore.text_files import plain_path
+from bleepstore.util.text_files import plain_path
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

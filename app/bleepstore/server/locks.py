@@ -19,8 +19,8 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from bleepstore import private
-from bleepstore.processes import lock_holders
+from bleepstore.util import file_modes
+from bleepstore.util.procinfo import lock_holders
 
 LOCK_NAME = ".lock"
 WAIT_MS = 5_000
@@ -76,9 +76,9 @@ class DataLock:
             self._fd = None
 
     def _take(self, operation: int, wait_ms: int) -> None:
-        private.make_directories(self._path.parent)
-        fd = private.open_file(self._path, os.O_RDWR)
-        private.restrict(self._path)
+        file_modes.make_directories(self._path.parent)
+        fd = file_modes.open_file(self._path, os.O_RDWR)
+        file_modes.restrict(self._path)
         deadline = self._monotonic() + wait_ms / 1_000
         while True:
             try:

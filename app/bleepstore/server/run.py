@@ -7,8 +7,8 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from bleepstore.later import import_later
-from bleepstore.private import with_user_advice
+from bleepstore.util.file_modes import with_user_advice
+from bleepstore.util.lazy_import import import_later
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

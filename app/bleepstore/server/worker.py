@@ -30,7 +30,7 @@ from bleepstore.server.listeners import S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.locks import DataLock
 from bleepstore.server.service import Service
 from bleepstore.server.shares import Shares
-from bleepstore.text_files import plain_path
+from bleepstore.util.text_files import plain_path
 
 if TYPE_CHECKING:
     from bleepstore.core.store import Store

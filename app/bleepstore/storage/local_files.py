@@ -9,8 +9,8 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from bleepstore import private
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
+from bleepstore.util import file_modes
 
 GIB = 1 << 30
 MIB = 1 << 20
@@ -75,9 +75,9 @@ def create(path: str, mode: int | None = None) -> int:
     Without `mode`, the mode follows from that of the directory.
     """
     directory = os.path.dirname(path)
-    mode = private.file_mode(directory) if mode is None else mode
+    mode = file_modes.file_mode(directory) if mode is None else mode
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, mode)
-    private.give(fd, directory)
+    file_modes.give(fd, directory)
     return fd
 
 

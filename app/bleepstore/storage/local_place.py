@@ -12,11 +12,11 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from bleepstore import private
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage import local_files
 from bleepstore.storage.base import MARK_NAME, PlaceGone
 from bleepstore.storage.own_directory import HeldDirectory, OwnDirectory
+from bleepstore.util import file_modes
 
 _TRIES_MAX = 10
 # Errors for a path whose disk, server or FUSE process is gone.
@@ -55,8 +55,8 @@ class LocalPlace:
             for directory in (self.root, self.blobs, self.tmp):
                 self._make(directory)
             for directory in (self.blobs, self.tmp):
-                private.restrict(directory)
-            self._file_mode = private.file_mode(self._own.path())
+                file_modes.restrict(directory)
+            self._file_mode = file_modes.file_mode(self._own.path())
         finally:
             with suppress(OSError):
                 self._opened = _identity(self.blobs)
@@ -193,7 +193,7 @@ class LocalPlace:
 
 def _make(directory: str, owned_like: str | None = None) -> None:
     try:
-        private.make_directory(directory, owned_like)
+        file_modes.make_directory(directory, owned_like)
     except FileExistsError:
         if not os.path.isdir(directory):
             raise

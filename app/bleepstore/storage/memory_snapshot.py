@@ -23,11 +23,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from logging import getLogger
 from typing import BinaryIO, Final
 
-from bleepstore import private
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import MARK_MAX_BYTES, MARK_NAME, PlaceGone
 from bleepstore.storage.local_files import answering, create, exists, files, sync_directory, unlink
+from bleepstore.util import file_modes
 
 MAGIC: Final = b"bleepstore memory 1\n"
 READ_BYTES: Final = 1 << 20
@@ -56,7 +56,7 @@ class Snapshot:
         Raises: SlowDown, ServiceUnavailable.
         """
         with answering():
-            private.make_directories(self._directory)
+            file_modes.make_directories(self._directory)
             self._opened = self._identity()
             self._tidy_up()
 
@@ -112,7 +112,7 @@ class Snapshot:
         temporary = f"{path}.{secrets.token_hex(8)}.tmp"
         with answering():
             if self._opened is None:
-                private.make_directories(self._directory)
+                file_modes.make_directories(self._directory)
             try:
                 with open(create(temporary), "wb") as file:
                     write(file)
@@ -139,7 +139,7 @@ class Snapshot:
         for name, _, _ in files(self._directory):
             if pattern.fullmatch(name):
                 unlink(os.path.join(self._directory, name))
-        private.restrict(self._path)
+        file_modes.restrict(self._path)
 
 
 class Clockwork:

@@ -18,9 +18,9 @@ import secrets
 import threading
 from contextlib import suppress
 
-from bleepstore import private
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.local_files import files, names, unlink
+from bleepstore.util import file_modes
 
 LOCK = "lock"
 _TRIES_MAX = 10
@@ -78,7 +78,7 @@ class HeldDirectory:
         """Raises: OSError, ServiceUnavailable."""
         for _ in range(_TRIES_MAX):
             path = os.path.join(parent, f"{os.getpid()}-{secrets.token_hex(8)}")
-            private.make_directory(path)
+            file_modes.make_directory(path)
             # None: between these two calls a clean-up has taken the lock, and is about to remove the directory.
             lock_fd = _take_lock(path)
             if lock_fd is not None:
@@ -120,7 +120,7 @@ def _take_lock(directory: str) -> int | None:
     requires that for an exclusive lock. Raises: OSError, ServiceUnavailable.
     """
     try:
-        fd = private.open_file(os.path.join(directory, LOCK), os.O_RDWR)
+        fd = file_modes.open_file(os.path.join(directory, LOCK), os.O_RDWR)
     except (FileNotFoundError, NotADirectoryError):
         return None
     try:

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Final, Self
 
 import apsw
 
-from bleepstore import private
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.settings import chosen
@@ -36,6 +35,7 @@ from bleepstore.storage.sqlite_file import (
     rows,
 )  # fmt: skip
 from bleepstore.storage.sqlite_writer import SqliteWriter
+from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -252,7 +252,7 @@ class SqliteStorage(ObjectStorage):
         If somebody has removed it, a new one is created for the next blobs.
         """
         with suppress(FileExistsError):
-            private.make_directory(self._owners)
+            file_modes.make_directory(self._owners)
         path = self._own.path()
         return os.path.basename(path if os.path.isdir(path) else self._own.another(path))
 

@@ -20,12 +20,12 @@ from urllib.parse import quote
 
 import apsw
 
-from bleepstore import private
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.storage.base import PlaceGone
 from bleepstore.storage.local_files import answering, exists
 from bleepstore.storage.sqlite_log import OwnLog
 from bleepstore.storage.sqlite_names import OpenedNames
+from bleepstore.util import file_modes
 
 CHUNK_BYTES: Final = 1 << 20
 CHUNKS_MAX: Final = 1 << 22  # of one blob: 4 TiB
@@ -94,7 +94,7 @@ class Database:
             if self.had_mark and not exists(self._path):
                 raise PlaceGone(_GONE)
             self._make()
-            turn_fd = private.open_file(f"{self._path}.turn", os.O_RDWR)
+            turn_fd = file_modes.open_file(f"{self._path}.turn", os.O_RDWR)
             try:
                 fcntl.flock(turn_fd, fcntl.LOCK_EX)
                 self._log.begin()
@@ -272,12 +272,12 @@ class Database:
 
         SQLite gives the files beside it the same ones.
         """
-        private.make_directories(os.path.dirname(self._path))
+        file_modes.make_directories(os.path.dirname(self._path))
         real = os.path.realpath(self._path)
         with suppress(FileExistsError):
-            os.close(private.open_file(real, os.O_RDWR | os.O_EXCL))
+            os.close(file_modes.open_file(real, os.O_RDWR | os.O_EXCL))
         for path in (real, f"{real}-wal", f"{real}-shm", f"{self._path}.turn"):
-            private.restrict(path)
+            file_modes.restrict(path)
 
     def _connect_writer(self) -> apsw.Connection:
         connection = self._connect()

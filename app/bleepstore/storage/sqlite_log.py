@@ -21,8 +21,8 @@ from urllib.parse import quote
 
 import apsw
 
-from bleepstore import private
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.util import file_modes
 
 _TABLE = (
     "CREATE TABLE IF NOT EXISTS checkpoints (id INTEGER PRIMARY KEY, history TEXT NOT NULL, number INTEGER NOT NULL)"
@@ -97,7 +97,7 @@ class OwnLog:
         """
         try:
             if point is not None:
-                fd = private.open_file(self._state, os.O_WRONLY)
+                fd = file_modes.open_file(self._state, os.O_WRONLY)
                 try:
                     os.pwrite(fd, f"{point[0]} {point[1]:020}\n".encode("ascii"), 0)
                 finally:

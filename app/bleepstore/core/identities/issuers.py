@@ -22,7 +22,7 @@ from urllib.parse import urlsplit
 from bleepstore import runtime
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.openid import OpenId
-from bleepstore.text_files import plain_path, read_secret
+from bleepstore.util.text_files import plain_path, read_secret
 from bleepstore.version import __version__
 
 KEYS_AGE_MAX_S: Final = 3_600.0

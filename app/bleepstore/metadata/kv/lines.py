@@ -25,10 +25,10 @@ from contextlib import suppress
 from typing import Final
 from zlib import crc32
 
-from bleepstore import private
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.kv.grouped import Commit
+from bleepstore.util import file_modes
 
 _PREFIX: Final = "commits-"
 _SUFFIX: Final = ".jsonl"
@@ -94,7 +94,7 @@ class CommitFiles:
 
         Raises: MetadataUnavailable if another process uses the folder, or if a file is damaged; OSError.
         """
-        private.make_directories(self.root)
+        file_modes.make_directories(self.root)
         self._take_lock()
         names = self._clean()
         for name in names:
@@ -115,7 +115,7 @@ class CommitFiles:
     def begin(self, number: int) -> None:
         """Append to a new file from now on, whose first commit has this number. Raises: OSError; nothing changes then."""
         name = _name(number)
-        os.close(private.open_file(self._path(name), os.O_WRONLY))
+        os.close(file_modes.open_file(self._path(name), os.O_WRONLY))
         try:
             self._sync_folder()
             self._append_to(name)
@@ -154,7 +154,7 @@ class CommitFiles:
         name = _name(number - 1)
         path = self._path(name)
         try:
-            made = private.open_file(path + _UNFINISHED, os.O_WRONLY | os.O_TRUNC)
+            made = file_modes.open_file(path + _UNFINISHED, os.O_WRONLY | os.O_TRUNC)
             with open(made, "wb") as file:
                 file.write(_COMPACTED + b"\n")
                 file.writelines(map(dump, groups))
@@ -181,7 +181,7 @@ class CommitFiles:
     # -- the folder ----------------------------------------------------------------------------------------------
 
     def _take_lock(self) -> None:
-        self._lock = private.open_file(self._path("lock"), os.O_RDWR)
+        self._lock = file_modes.open_file(self._path("lock"), os.O_RDWR)
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:

@@ -18,12 +18,12 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
 from rocksdict import AccessType, DBRecoveryMode, Options, Rdict, ReadOptions, WriteBatch, WriteOptions
 
-from bleepstore import private
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.kv.grouped import Commit, FileStore, GroupedKeyspace
 from bleepstore.metadata.kv.keyspace import Entry
 from bleepstore.metadata.threads import in_threads
+from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -55,7 +55,7 @@ class RocksKeyspace(GroupedKeyspace):
         self._at_once.no_slowdown = True
 
     def open(self) -> None:
-        private.make_directories(self._path)
+        file_modes.make_directories(self._path)
         options = Options(raw_mode=True)
         options.create_if_missing(True)
         # A crash can cut off the last commit, which nobody was told of. By default RocksDB would also drop all commits

@@ -17,7 +17,6 @@ from urllib.parse import quote
 
 import apsw
 
-from bleepstore import private
 from bleepstore.domain.encryption import CRC, FRAME_BYTES, TAG_BYTES
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
@@ -29,6 +28,7 @@ from bleepstore.metadata.sql.migrate import migrate
 from bleepstore.metadata.sql.notes import named_blobs
 from bleepstore.metadata.sql.turnstile import Turnstile
 from bleepstore.metadata.sql.verifying import problems
+from bleepstore.util import file_modes
 
 STEP_PAGES: Final = 1_024
 STEP_INSTRUCTIONS: Final = 1_000_000  # of SQLite's virtual machine: a few milliseconds
@@ -149,7 +149,7 @@ def copy(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], o
 
 def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], object]) -> bool:
     """Copy all pages. Return False if the write-ahead log became too long before the copy was complete."""
-    os.close(private.open_file(to, os.O_WRONLY | os.O_EXCL))
+    os.close(file_modes.open_file(to, os.O_WRONLY | os.O_EXCL))
     source = open_reader(path, CACHE_KIB)
     target = apsw.Connection(to, flags=apsw.SQLITE_OPEN_READWRITE)
     turnstile = Turnstile(path)
@@ -227,11 +227,11 @@ def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
             raise ServiceUnavailable(f"{each} exists already. Move it away, or restore to another directory.")
     unfinished = f"{path}.restoring"
     try:
-        private.make_directories(os.path.dirname(path) or ".")
+        file_modes.make_directories(os.path.dirname(path) or ".")
         # Files that an earlier database left behind are of no use to this one.
         for each in (*_beside(path), unfinished, *_beside(unfinished)):
             _remove(each)
-        with open(private.open_file(unfinished, os.O_WRONLY | os.O_EXCL), "wb") as file:
+        with open(file_modes.open_file(unfinished, os.O_WRONLY | os.O_EXCL), "wb") as file:
             file.writelines(pieces)
         migrate(unfinished)
         _put_right(unfinished, edit_notes)

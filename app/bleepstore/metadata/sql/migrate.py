@@ -12,7 +12,6 @@ from contextlib import suppress
 
 import apsw
 
-from bleepstore import private
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE
 from bleepstore.metadata.sql import checksums, content, resealing
 from bleepstore.metadata.sql.connections import PAGE_SIZE_BYTES, check_schema, schema_version
@@ -20,6 +19,7 @@ from bleepstore.metadata.sql.notes import KEEP_NOTE
 from bleepstore.metadata.sql.open_files import OURS, SQLITES
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.sql.state import Record, State
+from bleepstore.util import file_modes
 
 
 def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None:
@@ -28,9 +28,9 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None
     Raises: SchemaMismatch if a newer program wrote the file; ForeignLog; apsw.Error.
     """
     directory = os.path.dirname(path) or "."
-    private.make_directories(directory)
+    file_modes.make_directories(directory)
     for end in (*SQLITES, *OURS, ".ballast"):
-        private.restrict(path + end)
+        file_modes.restrict(path + end)
     state = State(path)
     try:
         content.require_own_log(path, state)
@@ -39,7 +39,7 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None
         # SQLite gives -wal and -shm the permissions of the database file, so that file is created first. SQLite treats
         # an empty file as a new database.
         if not os.path.exists(path):
-            os.close(private.open_file(path, os.O_RDWR))
+            os.close(file_modes.open_file(path, os.O_RDWR))
         _migrate(path, migrations, state)
     finally:
         state.close()

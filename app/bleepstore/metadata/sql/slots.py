@@ -17,8 +17,8 @@ from collections.abc import Iterable
 from typing import Final
 from zlib import crc32
 
-from bleepstore import private
 from bleepstore.metadata.sql.mutation import Mutation, Params
+from bleepstore.util import file_modes
 
 SLOTS: Final = 65_536
 OTHER_SLOTS: Final = 512  # one page
@@ -75,7 +75,7 @@ def slot_of(mutation: Mutation, params: Params) -> int | None:
 
 def _map(path: str) -> mmap.mmap:
     size_bytes = (SLOTS + OTHER_SLOTS) * _BYTES
-    fd = private.open_file(path, os.O_RDWR)
+    fd = file_modes.open_file(path, os.O_RDWR)
     try:
         found = os.fstat(fd)
         if found.st_size < size_bytes or found.st_blocks * 512 < size_bytes:

@@ -11,7 +11,7 @@ import os
 from dataclasses import dataclass
 from typing import Final
 
-from bleepstore import private
+from bleepstore.util import file_modes
 
 MIB: Final = 1 << 20
 
@@ -104,7 +104,7 @@ class DiskSpace:
         if self.free_bytes() < self.bounds.reserve_bytes + self.bounds.ballast_bytes:
             return False
         try:
-            file = private.open_file(self._ballast, os.O_WRONLY)
+            file = file_modes.open_file(self._ballast, os.O_WRONLY)
         except OSError:
             return False
         try:

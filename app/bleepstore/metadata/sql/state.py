@@ -15,7 +15,7 @@ import os
 from enum import IntEnum
 from typing import Any, Final
 
-from bleepstore import private
+from bleepstore.util import file_modes
 
 RECORD_BYTES: Final = 512
 
@@ -30,7 +30,7 @@ class State:
     """The state file, opened by one process. Callers may lock `fd`. Raises: OSError."""
 
     def __init__(self, path: str) -> None:
-        self.fd = private.open_file(f"{path}.state", os.O_RDWR)
+        self.fd = file_modes.open_file(f"{path}.state", os.O_RDWR)
 
     def read(self, record: Record) -> dict[str, Any] | None:
         try:

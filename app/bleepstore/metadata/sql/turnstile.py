@@ -13,15 +13,15 @@ import fcntl
 import os
 import threading
 
-from bleepstore import private, processes
+from bleepstore.util import file_modes, procinfo
 
 
 class Turnstile:
     """Takes and gives up the write turn for one process. Create it after fork. The locks end with their process."""
 
     def __init__(self, path: str) -> None:
-        self._next = private.open_file(f"{path}.next", os.O_RDWR)
-        self._turn = private.open_file(f"{path}.turn", os.O_RDWR)
+        self._next = file_modes.open_file(f"{path}.next", os.O_RDWR)
+        self._turn = file_modes.open_file(f"{path}.turn", os.O_RDWR)
         self.is_held = False
         self.gate = threading.Lock()  # held from `enter` to `leave`; others hold it to keep this process out
 
@@ -49,9 +49,9 @@ class Turnstile:
     def holder(self) -> str | None:
         """Describe the other process that holds the write turn, or return None if the system does not tell."""
         for lock in (self._turn, self._next):
-            others = [pid for pid in processes.lock_holders(os.fstat(lock).st_ino) if pid != os.getpid()]
+            others = [pid for pid in procinfo.lock_holders(os.fstat(lock).st_ino) if pid != os.getpid()]
             if others:
-                return processes.describe(others[0])
+                return procinfo.describe(others[0])
         return None
 
     def close(self) -> None:

@@ -25,12 +25,12 @@ from bleepstore.domain.types import (
     VersionChange,
     Versioning,
 )
-from bleepstore.later import Later
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.sql import buckets, moving, objects, params, rows, uploads
 from bleepstore.metadata.sql.execution import Batch, PublishRequest, RemoveRequest, Request
 from bleepstore.metadata.sql.mutation import Found, Mutation, Outcome
 from bleepstore.metadata.sql.refusals import REPEATED
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.domain.appends import Append

@@ -16,13 +16,13 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Condition, Version
-from bleepstore.later import Later
 from bleepstore.s3.conditional import write_condition
 from bleepstore.s3.encryption import PREFIX, key_of, written_headers
 from bleepstore.s3.headers import WRITE_OFFSET
 from bleepstore.s3.permission import is_judged, may, may_compare
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.core import appends

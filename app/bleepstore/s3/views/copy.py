@@ -8,7 +8,6 @@ from bleepstore.core import copies
 from bleepstore.domain import conditions, encryption
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Lookup, Version, Versioning
-from bleepstore.later import Later
 from bleepstore.s3 import copy_source, xml
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.conditional import write_condition
@@ -18,6 +17,7 @@ from bleepstore.s3.permission import require_tags_of_source
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.views.common import expiration_header
 from bleepstore.s3.views.writing import new_object, sealed_headers, version_id_header
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.s3 import access_logs, annotations as annotating

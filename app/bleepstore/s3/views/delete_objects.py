@@ -12,7 +12,6 @@ from bleepstore.domain.errors import AccessDenied, InvalidRequest, NoSuchVersion
 from bleepstore.domain.names import check_key, is_version_id
 from bleepstore.domain.patterns import Values
 from bleepstore.domain.types import Condition, Removed
-from bleepstore.later import Later
 from bleepstore.runtime import paced
 from bleepstore.s3 import xml
 from bleepstore.s3.blueprint import S3Blueprint
@@ -22,6 +21,7 @@ from bleepstore.s3.object_lock import asks_to_bypass
 from bleepstore.s3.permission import About, may_compare, may_on_keys
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.rule import Needs
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.s3 import access_logs

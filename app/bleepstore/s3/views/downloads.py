@@ -17,7 +17,6 @@ from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchKey
 from bleepstore.domain.names import check_key
 from bleepstore.domain.types import ListQuery
-from bleepstore.later import Later
 from bleepstore.runtime import paced
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.body import read_all, require_client
@@ -26,6 +25,7 @@ from bleepstore.s3.kms_access import DECRYPT, require_kms
 from bleepstore.s3.permission import look_up_source
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.subresources import ARCHIVE
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.core import archives

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 from bleepstore.core import lifecycle
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.lifecycle import ALL_CLASSES, BY_CLASS
-from bleepstore.later import Later
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.s3.xml import lifecycle as xml

@@ -9,7 +9,6 @@ from bleepstore.core import copies, object_lock, uploads
 from bleepstore.domain import ranges
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchUpload
 from bleepstore.domain.types import Checksum, Upload, UploadQuery
-from bleepstore.later import Later
 from bleepstore.s3 import xml
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.body import read_all
@@ -23,6 +22,7 @@ from bleepstore.s3.views.common import abort_headers, encodes_urls, expiration_h
 from bleepstore.s3.views.copy import require_source, source_of, source_version_header
 from bleepstore.s3.views.parts import part_number, whole_number
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.s3 import stored_headers

@@ -16,7 +16,6 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Checksum, Removed, Version, Versioning
-from bleepstore.later import Later
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.conditional import delete_condition, write_condition
 from bleepstore.s3.encryption import PREFIX, check_customer_key, encryption_headers, key_of
@@ -35,6 +34,7 @@ from bleepstore.s3.rule import Needs
 from bleepstore.s3.views.common import expiration_header, require_object
 from bleepstore.s3.views.parts import part_number
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.s3.views import appending, archives

@@ -17,7 +17,6 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Version, Versioning
-from bleepstore.later import Later
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.body import read_all
 from bleepstore.s3.encryption import encryption_headers, key_of
@@ -26,6 +25,7 @@ from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.rule import Needs
 from bleepstore.s3.views.common import decode_token, encode_token, limit_parameter, require_object
 from bleepstore.s3.views.writing import checksum_headers
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.core import annotations as core

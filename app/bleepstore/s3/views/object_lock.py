@@ -8,7 +8,6 @@ from bleepstore.core import object_lock
 from bleepstore.domain.errors import NoSuchObjectLockConfiguration, ObjectLockConfigurationNotFoundError
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import Version
-from bleepstore.later import Later
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.body import read_all
 from bleepstore.s3.lock_headers import until_ms
@@ -18,6 +17,7 @@ from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.rule import Needs
 from bleepstore.s3.views.common import require_object
 from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.s3.xml import object_lock as xml

@@ -21,7 +21,6 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import check_key
 from bleepstore.domain.renames import Token
 from bleepstore.domain.types import Condition, Published, Version
-from bleepstore.later import Later
 from bleepstore.s3 import copy_source
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.conditional import require_comparable
@@ -29,6 +28,7 @@ from bleepstore.s3.kms_access import DECRYPT, require_kms, require_kms_for_new
 from bleepstore.s3.permission import About, authorise, is_judged, may
 from bleepstore.s3.request import Headers, S3Request, S3Response
 from bleepstore.s3.views.writing import version_id_header
+from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.core import renames
