@@ -7,8 +7,8 @@ from typing import Any
 from bleepstore.config import all_settings
 from bleepstore.config.backends import Backends
 from bleepstore.config.buckets import DefaultBuckets
+from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Kind, Size, TextList
 from bleepstore.config.users import Users
-from bleepstore.settings import AutoOr, Choice, Flag, FlagOr, Integer, Kind, Size, TextList
 
 # Settings that users must not put into `config`: other values of the chart set them, or they would not fit the pod's
 # volumes and ports. A trailing dot stands for all settings below that name.

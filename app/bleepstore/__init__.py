@@ -48,13 +48,13 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
     Raises: ConfigError.
     """
     from bleepstore import registry, runtime
-    from bleepstore.config.waiting import waiting_dir
+    from bleepstore.config.kinds import chosen
+    from bleepstore.config.spool_dir import waiting_dir
     from bleepstore.core.access_logs_spool import Spool
     from bleepstore.core.custody import Trusting
     from bleepstore.core.local_clock import LocalClock
     from bleepstore.core.placement import Placement, Rule
     from bleepstore.core.store import KnownUsers, Limits, Store, no_identities
-    from bleepstore.settings import chosen
 
     metadata = registry.metadata_store(config.metadata.engine, config)
     count_writes = getattr(counters, "sqlite", None)
@@ -155,7 +155,7 @@ def _ring(encryption: Encryption) -> KeyRing:
 
 def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) -> MasterKeys | None:
     """Return the service that a setting names, if any. Raises: ConfigError."""
-    from bleepstore.settings import ConfigError
+    from bleepstore.config.kinds import ConfigError
 
     try:
         if service == "vault":
@@ -183,7 +183,7 @@ def _custodian(config: Config, metadata: MetadataStore) -> Custodian:
     """Return the custodian, which recognises whether the places of the blobs are ours. `add` tells it of a place."""
     import socket
 
-    from bleepstore.config.places import places
+    from bleepstore.config.locations import places
     from bleepstore.core.custodian import Custodian
     from bleepstore.core.ledger import home_in
 
@@ -192,7 +192,7 @@ def _custodian(config: Config, metadata: MetadataStore) -> Custodian:
 
 
 def _guard(config: Config, custodian: Custodian) -> Callable[[str, ObjectStorage], ObjectStorage]:
-    from bleepstore.config.places import places
+    from bleepstore.config.locations import places
     from bleepstore.storage.base import MAIN
     from bleepstore.storage.guarded import Guarded
 
@@ -290,7 +290,7 @@ def _require_oidc(config: Config) -> None:
     """Check that tokens of identity providers can be read, if they are expected. Raises: ConfigError."""
     from importlib.util import find_spec
 
-    from bleepstore.settings import ConfigError
+    from bleepstore.config.kinds import ConfigError
 
     if config.auth.openid_config_url and find_spec("joserfc") is None:
         raise ConfigError("auth.openid_config_url takes the package bleepstore[oidc]")

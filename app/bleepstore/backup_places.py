@@ -10,9 +10,9 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.cli.progress import size
+from bleepstore.config.kinds import ConfigError
 from bleepstore.core.backup_presence import Presence
 from bleepstore.core.backup_target import BackupError, Target, TargetError
-from bleepstore.settings import ConfigError
 from bleepstore.storage import local_files, own_directory
 from bleepstore.util import file_modes
 

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, cast
 
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 from bleepstore.util import legacy_imports
 
 if TYPE_CHECKING:
@@ -93,7 +93,7 @@ def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Gu
 
 
 def _named(backend: Backend, config: Config) -> ObjectStorage:
-    from bleepstore.config.named import config_of
+    from bleepstore.config.backend_checks import config_of
 
     setting = f"storage.backends: {backend.name}"
     made = _load(setting, STORAGE_GROUP, OBJECT_STORAGES, backend.kind)

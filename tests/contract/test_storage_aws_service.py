@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
 from bleepstore.domain.types import Health
-from bleepstore.settings import ConfigError
 from bleepstore.storage import remote_calls
 from bleepstore.storage.aws import ABANDONED_AFTER_S, AwsStorage
 from bleepstore.storage.remote_memory import PART_BYTES

@@ -9,8 +9,8 @@ import pytest
 
 from bleepstore import registry
 from bleepstore.config import Config, Storage
+from bleepstore.config.kinds import ConfigError
 from bleepstore.config.storage import Azure
-from bleepstore.settings import ConfigError
 from tests.emulators import azure_connection
 from tests.servers import ROOT
 

@@ -14,11 +14,11 @@ import pytest
 
 from bleepstore import registry
 from bleepstore.config import Config, Storage
+from bleepstore.config.kinds import ConfigError
 from bleepstore.config.storage import Gcp
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.kv.keyspace import Batch
-from bleepstore.settings import ConfigError
 from bleepstore.storage import remote_calls
 from bleepstore.storage.base import ObjectStorage
 from tests import emulators

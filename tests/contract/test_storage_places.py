@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Health
-from bleepstore.settings import ConfigError
 from bleepstore.storage.base import MAIN, BlobInfo, BlobMissing, ObjectStorage, name_in
 from bleepstore.storage.local import LocalStorage
 from bleepstore.storage.measured import Measured

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config import load_config
+from bleepstore.config.kinds import ConfigError
 from bleepstore.core.identities.issuers import KEYS_AGE_MAX_S, Issuers, Unreachable
 from bleepstore.domain.openid import OpenId
-from bleepstore.settings import ConfigError
 from tests.conftest import StartServer
 from tests.iam.conftest import Account
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider

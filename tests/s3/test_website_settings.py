@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config import load_config
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 from tests.conftest import StartServer
 from tests.ports import free_port
 from tests.server.certificates import self_signed

@@ -13,7 +13,7 @@ import yaml
 
 from bleepstore.cli import main
 from bleepstore.config import all_settings, load_config
-from bleepstore.config.files import absolute
+from bleepstore.config.file_paths import absolute
 from bleepstore.metadata.sql.connections import open_writer
 from bleepstore.metadata.sql.sqlite import SqliteStore
 from bleepstore.version import __version__

@@ -16,13 +16,13 @@ from hypothesis import given, strategies as st
 
 from bleepstore.config import Config, ConfigError, User, all_settings, load_config, load_with_places
 from bleepstore.config.buckets import DefaultBucket, DefaultBuckets
-from bleepstore.config.files import absolute
+from bleepstore.config.file_paths import absolute
 from bleepstore.config.keys import MasterKey, MasterKeyRing
+from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size, TextList
+from bleepstore.config.locations import places
 from bleepstore.config.paths import FilePath
-from bleepstore.config.places import places
 from bleepstore.config.sources import OTHER_VARIABLES
 from bleepstore.domain.names import canonical_id
-from bleepstore.settings import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size, TextList
 
 ROOT = Path(__file__).parents[2]
 SETTINGS = all_settings()

@@ -10,7 +10,7 @@ import yaml
 
 from bleepstore.cli import main
 from bleepstore.config import Config, ConfigError, load_config
-from bleepstore.config.named import config_of
+from bleepstore.config.backend_checks import config_of
 from bleepstore.registry import object_storages
 from bleepstore.storage.local import LocalStorage
 from bleepstore.storage.places import Places

@@ -6,7 +6,7 @@ import pytest
 
 from bleepstore.config import load_config
 from bleepstore.config.buckets import DefaultBucket
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 
 
 def buckets(text: str) -> tuple[DefaultBucket, ...]:

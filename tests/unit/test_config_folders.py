@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.cli import main
-from bleepstore.config import folders, load_config
+from bleepstore.config import load_config, minio_data
 from bleepstore.config.buckets import DefaultBucket
 from tests.server.test_like_minio import LikeMinio
 from tests.servers import RunningServer
@@ -26,12 +26,12 @@ def test_folders_without_files_are_buckets_and_the_others_are_named(tmp_path: Pa
     make(tmp_path, "objects/", "objects.db.writers/", "access_logs/", "lost+found/", ".hidden/")
     (tmp_path / "a-link").symlink_to(tmp_path / "photos")
     config = load_config({"data_dir": str(tmp_path), "server.default_buckets": "logs:versioned"}, {})
-    assert folders.with_folders(config).server.default_buckets == (
+    assert minio_data.with_folders(config).server.default_buckets == (
         DefaultBucket("logs", True),
         DefaultBucket("assets"),
         DefaultBucket("photos"),
     )
-    name, link, full = folders.passed_over(config)
+    name, link, full = minio_data.passed_over(config)
     assert f"{tmp_path}/My_Files: " in name
     assert "lower" in name
     assert link.endswith("a-link: it is a symbolic link")
@@ -43,18 +43,18 @@ def test_the_folder_of_a_named_back_end_is_no_bucket(tmp_path: Path) -> None:
     file = tmp_path / "b.yaml"
     file.write_text("storage: {backends: {cold: {backend: local, local: {root_dir: ./cold}}}}")
     config = load_config({"data_dir": str(tmp_path)}, {}, str(file))
-    assert (folders.with_folders(config), folders.passed_over(config)) == (config, [])
+    assert (minio_data.with_folders(config), minio_data.passed_over(config)) == (config, [])
 
 
 def test_a_missing_directory_has_no_folders(tmp_path: Path) -> None:
     config = load_config({"data_dir": str(tmp_path / "not-there")}, {})
-    assert (folders.with_folders(config), folders.passed_over(config)) == (config, [])
+    assert (minio_data.with_folders(config), minio_data.passed_over(config)) == (config, [])
 
 
 def test_only_so_many_folders_are_named(tmp_path: Path) -> None:
-    make(tmp_path, *(f"Folder{number}/" for number in range(folders.NAMED_MAX + 3)))
-    lines = folders.passed_over(load_config({"data_dir": str(tmp_path)}, {}))
-    assert lines[folders.NAMED_MAX :] == ["no bucket is made of 3 more folders"]
+    make(tmp_path, *(f"Folder{number}/" for number in range(minio_data.NAMED_MAX + 3)))
+    lines = minio_data.passed_over(load_config({"data_dir": str(tmp_path)}, {}))
+    assert lines[minio_data.NAMED_MAX :] == ["no bucket is made of 3 more folders"]
 
 
 @pytest.mark.parametrize(("store", "status"), [((), 2), ((".lock",), 0), (("metadata.db",), 0)])

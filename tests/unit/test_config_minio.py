@@ -8,7 +8,7 @@ import pytest
 
 from bleepstore.config import load_config, load_with_places, minio
 from bleepstore.config.buckets import DefaultBucket
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 
 KEYS = {"MINIO_ROOT_USER": "admin", "MINIO_ROOT_PASSWORD": "long-enough-secret"}
 

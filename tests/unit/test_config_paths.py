@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from bleepstore.config import Config, ConfigError, load_config, load_with_places
-from bleepstore.config.named import config_of
+from bleepstore.config.backend_checks import config_of
 
 ROOT = Path(__file__).parents[2]
 EVERY_PATH = """

@@ -6,8 +6,8 @@ import pytest
 
 from bleepstore import build_store
 from bleepstore.config import Config, load_config
-from bleepstore.config.places import places
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
+from bleepstore.config.locations import places
 from tests.components import require_python
 
 SCHEMES = {"postgres": "postgresql", "redis": "redis"}

@@ -94,7 +94,7 @@ def test_a_certificate_serves_a_worker_and_a_reload(tmp_path: Path, way: str) ->
 @pytest.mark.ci
 @pytest.mark.parametrize("way", WAYS)
 def test_a_service_account_of_google_is_read(tmp_path: Path, way: str) -> None:
-    accounts = require_python("bleepstore.google_accounts", "google-auth")
+    accounts = require_python("bleepstore.config.gcp_accounts", "google-auth")
     key = self_signed(tmp_path).read_text().partition("-----BEGIN CERTIFICATE")[0]
     account = {"private_key": key, "client_email": "ann@example.com", "token_uri": "http://127.0.0.1:1/token"}
     with saved_as(way, json.dumps(account, indent=1), tmp_path / "input") as path:

@@ -6,10 +6,10 @@ import json
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from bleepstore.config.kinds import nearest
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
-from bleepstore.settings import nearest
 from bleepstore.util.text_files import decoded
 
 

@@ -14,8 +14,8 @@ import flask
 from bleepstore import runtime
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
-from bleepstore.config.places import places
-from bleepstore.config.shown import shown
+from bleepstore.config.display import shown
+from bleepstore.config.locations import places
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.observe.metrics import Metrics, live_workers
 from bleepstore.observe.scrape import disks_of, read_disk

@@ -15,7 +15,7 @@ from bleepstore.cli.admin_apply import add_apply
 from bleepstore.cli.admin_client import ENDPOINT_VARIABLE, AdminClient, Refused
 from bleepstore.cli.admin_common import Add, Options, Work, add_quota, named, print_json, print_rows, prints_json, show
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
-from bleepstore.config.shown import Shown
+from bleepstore.config.display import Shown
 
 _BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes", "versioning", "created")
 

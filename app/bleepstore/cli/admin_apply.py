@@ -22,9 +22,9 @@ from typing import Any, Final, NamedTuple
 from bleepstore.cli.admin_client import AdminClient, Refused
 from bleepstore.cli.admin_common import Add, Options, print_rows
 from bleepstore.config import ConfigError
-from bleepstore.config.document import read_document
+from bleepstore.config.file_formats import read_document
+from bleepstore.config.kinds import nearest, without_value
 from bleepstore.config.variables import Variables
-from bleepstore.settings import nearest, without_value
 from bleepstore.util.text_files import read_secret
 
 PAUSE_S: Final = 1.0  # between two attempts to reach a server that does not answer yet

@@ -18,8 +18,8 @@ from bleepstore.auth.signing import sign_headers
 from bleepstore.cli.endpoint import endpoint
 from bleepstore.config import DEFAULT_SECRET_KEY, Config, ConfigError
 from bleepstore.config.addresses import AUTO
+from bleepstore.config.kinds import fill, host_and_port
 from bleepstore.domain.principals import Principal
-from bleepstore.settings import fill, host_and_port
 from bleepstore.util.text_files import plain_path
 
 ENDPOINT_VARIABLE: Final = "BLEEPSTORE_ADMIN_ENDPOINT"

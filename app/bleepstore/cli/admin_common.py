@@ -11,8 +11,8 @@ from typing import Any, Final, Protocol
 
 from bleepstore.cli import tables
 from bleepstore.cli.admin_client import AdminClient
+from bleepstore.config.kinds import Size
 from bleepstore.config.model import SIZE_MAX_BYTES
-from bleepstore.settings import Size
 
 Options = argparse.Namespace
 Work = Callable[[AdminClient, Options], None]  # raises Refused

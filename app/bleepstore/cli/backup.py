@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore.cli.progress import Display, size
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 
 if TYPE_CHECKING:
     import argparse

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from bleepstore.cli import backup, exchange
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation
-from bleepstore.config import ConfigError, all_settings, folders, load_with_places, minio
+from bleepstore.config import ConfigError, all_settings, load_with_places, minio, minio_data
+from bleepstore.config.kinds import Setting, nearest
 from bleepstore.config.sources import data_dir
-from bleepstore.settings import Setting, nearest
 from bleepstore.util.file_modes import with_user_advice
 from bleepstore.version import __version__
 
@@ -56,7 +56,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         defaults = options.defaults if "defaults" in options else {}
         overrides, uses_data = _overrides(options), "needs_no_data" not in options
         read = partial(load_with_places, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
-        if "certs_dir" in options and options.certs_dir is None and (warning := folders.certificate_warning()):
+        if "certs_dir" in options and options.certs_dir is None and (warning := minio_data.certificate_warning()):
             print(f"bleepstore: {warning}", file=sys.stderr)  # now, because only root can look into its home
         if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
             from bleepstore.cli.rights import load_and_drop
@@ -89,9 +89,9 @@ def serve(invocation: Invocation) -> int:
 
 
 def server(invocation: Invocation) -> int:
-    with_folders, reread = folders.with_folders, invocation.reread
-    folders.check_minio_data(invocation.config.data_dir)  # before MinIO's buckets are listed as folders
-    for line in folders.passed_over(invocation.config):
+    with_folders, reread = minio_data.with_folders, invocation.reread
+    minio_data.check_minio_data(invocation.config.data_dir)  # before MinIO's buckets are listed as folders
+    for line in minio_data.passed_over(invocation.config):
         print(f"bleepstore: {line}", file=sys.stderr)
     return serve(replace(invocation, config=with_folders(invocation.config), reread=lambda: with_folders(reread())))
 
@@ -389,8 +389,8 @@ def _overrides(options: argparse.Namespace) -> dict[str, str]:
 
 def _look_for_minio_data(config: Config) -> None:
     """Refuse a new store among MinIO's data, and warn of them beside an existing one. Raises: ConfigError."""
-    folders.check_minio_data(config.data_dir)
-    if warning := folders.minio_data_warning(config.data_dir):
+    minio_data.check_minio_data(config.data_dir)
+    if warning := minio_data.minio_data_warning(config.data_dir):
         print(f"bleepstore: {warning}", file=sys.stderr)
 
 

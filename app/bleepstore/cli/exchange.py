@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from bleepstore.cli import export_target
 from bleepstore.cli.progress import Display
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 
 if TYPE_CHECKING:
     import argparse

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -10,12 +10,12 @@ from bleepstore import read_lifecycle_rules
 from bleepstore.cli.failures import tell
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.cli.store import opened
+from bleepstore.config.kinds import ConfigError
 from bleepstore.core import lifecycle, walks
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.lifecycle import Action, Verdict, abortion, check
 from bleepstore.domain.object_lock import Lock
-from bleepstore.settings import ConfigError
 from bleepstore.util.text_files import read_bytes
 
 if TYPE_CHECKING:

@@ -18,10 +18,10 @@ from errno import EACCES
 from typing import Final
 
 from bleepstore.config import Config, ConfigError
-from bleepstore.config.folders import check_minio_data, has_only_minio_data
+from bleepstore.config.kinds import fill
+from bleepstore.config.minio_data import check_minio_data, has_only_minio_data
 from bleepstore.config.paths import STORAGE_PATHS
 from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
-from bleepstore.settings import fill
 from bleepstore.util.file_modes import with_user_advice
 
 # A setpriv(1) that is set-user-ID to the image's user, and that only root can reach. See the Dockerfile.

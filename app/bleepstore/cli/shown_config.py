@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterator, Mapping
 
 from bleepstore.config import Config
-from bleepstore.config.places import origins, places as places_of
-from bleepstore.config.shown import Shown, shown
+from bleepstore.config.display import Shown, shown
+from bleepstore.config.locations import origins, places as places_of
 from bleepstore.config.variables import escaped
 
 _COLUMN = 48  # where comments begin

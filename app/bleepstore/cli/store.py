@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, TypeAlias
 from bleepstore import build_store
 from bleepstore.cli.failures import reason_of, tell
 from bleepstore.cli.stop import stopping_aside
+from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.custodian import Custodian
 from bleepstore.core.store_clock import StoreClock
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import STORE_NOTE
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -1,6 +1,7 @@
 """The configuration, which is checked as a whole before anything starts. Imports only what the server needs."""
 
 from bleepstore.config.backends import Backend
+from bleepstore.config.kinds import ConfigError
 from bleepstore.config.loading import load_config, load_with_places
 from bleepstore.config.model import (
     DEFAULT_SECRET_KEY,
@@ -16,7 +17,6 @@ from bleepstore.config.model import (
     all_settings,
 )
 from bleepstore.config.users import User
-from bleepstore.settings import ConfigError
 
 __all__ = [
     "DEFAULT_SECRET_KEY",

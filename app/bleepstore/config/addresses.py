@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 import re
 
-from bleepstore.settings import host_and_port
+from bleepstore.config.kinds import host_and_port
 
 CREDENTIAL_CHARS_MAX = 128
 TOKEN_CHARS_MAX = 4_000

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from bleepstore.settings import Flag, Setting, Text, TextList, from_json, shown, unknown
+from bleepstore.config.kinds import Flag, Setting, Text, TextList, from_json, shown, unknown
 
 BACKENDS_MAX: Final = 100
 PATTERNS_MAX: Final = 100  # for one back end

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from bleepstore.config.kinds import TextList, shown
 from bleepstore.domain.names import broken_bucket_rule
-from bleepstore.settings import TextList, shown
 
 DEFAULT_BUCKETS_MAX = 1_000
 VERSIONED, LOCKED, PRIVATE = "versioned", "locked", "none"

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import fields
 
-from bleepstore.config import named
+from bleepstore.config import backend_checks
 from bleepstore.config.addresses import domains_in, is_loopback
+from bleepstore.config.kinds import ConfigError, Given, host_and_port, walk
 from bleepstore.config.model import Config
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.config.users import User
 from bleepstore.domain.names import canonical_id
-from bleepstore.settings import ConfigError, Given, host_and_port, walk
 from bleepstore.util.text_files import read_bytes
 
 ROOT_NAME = "root"
@@ -31,7 +31,7 @@ def check(config: Config, given: Mapping[str, Given], default_secret: str) -> No
             f"{_place(given, 'cluster.read_consistency')}: only metadata.engine: raft has a choice; {config.metadata.engine} "
             "always shows every acknowledged write"
         )
-    named.check(config, _place(given, "storage.backends"))
+    backend_checks.check(config, _place(given, "storage.backends"))
     _check_encryption(config, given)
     _check_tls(config, given)
     _check_listeners(config, given)

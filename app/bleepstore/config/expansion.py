@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from bleepstore.config.kinds import ConfigError, Given
 from bleepstore.config.paths import DATA_PATHS, Folders
 from bleepstore.config.sources import FILE, SECRET_FILES
 from bleepstore.config.variables import Variables
-from bleepstore.settings import ConfigError, Given
 
 _DATA_KEYS: Final = frozenset(name.rpartition(".")[2] for name in DATA_PATHS)  # named back ends have them too
 _IDENTITY_KEYS: Final = ("auth.identity_key", "auth.secret_key", "auth.former_identity_key")

@@ -8,15 +8,15 @@ from dataclasses import replace
 
 from bleepstore.config import minio
 from bleepstore.config.checks import check
-from bleepstore.config.data import of_defaults, with_data
+from bleepstore.config.data_paths import of_defaults, with_data
 from bleepstore.config.expansion import expand
-from bleepstore.config.files import read_pipes, with_files
+from bleepstore.config.file_paths import read_pipes, with_files
+from bleepstore.config.kinds import ConfigError, Given, fill
 from bleepstore.config.model import DEFAULT_SECRET_KEY, Config, all_settings
 from bleepstore.config.new_store import check_new
 from bleepstore.config.paths import Folders
 from bleepstore.config.sources import config_file, data_dir, gather, resolve
 from bleepstore.config.users import read_users
-from bleepstore.settings import ConfigError, Given, fill
 
 
 def load_config(

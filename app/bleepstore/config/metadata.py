@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from bleepstore.config.kinds import Choice, Flag, Integer, Text, TextList, setting
 from bleepstore.config.paths import FilePath
 from bleepstore.config.storage import endpoint
-from bleepstore.settings import Choice, Flag, Integer, Text, TextList, setting
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,8 +13,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from bleepstore.config.kinds import ConfigError, Given
 from bleepstore.config.paths import unquoted
-from bleepstore.settings import ConfigError, Given
 from bleepstore.util.text_files import read_text
 
 if TYPE_CHECKING:

@@ -24,11 +24,7 @@ from bleepstore.config.addresses import (
 from bleepstore.config.backends import Backend, Backends, settings_of_entries
 from bleepstore.config.buckets import DefaultBucket, DefaultBuckets
 from bleepstore.config.keys import MasterKey, MasterKeyRing
-from bleepstore.config.metadata import Cluster, Cosmos, DynamoDb, Firestore, LocalLines, Postgres, Raft, Redis, RocksDb
-from bleepstore.config.paths import DataPath, FilePath
-from bleepstore.config.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
-from bleepstore.config.users import User, Users
-from bleepstore.settings import (
+from bleepstore.config.kinds import (
     Auto,
     AutoOr,
     Choice,
@@ -43,6 +39,10 @@ from bleepstore.settings import (
     setting,
     walk,
 )
+from bleepstore.config.metadata import Cluster, Cosmos, DynamoDb, Firestore, LocalLines, Postgres, Raft, Redis, RocksDb
+from bleepstore.config.paths import DataPath, FilePath
+from bleepstore.config.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
+from bleepstore.config.users import User, Users
 
 DEFAULT_SECRET_KEY = "bleepstore-secret"
 WORKERS_MAX = 64

@@ -7,12 +7,12 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from bleepstore.config.named import config_of
+from bleepstore.config.backend_checks import config_of
+from bleepstore.config.kinds import ConfigError, Given
 from bleepstore.config.paths import unquoted
 from bleepstore.config.sources import SHARED_CREDENTIALS
 from bleepstore.config.users import User
 from bleepstore.domain.names import canonical_id
-from bleepstore.settings import ConfigError, Given
 
 if TYPE_CHECKING:
     from bleepstore.config.model import Config

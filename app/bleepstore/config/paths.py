@@ -1,7 +1,7 @@
 """Resolves relative paths in a configuration file. They are relative to the file's folder, not to the current one.
 
 Paths in variables and flags are relative to the current folder. Earlier versions also used it for paths in the file, so
-files that exist there and not beside the configuration file are still found. `bleepstore.config.data` does the same for
+files that exist there and not beside the configuration file are still found. `bleepstore.config.data_paths` does the same for
 data, but decides for all data paths together. See specs/decisions/0041.
 """
 
@@ -13,7 +13,7 @@ import stat
 from dataclasses import dataclass, replace
 from typing import Final, Self
 
-from bleepstore.settings import Text
+from bleepstore.config.kinds import Text
 
 # The setting that says where each local engine or back end keeps its data.
 METADATA_PATHS: Final = {

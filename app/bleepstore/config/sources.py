@@ -8,11 +8,11 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bleepstore.config import minio
-from bleepstore.config.document import read_document
+from bleepstore.config.file_formats import read_document
 from bleepstore.config.keys import MasterKeyRing
+from bleepstore.config.kinds import ConfigError, Given, Setting, Text, unknown
 from bleepstore.config.paths import FilePath, as_meant, unquoted
 from bleepstore.config.variables import names_in
-from bleepstore.settings import ConfigError, Given, Setting, Text, unknown
 from bleepstore.util.text_files import read_secret, read_text
 
 DEFAULT, FILE, MINIO, ENVIRONMENT, FLAG = range(5)

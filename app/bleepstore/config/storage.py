@@ -6,8 +6,8 @@ import re
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
+from bleepstore.config.kinds import Flag, Integer, Size, Text, setting
 from bleepstore.config.paths import FilePath
-from bleepstore.settings import Flag, Integer, Size, Text, setting
 
 MEMORY_MAX_BYTES = 1 << 50
 SNAPSHOT_EVERY_MAX_S = 86_400

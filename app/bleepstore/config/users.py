@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from bleepstore.config.addresses import printable
+from bleepstore.config.kinds import from_json, unknown
 from bleepstore.config.paths import as_meant
 from bleepstore.config.variables import Variables
 from bleepstore.domain.names import canonical_id
-from bleepstore.settings import from_json, unknown
 from bleepstore.util.text_files import TypedNumber, read_secret, read_text
 
 USERS_MAX = 10_000

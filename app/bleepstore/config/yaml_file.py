@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 from bleepstore.util.text_files import TypedNumber, position
 
 DEPTH_MAX: Final = 100  # nested brackets; PyYAML's C parser crashes the process somewhere above 10,000

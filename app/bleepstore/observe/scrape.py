@@ -78,7 +78,7 @@ def largest_and_rest(usage: Usage) -> Iterator[BucketUsage]:
 
 def disks_of(config: Config) -> dict[str, str]:
     """Return the directories in which a configuration keeps its data, for Sources."""
-    from bleepstore.config.named import config_of
+    from bleepstore.config.backend_checks import config_of
 
     found = {"metadata": os.path.dirname(config.metadata.path)} if config.metadata.path else {}
     below = {"storage": config.storage}

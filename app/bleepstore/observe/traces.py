@@ -17,7 +17,7 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:

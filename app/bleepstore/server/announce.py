@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from logging import getLogger
 from typing import TYPE_CHECKING
 
+from bleepstore.config.locations import places
 from bleepstore.config.new_store import composed, decomposed
-from bleepstore.config.places import places
 from bleepstore.config.variables import names_in
 from bleepstore.server.listeners import names_of
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ssl
 from typing import TYPE_CHECKING
 
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 from bleepstore.util.text_files import plain_path
 
 if TYPE_CHECKING:

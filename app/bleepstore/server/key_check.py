@@ -8,10 +8,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from bleepstore import build_store, check_master_keys
+from bleepstore.config.kinds import ConfigError
 from bleepstore.core.identities.key import IdentityKeyUnknown
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

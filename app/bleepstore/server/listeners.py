@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from bleepstore.config.kinds import host_and_port
 from bleepstore.s3.service_paths import ADMIN, WEBSITE
-from bleepstore.settings import host_and_port
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -17,6 +17,7 @@ from logging import getLogger
 from typing import TYPE_CHECKING, Any
 
 from bleepstore import registry
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging, metrics
 from bleepstore.s3 import xml
@@ -29,7 +30,6 @@ from bleepstore.server.ports import complaint
 from bleepstore.server.recovery import needs_recovery, recover_in_child
 from bleepstore.server.reload import Reloading, reload
 from bleepstore.server.shares import Shares
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -11,9 +11,9 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.config.addresses import AUTO
+from bleepstore.config.kinds import host_and_port
 from bleepstore.s3.service_paths import ADMIN, WEBSITE
 from bleepstore.server.listeners import CONSOLE, METRICS, listeners, names_of
-from bleepstore.settings import host_and_port
 from bleepstore.util.file_modes import root_advice
 
 if TYPE_CHECKING:

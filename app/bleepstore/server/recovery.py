@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from bleepstore import build_store, check_master_keys, ensure_default_buckets
+from bleepstore.config.kinds import ConfigError
 from bleepstore.core.custodian import Custodian
 from bleepstore.core.import_state import require_finished
 from bleepstore.core.recognition import PlaceForeign
@@ -21,7 +22,6 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.server.locks import DataLock, DataLocked
 from bleepstore.server.permissions import with_path
-from bleepstore.settings import ConfigError
 from bleepstore.storage.base import MAIN, PlaceUnavailable
 
 if TYPE_CHECKING:

@@ -12,9 +12,9 @@ from functools import partial
 from logging import getLogger
 from typing import TYPE_CHECKING, Any
 
+from bleepstore.config.kinds import ConfigError, walk
 from bleepstore.config.minio import check_env_file_remains
 from bleepstore.server.certificate import check_certificate
-from bleepstore.settings import ConfigError, walk
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

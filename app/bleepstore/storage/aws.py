@@ -21,7 +21,7 @@ import botocore.session
 from botocore.config import Config as ClientConfig
 from botocore.exceptions import BotoCoreError, ClientError
 
-from bleepstore.settings import ConfigError, chosen
+from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.storage import aws_errors
 from bleepstore.storage.aws_credentials import FoundCredentials, by_chain
 from bleepstore.storage.aws_model import lean_loader

@@ -26,8 +26,8 @@ from azure.core.pipeline.transport import RequestsTransport
 from azure.core.rest import HttpRequest
 from azure.storage.blob import ContainerClient
 
+from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.domain.digests import checksum_of
-from bleepstore.settings import ConfigError, chosen
 from bleepstore.storage import azure_errors
 from bleepstore.storage.azure_identity import MachineIdentity
 from bleepstore.storage.http_pool import Pieces, ResponseDownload, prepare

@@ -25,8 +25,8 @@ from urllib.parse import quote, urlencode
 import requests
 from google.api_core.exceptions import PreconditionFailed, from_http_response
 
+from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.domain.digests import checksum_of
-from bleepstore.settings import ConfigError, chosen
 from bleepstore.storage import gcp_errors
 from bleepstore.storage.gcp_session import GcpSession
 from bleepstore.storage.gcp_upload import ResumableUpload, Stored

@@ -11,7 +11,7 @@ import requests
 from google.auth.credentials import AnonymousCredentials, Credentials
 from google.cloud import storage as sdk
 
-from bleepstore.google_accounts import credentials_in
+from bleepstore.config.gcp_accounts import credentials_in
 from bleepstore.storage import gcp_errors
 from bleepstore.storage.credentials import Source
 from bleepstore.storage.http_pool import Pieces, prepare

@@ -20,9 +20,9 @@ import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Self
 
+from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
-from bleepstore.settings import chosen
 from bleepstore.storage import local_files
 from bleepstore.storage.base import MARK_MAX_BYTES, BlobInfo, BlobMissing, ObjectStorage
 from bleepstore.storage.buffers import Buffers

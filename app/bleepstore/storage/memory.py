@@ -12,9 +12,9 @@ import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Self
 
+from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, Health
-from bleepstore.settings import chosen
 from bleepstore.storage import memory_snapshot
 from bleepstore.storage.base import BlobInfo, BlobMissing, BlobWriter, ObjectStorage
 from bleepstore.storage.memory_snapshot import Chunks, Clockwork, Snapshot

@@ -14,9 +14,9 @@ from collections.abc import Callable, Iterator, Mapping
 from logging import getLogger
 from typing import Final
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
-from bleepstore.settings import ConfigError
 from bleepstore.storage.base import MAIN, Absent, BlobInfo, BlobWriter, ObjectStorage, name_in
 
 OPEN_AGAIN_S: Final = 5.0  # pause before a back end that could not be opened is tried again

@@ -23,9 +23,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from bleepstore import runtime
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import BlobRef, Body, Health
-from bleepstore.settings import ConfigError
 from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, MARK_NAME, BlobInfo, BlobMissing, ObjectStorage
 from bleepstore.storage.remote_body import ENDS_EARLY, RemoteBody
 from bleepstore.storage.remote_calls import Calls, Kind, NoWatch, Trouble, UpstreamError, Watch, describe

@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Final, Self
 
 import apsw
 
+from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import BlobRef, Body, Health
-from bleepstore.settings import chosen
 from bleepstore.storage import local_files, sqlite_mark
 from bleepstore.storage.base import BlobInfo, BlobMissing, ObjectStorage
 from bleepstore.storage.local import new_reference

@@ -6,9 +6,9 @@ import apsw
 import pytest
 
 from bleepstore.config import load_config
+from bleepstore.config.kinds import ConfigError
 from bleepstore.metadata.sql.library import check_library, is_safe_for_several
 from bleepstore.metadata.sql.sqlite import SqliteStore
-from bleepstore.settings import ConfigError
 
 
 @pytest.mark.parametrize("version", ["3.40.1", "3.51.2", "3.50.99"])

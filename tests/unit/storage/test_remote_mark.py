@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
-from bleepstore.settings import ConfigError
 from bleepstore.storage.base import MARK_MAX_BYTES
 from bleepstore.storage.remote import RemoteStorage
 from bleepstore.storage.remote_calls import ATTEMPTS_MAX, Kind

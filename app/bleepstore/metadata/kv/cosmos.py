@@ -33,6 +33,7 @@ from azure.core.exceptions import AzureError
 from azure.cosmos import ContainerProxy, CosmosClient, PartitionKey
 from azure.cosmos.exceptions import CosmosHttpResponseError, CosmosResourceExistsError, CosmosResourceNotFoundError
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import MetadataTooLarge, SlowDown
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
@@ -40,7 +41,6 @@ from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.kv.texts import from_text, to_text
 from bleepstore.metadata.threads import in_threads
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from azure.identity import DefaultAzureCredential

@@ -29,6 +29,7 @@ from botocore.exceptions import (
     NoCredentialsError,
 )
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, S3Error, SlowDown
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown, after_commit
@@ -37,7 +38,6 @@ from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch, Conflict, Entry, K
 from bleepstore.metadata.kv.layout import BUCKET
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import THREADS_MAX, in_threads
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

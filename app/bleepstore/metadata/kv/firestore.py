@@ -24,15 +24,15 @@ from google.auth.exceptions import GoogleAuthError
 from google.auth.transport.requests import AuthorizedSession
 from requests.adapters import HTTPAdapter
 
+from bleepstore.config.gcp_accounts import credentials_in
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import KeyTooLongError, SlowDown
 from bleepstore.domain.types import Health
-from bleepstore.google_accounts import credentials_in
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.kv.texts import from_text, to_text
 from bleepstore.metadata.threads import THREADS_MAX, in_threads
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -26,6 +26,7 @@ import psycopg
 from psycopg.conninfo import conninfo_to_dict
 from psycopg.sql import SQL, Identifier, Literal
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import MetadataDenied, MetadataMissing, MetadataUnavailable, OutcomeUnknown
@@ -33,7 +34,6 @@ from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.postgres_connections import NO_STANDBY, Connection, Pool
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import in_threads
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -23,12 +23,12 @@ from redis.backoff import NoBackoff
 from redis.exceptions import BusyLoadingError, NoScriptError
 from redis.retry import Retry
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import MetadataDenied, MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
 from bleepstore.metadata.kv.store import ServerStore
 from bleepstore.metadata.threads import in_threads
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

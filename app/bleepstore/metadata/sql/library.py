@@ -7,7 +7,7 @@ Source: the release notes of SQLite 3.51.3.
 
 from __future__ import annotations
 
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 
 SAFE_VERSION = (3, 51, 3)
 OLDEST_VERSION = (3, 39, 0)  # for IS DISTINCT FROM, RETURNING and UPDATE … FROM

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, Self
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
@@ -23,7 +24,6 @@ from bleepstore.metadata.sql.rqlite_client import Query, Refusal, RqliteClient
 from bleepstore.metadata.sql.rqlite_keys import recover_keys
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.threads import in_threads
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
-from bleepstore.config.named import config_of
+from bleepstore.config.backend_checks import config_of
 from bleepstore.config.paths import METADATA_PATHS, STORAGE_PATHS
 
 if TYPE_CHECKING:

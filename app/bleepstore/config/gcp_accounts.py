@@ -7,7 +7,7 @@ import json
 from google.auth.exceptions import GoogleAuthError
 from google.oauth2 import service_account
 
-from bleepstore.settings import ConfigError
+from bleepstore.config.kinds import ConfigError
 from bleepstore.util.text_files import read_text
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
+from bleepstore.config.kinds import ConfigError
 from bleepstore.config.yaml_file import parse_yaml
-from bleepstore.settings import ConfigError
 from bleepstore.util.text_files import decoded, position, read_bytes, with_newlines
 
 _TOML_START = re.compile(r"\s*+(?:#.*+\s*+)*+(?:\[\[?[\w. ]+\]|[\w.]+ *=)")  # a table or an assignment, after comments

@@ -8,10 +8,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.buckets import DefaultBucket
+from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths import DATA_PATHS
 from bleepstore.domain.errors import InvalidBucketName
 from bleepstore.domain.names import check_bucket_name
-from bleepstore.settings import ConfigError
 
 if TYPE_CHECKING:
     from bleepstore.config.model import Config

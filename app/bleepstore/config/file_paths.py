@@ -8,10 +8,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
+from bleepstore.config.kinds import Given, Setting, fill, walk
 from bleepstore.config.model import Config, entry_settings
 from bleepstore.config.paths import DATA_PATHS, FilePath, Folders, as_meant
 from bleepstore.config.sources import FILE
-from bleepstore.settings import Given, Setting, fill, walk
 from bleepstore.util.text_files import read_bytes
 
 

@@ -8,11 +8,11 @@ from typing import NamedTuple
 from bleepstore.config.backends import Backend
 from bleepstore.config.buckets import DefaultBucket
 from bleepstore.config.checks import MASK
-from bleepstore.config.files import absolute
+from bleepstore.config.file_paths import absolute
 from bleepstore.config.keys import MasterKey
+from bleepstore.config.kinds import walk
 from bleepstore.config.model import DEFAULT_SECRET_KEY, Config, entry_settings
 from bleepstore.config.users import User
-from bleepstore.settings import walk
 
 
 class Shown(NamedTuple):

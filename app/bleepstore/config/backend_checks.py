@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Final
 
 from bleepstore.config.backends import RESERVED, Backend
+from bleepstore.config.kinds import ConfigError, fill, walk
 from bleepstore.config.model import Config, Storage
 from bleepstore.config.paths import STORAGE_PATHS
-from bleepstore.settings import ConfigError, fill, walk
 
 _SECTIONS: Final = tuple(dict.fromkeys(each.path.partition(".")[0] for each in walk(Storage()) if "." in each.path))
 

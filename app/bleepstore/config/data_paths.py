@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from bleepstore.config.backends import Backend
+from bleepstore.config.kinds import ConfigError, Given, fill, walk
 from bleepstore.config.model import Config, entry_settings
 from bleepstore.config.paths import (
     DATA_PATHS,
@@ -24,7 +25,6 @@ from bleepstore.config.paths import (
     joined,
 )
 from bleepstore.config.sources import FILE
-from bleepstore.settings import ConfigError, Given, fill, walk
 
 BACKENDS = "storage.backends"
 
