@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from bleepstore.core.identities.directory import Identities
     from bleepstore.core.keys import Keys
     from bleepstore.core.store import Store
-    from bleepstore.domain.lifecycle import Configuration
+    from bleepstore.domain.config.lifecycle import Configuration
     from bleepstore.domain.principals import Principal
     from bleepstore.keys.base import MasterKeys
     from bleepstore.keys.ring import KeyRing

@@ -22,11 +22,11 @@ from bleepstore.core.identities.directory import Identities, OpenId
 from bleepstore.core.identities.holders import checked
 from bleepstore.core.identities.key import IdentityKey
 from bleepstore.core.tar_reading import File, TarReader
-from bleepstore.domain import identity_policies, policy_reading
 from bleepstore.domain.errors import EntityTooLarge, InvalidRequest, S3Error, S3NotImplemented
 from bleepstore.domain.identity_errors import ExpiredIdentityToken, InvalidIdentityToken
-from bleepstore.domain.policy import Policy
-from bleepstore.domain.policy_conditions import Malformed
+from bleepstore.domain.policy import identity as identity_policies, parser as policy_reading
+from bleepstore.domain.policy.conditions import Malformed
+from bleepstore.domain.policy.model import Policy
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.iam import openid
 from bleepstore.iam.call import read_parameters

@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, Phase, given, settings
 from bleepstore.auth import access, members, rights
 from bleepstore.auth.members import Member
 from bleepstore.auth.rights import Rights
-from bleepstore.domain.policy import Principals, Statement, Verdict
+from bleepstore.domain.policy.model import Principals, Statement, Verdict
 from tests.security.aws_rules import Place, Question, Thing, Who
 from tests.security.decisions import ALICE, BUCKET, IAM, STORE, check_decision, questions
 

@@ -12,7 +12,7 @@ from bleepstore.core import access_logs, access_logs_spool as spools
 from bleepstore.core.access_logs_delivery import Deliverer
 from bleepstore.core.access_logs_spool import Spool, Waiting, read, waiting_files
 from bleepstore.domain import encryption
-from bleepstore.domain.access_logs import DOCUMENT, Configuration, Source, dump
+from bleepstore.domain.config.access_logs import DOCUMENT, Configuration, Source, dump
 from bleepstore.domain.errors import InvalidTargetBucketForLogging
 from bleepstore.domain.types import ListQuery, NewBucket
 from tests.disks import mount_tmpfs, unmount

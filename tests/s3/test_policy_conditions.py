@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.domain.policy_keys import PRESENT
+from bleepstore.domain.policy.condition_keys import PRESENT
 from tests.conftest import StartServer
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal

@@ -12,7 +12,7 @@ from urllib.parse import quote
 import pytest
 from botocore.config import Config
 
-from bleepstore.domain.policy_actions import ON_BUCKETS
+from bleepstore.domain.policy.actions import ON_BUCKETS
 from bleepstore.s3.views import resource_tags
 from tests.conftest import StartServer
 from tests.s3 import raw

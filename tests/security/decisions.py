@@ -13,8 +13,9 @@ from hypothesis import strategies as st
 from bleepstore.auth import access
 from bleepstore.auth.members import Member
 from bleepstore.auth.rights import Rights
-from bleepstore.domain import acl as acls, identity_policies
+from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import ALL_USERS, Acl, Grant, GranteeType, Permission
+from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.domain.types import Bucket, Content, Version
 from tests.security.aws_rules import ABOUT_OBJECTS, Place, Question, Thing, Who, may

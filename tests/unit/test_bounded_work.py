@@ -21,12 +21,12 @@ from bleepstore.core.identities import policies, users
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.holders import attach_policy
 from bleepstore.core.identities.key import IdentityKey
-from bleepstore.domain import identity_policies
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, MalformedXML
-from bleepstore.domain.globs import SHORT_PIECE_MAX_CHARS, _starts_of_long
 from bleepstore.domain.identities import Actor, User
-from bleepstore.domain.patterns import Pattern
-from bleepstore.domain.policy import Verdict
+from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.globs import SHORT_PIECE_MAX_CHARS, _starts_of_long
+from bleepstore.domain.policy.model import Verdict
+from bleepstore.domain.policy.patterns import Pattern
 from bleepstore.domain.principals import Principal
 from bleepstore.metadata.kv.memory import MemoryStore
 from bleepstore.s3.views.downloads import _keys_in

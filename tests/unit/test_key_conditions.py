@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.domain.policy_conditions import read_condition
+from bleepstore.domain.policy.conditions import read_condition
 
 KEY = "s3:x-amz-server-side-encryption-aws-kms-key-id"
 AT_AWS = "arn:aws:kms:eu-west-1:111122223333:key/payroll"

@@ -13,7 +13,7 @@ from bleepstore.core.identities.directory import BUILT_IN
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group, Holder, ManagedPolicy, User
 from bleepstore.domain.identity_errors import NoSuchEntity
-from bleepstore.domain.policy_reading import with_aws_id
+from bleepstore.domain.policy.parser import with_aws_id
 from bleepstore.s3.request import S3Response
 
 _EVERYBODY = ("*", {"AWS": "*"}, {"AWS": ["*"]})

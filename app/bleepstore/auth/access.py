@@ -19,13 +19,13 @@ from typing import TYPE_CHECKING, Protocol
 
 from bleepstore.domain import acl
 from bleepstore.domain.acl import Acl, Permission
+from bleepstore.domain.config.public_access import DOCUMENT as BLOCK_DOCUMENT, block_of
 from bleepstore.domain.principals import Principal
-from bleepstore.domain.public_access import DOCUMENT as BLOCK_DOCUMENT, block_of
 from bleepstore.domain.types import Bucket, Version
 
 if TYPE_CHECKING:
-    from bleepstore.domain.patterns import Values
-    from bleepstore.domain.policy import Policy, Verdict
+    from bleepstore.domain.policy.model import Policy, Verdict
+    from bleepstore.domain.policy.patterns import Values
 
 ACL_DOCUMENT = "acl"
 OWNERSHIP_DOCUMENT = "ownership_controls"
@@ -201,7 +201,7 @@ def policy_on_keys(
         return lambda _key, _values: None
     if _is_shut_out(principal, bucket, policy):
         return lambda _key, _values: False
-    from bleepstore.domain.policy import Verdict
+    from bleepstore.domain.policy.model import Verdict
 
     needs_version = ACTIONS.get(action) in _OBJECT_GROUNDS
     answers = {Verdict.DENIED: False, Verdict.ALLOWED: not needs_version, Verdict.SILENT: None}
@@ -257,7 +257,7 @@ def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, a
     A denial overrides everything. A public policy counts as denying everything to callers whom the public access block
     shuts out.
     """
-    from bleepstore.domain.policy import Verdict
+    from bleepstore.domain.policy.model import Verdict
 
     if principal.member is not None and principal.member.denies(principal, action, bucket, key, about):
         return True
@@ -266,7 +266,7 @@ def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, a
 
 def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, about: Circumstances) -> bool:
     """Return whether policies alone allow `action`, without ownership and ACLs: the bucket's, or the caller's own."""
-    from bleepstore.domain.policy import Verdict
+    from bleepstore.domain.policy.model import Verdict
 
     if principal.member is not None:
         return principal.member.allows(principal, action, bucket, key, about)
@@ -332,7 +332,7 @@ def bucket_policy(bucket: Bucket) -> Policy | None:
     text = bucket.documents.get(POLICY_DOCUMENT)
     if text is None:
         return None
-    from bleepstore.domain import policy_reading  # imported here, because most servers have no policy
+    from bleepstore.domain.policy import parser as policy_reading  # imported here, because most servers have no policy
 
     return policy_reading.load(text)
 
@@ -346,7 +346,7 @@ def by_policy(
     about: Circumstances | None,
 ) -> bool | None:
     """Return the decision of the bucket's policy, or None if something else has to decide."""
-    from bleepstore.domain.policy import Verdict
+    from bleepstore.domain.policy.model import Verdict
 
     policy = None if _is_above_policy(principal, action, bucket) else bucket_policy(bucket)
     if policy is None:
@@ -374,7 +374,7 @@ def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
 
 def policy_verdict(principal: Principal, action: str, bucket: Bucket, key: str | None, about: Circumstances) -> Verdict:
     """Return what the bucket's policy says of an action, whatever version of the object it is about."""
-    from bleepstore.domain.policy import Verdict
+    from bleepstore.domain.policy.model import Verdict
 
     policy = bucket_policy(bucket)
     return Verdict.SILENT if policy is None else _verdict(policy, principal, action, bucket, None, key, about)
@@ -389,8 +389,8 @@ def _verdict(
     key: str | None,
     about: Circumstances | None,
 ) -> Verdict:
-    from bleepstore.domain.patterns import no_values
-    from bleepstore.domain.policy import Verdict
+    from bleepstore.domain.policy.model import Verdict
+    from bleepstore.domain.policy.patterns import no_values
 
     if _is_shut_out(principal, bucket, policy):
         return Verdict.DENIED
@@ -412,7 +412,7 @@ def _is_shut_out(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
 
 def values_of(bucket: Bucket | None, version: Version | None, about: Circumstances) -> Values:
     """Return the function that gives a policy the values of condition keys, with the bucket's tags if it may test them."""
-    from bleepstore.domain import abac
+    from bleepstore.domain.policy import abac
 
     documents = {} if bucket is None else bucket.documents
     if abac.DOCUMENT not in documents:

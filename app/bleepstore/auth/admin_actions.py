@@ -10,8 +10,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from bleepstore.auth.rights import S3_ARN, Rights
-from bleepstore.domain.patterns import Pattern, Values, no_values
-from bleepstore.domain.policy import Policy, Statement
+from bleepstore.domain.policy.model import Policy, Statement
+from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 
 _PREFIX: Final = "admin:"
 _ALL_OF_S3: Final = f"{S3_ARN}*"  # MinIO's policies give it as the resource of admin actions, if they give any

@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from bleepstore.auth import access
 from bleepstore.auth.access import Circumstances
 from bleepstore.auth.rights import S3_ARN, Rights
-from bleepstore.domain.patterns import Values, no_values
-from bleepstore.domain.policy import Verdict
+from bleepstore.domain.policy.model import Verdict
+from bleepstore.domain.policy.patterns import Values, no_values
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Version
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from bleepstore.domain.patterns import Values
-from bleepstore.domain.policy import Policy, Ruling, Verdict
+from bleepstore.domain.policy.model import Policy, Ruling, Verdict
+from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.principals import Principal
 from bleepstore.runtime import paced
 

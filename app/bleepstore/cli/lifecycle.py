@@ -12,15 +12,15 @@ from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.cli.store import opened
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core import lifecycle, walks
+from bleepstore.domain.config.lifecycle import Action, Verdict, abortion, check
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
-from bleepstore.domain.lifecycle import Action, Verdict, abortion, check
 from bleepstore.domain.object_lock import Lock
 from bleepstore.util.text_files import read_bytes
 
 if TYPE_CHECKING:
     from bleepstore.core.store import Store
-    from bleepstore.domain.lifecycle import Configuration
+    from bleepstore.domain.config.lifecycle import Configuration
 
 
 def preview(invocation: Invocation) -> int:

@@ -9,9 +9,10 @@ from bleepstore.core import encryption, object_lock, public_access
 from bleepstore.core.access_logs_spool import Waiting
 from bleepstore.core.buckets import check_grants
 from bleepstore.core.store import Store
-from bleepstore.domain import access_logs
-from bleepstore.domain.access_logs import ABSENT, DOCUMENT, Configuration, Record, Source
 from bleepstore.domain.acl import Acl, private
+from bleepstore.domain.config import access_logs
+from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Configuration, Record, Source
+from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.encryption import Encryption, Wish
 from bleepstore.domain.errors import (
     AccessControlListNotSupported,
@@ -21,7 +22,6 @@ from bleepstore.domain.errors import (
     S3NotImplemented,
 )
 from bleepstore.domain.names import HOST_ID, check_key, new_op_id, new_request_id
-from bleepstore.domain.public_access import block_of
 from bleepstore.domain.types import Bucket, Version
 
 UNIQUE_LENGTH = 16

@@ -29,8 +29,8 @@ from bleepstore.core.objects import NewObject
 from bleepstore.core.store import Store
 from bleepstore.core.store_clock import Moment
 from bleepstore.core.sweep_steps import Step, Watch
-from bleepstore.domain import access_logs
-from bleepstore.domain.access_logs import Configuration, Source
+from bleepstore.domain.config import access_logs
+from bleepstore.domain.config.access_logs import Configuration, Source
 from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.payload import BytesPayload
 from bleepstore.domain.types import Attributes

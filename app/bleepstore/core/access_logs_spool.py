@@ -32,7 +32,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple, Protocol
 
 from bleepstore import runtime
-from bleepstore.domain.access_logs import Source
+from bleepstore.domain.config.access_logs import Source
 from bleepstore.util import file_modes
 
 FOLDER: Final = "access_logs"  # no name of a bucket: with MinIO's settings, a folder in the data directory may be one

@@ -7,9 +7,9 @@ import json
 from bleepstore.auth import access
 from bleepstore.core import buckets
 from bleepstore.core.store import Store
+from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import AccessDenied, MalformedPolicy, NoSuchBucketPolicy
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.public_access import block_of
 from bleepstore.domain.types import Bucket
 from bleepstore.runtime import Pace
 from bleepstore.util.text_files import decoded
@@ -30,8 +30,8 @@ def put_policy(store: Store, bucket: Bucket, document: bytes) -> None:
 
     Raises: MalformedPolicy, NoSuchBucket, AccessDenied (it is public, and the bucket blocks public policies).
     """
-    from bleepstore.domain.policy_conditions import Malformed  # imported here because most servers have no policy
-    from bleepstore.domain.policy_reading import check_syntax, load, parse
+    from bleepstore.domain.policy.conditions import Malformed  # imported here because most servers have no policy
+    from bleepstore.domain.policy.parser import check_syntax, load, parse
 
     try:
         written = decoded(document)
@@ -71,7 +71,7 @@ def is_public(bucket: Bucket) -> bool:
 
 def canned(name: str, bucket: str) -> str:
     """Return a policy that allows everybody to "download", to "upload", or both ("public")."""
-    from bleepstore.domain.policy_reading import ARN_PREFIX
+    from bleepstore.domain.policy.parser import ARN_PREFIX
 
     on_bucket, on_objects = _CANNED[name]
     statements = [

@@ -10,9 +10,9 @@ from typing import Final
 
 from bleepstore.auth.access import REQUEST_PAYMENT_DOCUMENT
 from bleepstore.core.store import Store
-from bleepstore.domain import abac
 from bleepstore.domain.errors import InvalidRequest
 from bleepstore.domain.names import new_op_id
+from bleepstore.domain.policy import abac
 from bleepstore.domain.types import Bucket
 
 BUCKET_OWNER: Final = "BucketOwner"

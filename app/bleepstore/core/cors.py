@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bleepstore.core.store import Store
-from bleepstore.domain import cors
-from bleepstore.domain.cors import DOCUMENT, Rule
+from bleepstore.domain.config import cors
+from bleepstore.domain.config.cors import DOCUMENT, Rule
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket

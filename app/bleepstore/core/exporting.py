@@ -16,8 +16,8 @@ from typing import Any, Final
 from bleepstore.core.identities.key import NOTE as IDENTITY_KEY
 from bleepstore.core.key_checks import NOTE as KEY_CHECKS
 from bleepstore.domain.identities import Kind
-from bleepstore.domain.plain import to_plain
 from bleepstore.domain.quotas import NO_LIMITS, Limits
+from bleepstore.domain.serialize import to_plain
 from bleepstore.domain.types import Bucket, BucketQuery, Part, UploadQuery, Version
 from bleepstore.metadata.base import STORE_NOTE, MetadataStore
 

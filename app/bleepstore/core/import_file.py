@@ -19,7 +19,7 @@ from typing import IO, Any, Final, NamedTuple
 from bleepstore.core.exporting import FORMAT, Line
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.identities import Kind
-from bleepstore.domain.plain import from_plain
+from bleepstore.domain.serialize import from_plain
 from bleepstore.domain.types import Manifest, NewBucket, Part, PartRun, Upload, Version, Versioning
 from bleepstore.util.text_files import text_stream
 

@@ -42,8 +42,8 @@ from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBu
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.multipart import PART_NUMBER_MAX, runs_of
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.plain import from_plain, to_plain
 from bleepstore.domain.quotas import NO_LIMITS, Limits
+from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import (
     BlobRef,
     Completion,

@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from bleepstore.core import walks
 from bleepstore.core.store import Store
-from bleepstore.domain import lifecycle
+from bleepstore.domain.config import lifecycle
+from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration, Standing, Verdict
 from bleepstore.domain.errors import InternalError, InvalidStorageClass, NoSuchLifecycleConfiguration, S3NotImplemented
-from bleepstore.domain.lifecycle import DOCUMENT, Configuration, Standing, Verdict
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket, Tags, Upload, Version
 from bleepstore.metadata.base import MetadataStore

@@ -12,7 +12,7 @@ import json
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from bleepstore.domain.lifecycle import Configuration, due_after
+from bleepstore.domain.config.lifecycle import Configuration, due_after
 from bleepstore.metadata.base import MetadataStore
 
 NOTE: Final = "lifecycle"

@@ -24,6 +24,7 @@ from bleepstore.core.moment import JUMP_MIN_MS, Moment
 from bleepstore.core.move_copy import WrongBytes
 from bleepstore.core.store import Store
 from bleepstore.core.sweep_steps import Step, Watch
+from bleepstore.domain.config.lifecycle import DOCUMENT, Action, Configuration, Verdict, abortion, chosen
 from bleepstore.domain.errors import (
     InternalError,
     NoSuchBucket,
@@ -33,7 +34,6 @@ from bleepstore.domain.errors import (
     ServiceUnavailable,
     SlowDown,
 )
-from bleepstore.domain.lifecycle import DOCUMENT, Action, Configuration, Verdict, abortion, chosen
 from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
 from bleepstore.metadata.base_aging import Reminder

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from bleepstore.auth import access
 from bleepstore.core.store import Store
-from bleepstore.domain import public_access
 from bleepstore.domain.acl import Acl
+from bleepstore.domain.config import public_access
+from bleepstore.domain.config.public_access import DOCUMENT, PublicAccessBlock, block_of
 from bleepstore.domain.errors import AccessDenied, NoSuchPublicAccessBlockConfiguration
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.public_access import DOCUMENT, PublicAccessBlock, block_of
 from bleepstore.domain.types import Bucket, Version
 
 

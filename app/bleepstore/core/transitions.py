@@ -11,6 +11,7 @@ from __future__ import annotations
 from bleepstore.core.move_copy import copy_blob
 from bleepstore.core.move_rows import Rows
 from bleepstore.core.store import Store
+from bleepstore.domain.config.lifecycle import due_after
 from bleepstore.domain.errors import (
     InvalidObjectState,
     MethodNotAllowed,
@@ -19,7 +20,6 @@ from bleepstore.domain.errors import (
     NoSuchVersion,
     RestoreAlreadyInProgress,
 )
-from bleepstore.domain.lifecycle import due_after
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Attributes, Restored, Version, VersionChange
 from bleepstore.metadata.base_aging import Reminder

@@ -5,11 +5,11 @@ from __future__ import annotations
 from functools import lru_cache
 
 from bleepstore.core.store import Store
-from bleepstore.domain import website
+from bleepstore.domain.config import website
+from bleepstore.domain.config.website import DOCUMENT, Configuration
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
-from bleepstore.domain.website import DOCUMENT, Configuration
 
 REMEMBERED_MAX = 256  # configurations; each request for a website needs one
 

@@ -8,7 +8,7 @@ from itertools import chain
 from bleepstore.core.identities import holders, policies, users
 from bleepstore.domain.identities import Group, ManagedPolicy, Provider, Record, Role, User
 from bleepstore.domain.identity_errors import ValidationError
-from bleepstore.domain.identity_policies import IDENTITY_POLICY_MAX_CHARS
+from bleepstore.domain.policy.identity import IDENTITY_POLICY_MAX_CHARS
 from bleepstore.iam import answers
 from bleepstore.iam.call import Call
 from bleepstore.iam.policies import Uses

@@ -17,7 +17,7 @@ from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.domain.identities import Provider
 from bleepstore.domain.identity_errors import ExpiredIdentityToken, IDPCommunicationError, InvalidIdentityToken
 from bleepstore.domain.openid import WELL_KNOWN, OpenId
-from bleepstore.domain.policy import PROVIDER
+from bleepstore.domain.policy.model import PROVIDER
 from bleepstore.runtime import paced
 
 TOKEN_MAX_CHARS: Final = 20_000  # as at AWS. The header, the claims and the signature share them

@@ -9,11 +9,11 @@ from itertools import chain, count
 from bleepstore.auth.rights import Rights
 from bleepstore.core.identities.directory import Identities, tag_values
 from bleepstore.core.identities.holders import checked
-from bleepstore.domain import identity_policies
 from bleepstore.domain.identities import ARN_PREFIX, ROOT, Group, Role, User
 from bleepstore.domain.identity_errors import InvalidInput, NoSuchEntity
 from bleepstore.domain.names import shown
-from bleepstore.domain.policy import Policy, Verdict
+from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.model import Policy, Verdict
 from bleepstore.domain.principals import Principal
 from bleepstore.iam import answers, targets
 from bleepstore.iam.call import Call

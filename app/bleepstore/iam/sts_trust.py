@@ -12,11 +12,11 @@ from typing import Final
 
 from bleepstore.auth.members import Member
 from bleepstore.auth.rights import Rights
-from bleepstore.domain import identity_policies
 from bleepstore.domain.identities import Role
 from bleepstore.domain.names import ACCOUNT_ID, shown
-from bleepstore.domain.patterns import Values
-from bleepstore.domain.policy import Ruling, Statement, Verdict
+from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.model import Ruling, Statement, Verdict
+from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.principals import Principal
 from bleepstore.iam.call import ARN_SHOWN_MAX, Call, Keys
 from bleepstore.s3 import circumstances

@@ -17,7 +17,7 @@ from bleepstore.core import lookup
 from bleepstore.core.access_logs import source_of
 from bleepstore.core.access_logs_spool import Spool, Waiting
 from bleepstore.core.store import Store
-from bleepstore.domain.access_logs import ABSENT, DOCUMENT, Record
+from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Record
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import HOST_ID
 from bleepstore.domain.principals import Principal

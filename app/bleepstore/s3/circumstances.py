@@ -17,7 +17,7 @@ from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.object_lock import Lock
-from bleepstore.domain.policy_keys import EXISTING_TAG, NEW_BUCKET_TAG, REQUEST_TAG
+from bleepstore.domain.policy.condition_keys import EXISTING_TAG, NEW_BUCKET_TAG, REQUEST_TAG
 from bleepstore.domain.tags import parse_tagging_header
 from bleepstore.domain.types import Tags, Version
 from bleepstore.s3 import copy_source

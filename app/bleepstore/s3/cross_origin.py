@@ -12,7 +12,7 @@ from typing import Final
 
 from bleepstore.core import cors, lookup
 from bleepstore.core.store import Store
-from bleepstore.domain.cors import DOCUMENT, Rule, find, of_server
+from bleepstore.domain.config.cors import DOCUMENT, Rule, find, of_server
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.request import Headers, S3Response

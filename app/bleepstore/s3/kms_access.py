@@ -18,7 +18,7 @@ from bleepstore.s3.request import S3Request
 
 if TYPE_CHECKING:
     from bleepstore.auth.members import Member
-    from bleepstore.domain.patterns import Values
+    from bleepstore.domain.policy.patterns import Values
 
 DECRYPT: Final = "kms:Decrypt"
 GENERATE: Final = "kms:GenerateDataKey"

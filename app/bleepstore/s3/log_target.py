@@ -11,7 +11,7 @@ from bleepstore.auth.rights import S3_ARN, Rights
 from bleepstore.domain.acl import LOG_DELIVERY, Permission
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import ACCOUNT_ID
-from bleepstore.domain.policy import SERVICE, Verdict
+from bleepstore.domain.policy.model import SERVICE, Verdict
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.s3 import stored_headers

@@ -16,7 +16,7 @@ from bleepstore.s3.request import S3Request
 from bleepstore.s3.rule import Needs
 
 if TYPE_CHECKING:
-    from bleepstore.domain.patterns import Values
+    from bleepstore.domain.policy.patterns import Values
 
 # Operations whose headers may give the object an ACL and tags.
 _WRITES = frozenset({"PutObject", "PostObject", "CopyObject", "CreateMultipartUpload", "RenameObject"})

@@ -19,7 +19,7 @@ from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.auth.proofs import Authenticated, Proof, SignedAlike
 from bleepstore.core import bodies, lookup
 from bleepstore.core.store import Store
-from bleepstore.domain import documents
+from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
     AccessDenied,
     InternalError,

@@ -10,7 +10,7 @@ from typing import Final
 
 from bleepstore.core import cors
 from bleepstore.core.store import Store
-from bleepstore.domain.cors import METHODS, find, of_server
+from bleepstore.domain.config.cors import METHODS, find, of_server
 from bleepstore.domain.errors import AccessForbidden, BadRequest
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.cross_origin import REQUEST_METHOD, VARY, allowing, bucket_or_none, requested_headers

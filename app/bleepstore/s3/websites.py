@@ -13,7 +13,8 @@ from typing import Any, Final, NoReturn
 
 from bleepstore.core import lookup, website
 from bleepstore.core.store import Store
-from bleepstore.domain import cors
+from bleepstore.domain.config import cors
+from bleepstore.domain.config.website import Configuration, Redirect, Visited, location
 from bleepstore.domain.errors import (
     InternalError,
     InvalidRange,
@@ -27,7 +28,6 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import HOST_ID, bucket_of_host, check_key, new_request_id
 from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.domain.types import Bucket, FileSpan
-from bleepstore.domain.website import Configuration, Redirect, Visited, location
 from bleepstore.s3 import access_logs
 from bleepstore.s3.cross_origin import VARY, Page
 from bleepstore.s3.outcome import Counts, Ending, Handled, Recorder

@@ -11,7 +11,7 @@ import pytest
 from bleepstore.core import lifecycle, transitions
 from bleepstore.core.placement import Placement, Rule as PlacementRule
 from bleepstore.core.versions import put_tags
-from bleepstore.domain.lifecycle import Filter, Rule
+from bleepstore.domain.config.lifecycle import Filter, Rule
 from bleepstore.domain.types import Versioning
 from bleepstore.storage.memory import MemoryStorage
 from bleepstore.storage.places import Places

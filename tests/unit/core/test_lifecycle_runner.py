@@ -11,7 +11,7 @@ import pytest
 from bleepstore.core import lifecycle
 from bleepstore.core.lifecycle_runner import LifecycleRunner
 from bleepstore.core.versions import put_tags
-from bleepstore.domain.lifecycle import DAY_MS, Configuration, Filter, Rule, chosen
+from bleepstore.domain.config.lifecycle import DAY_MS, Configuration, Filter, Rule, chosen
 from bleepstore.domain.types import Removal, Upload, Version, Versioning
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.kv.memory import MemoryStore

@@ -19,8 +19,8 @@ from bleepstore.core.objects import Doomed, NewObject
 from bleepstore.core.store import Limits, Store
 from bleepstore.core.store_clock import ABSENT_AFTER_MS, FORMER_NOTE, LAG_MAX_MS, SLEW, StoreClock
 from bleepstore.core.sweep import Sweeper
+from bleepstore.domain.config.lifecycle import Configuration, Rule
 from bleepstore.domain.errors import ObjectLocked
-from bleepstore.domain.lifecycle import Configuration, Rule
 from bleepstore.domain.object_lock import COMPLIANCE, Configuration as LockConfiguration, Lock, Retention
 from bleepstore.domain.types import Content, NewBucket, Version, Versioning
 from bleepstore.metadata.kv.memory import MemoryStore

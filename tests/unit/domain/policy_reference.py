@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from bleepstore.domain.policy import Verdict
+from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.principals import Principal
 
 Values = Mapping[str, tuple[str, ...]]

@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from bleepstore.domain import policy_reading
-from bleepstore.domain.globs import SEARCHED_MAX_CHARS
-from bleepstore.domain.patterns import Pattern, no_values
-from bleepstore.domain.policy import Verdict
-from bleepstore.domain.policy_actions import ON_BUCKETS, ON_OBJECTS
-from bleepstore.domain.policy_conditions import Malformed
-from bleepstore.domain.policy_reading import POLICY_MAX_BYTES, load, parse
+from bleepstore.domain.policy import parser as policy_reading
+from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
+from bleepstore.domain.policy.conditions import Malformed
+from bleepstore.domain.policy.globs import SEARCHED_MAX_CHARS
+from bleepstore.domain.policy.model import Verdict
+from bleepstore.domain.policy.parser import POLICY_MAX_BYTES, load, parse
+from bleepstore.domain.policy.patterns import Pattern, no_values
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.s3.rule import Level
 from bleepstore.s3.views import BLUEPRINTS

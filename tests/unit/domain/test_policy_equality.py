@@ -12,8 +12,8 @@ from random import Random
 import pytest
 
 from bleepstore.auth import access
-from bleepstore.domain.policy import Verdict
-from bleepstore.domain.policy_reading import load
+from bleepstore.domain.policy.model import Verdict
+from bleepstore.domain.policy.parser import load
 from bleepstore.domain.types import Bucket, Version
 from tests.unit.domain import policy_reference, random_policies
 from tests.unit.domain.random_policies import ACTIONS, BOB, BUCKET, CALLERS

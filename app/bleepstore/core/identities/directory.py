@@ -20,7 +20,6 @@ from bleepstore.auth.rights import Rights
 from bleepstore.core.identities import sessions
 from bleepstore.core.identities.key import IdentityKey
 from bleepstore.core.identities.sessions import Session, Ties
-from bleepstore.domain import identity_policies
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.identities import (
@@ -40,7 +39,8 @@ from bleepstore.domain.identities import (
 from bleepstore.domain.identity_errors import ExpiredToken, NoSuchEntity, SessionEnded
 from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.openid import OpenId
-from bleepstore.domain.policy import Policy
+from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.model import Policy
 from bleepstore.domain.principals import Origin, PolicyLimits, Principal
 from bleepstore.domain.types import Tags
 from bleepstore.metadata.base import MetadataStore

@@ -8,10 +8,10 @@ from typing import Final
 
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.drafts import Draft, change, check_name
-from bleepstore.domain import identity_policies
 from bleepstore.domain.identities import Actor, Holder, ManagedPolicy, Record, Role, User
 from bleepstore.domain.identity_errors import LimitExceeded, MalformedPolicyDocument, NoSuchEntity
-from bleepstore.domain.policy_conditions import Malformed
+from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.conditions import Malformed
 
 POLICIES_MAX: Final = 20  # managed ones of an identity
 INLINE_MAX_CHARS: Final = 10_240  # of all inline policies of an identity, white space not counted

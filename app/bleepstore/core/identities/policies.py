@@ -21,7 +21,7 @@ from bleepstore.domain.identities import (
     new_id,
 )
 from bleepstore.domain.identity_errors import DeleteConflict, EntityAlreadyExists, LimitExceeded, NoSuchEntity
-from bleepstore.domain.identity_policies import ADMIN_POLICY_MAX_CHARS, IDENTITY_POLICY_MAX_CHARS
+from bleepstore.domain.policy.identity import ADMIN_POLICY_MAX_CHARS, IDENTITY_POLICY_MAX_CHARS
 from bleepstore.domain.types import Tags
 from bleepstore.runtime import paced
 

@@ -9,10 +9,10 @@ from typing import Final
 from bleepstore.core.identities import holders
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.drafts import Draft, change
-from bleepstore.domain import identity_policies
 from bleepstore.domain.identities import Actor, Kind, Provider, Role, new_id
 from bleepstore.domain.identity_errors import DeleteConflict, MalformedPolicyDocument, ValidationError
-from bleepstore.domain.policy_conditions import Malformed
+from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.conditions import Malformed
 from bleepstore.domain.types import Tags
 
 SESSION_MIN_S: Final = 3_600  # the least value of a role's longest session

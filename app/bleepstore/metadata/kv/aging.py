@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
-from bleepstore.domain.lifecycle import DOCUMENT
+from bleepstore.domain.config.lifecycle import DOCUMENT
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.metadata.base_aging import Aging as AgingBase, Reminder, Written
 from bleepstore.metadata.kv import layout

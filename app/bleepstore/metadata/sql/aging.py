@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from bleepstore.domain.lifecycle import DOCUMENT
+from bleepstore.domain.config.lifecycle import DOCUMENT
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.base_aging import Reminder, Written
 from bleepstore.metadata.sql import rows

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 from bleepstore.auth.access import With
 from bleepstore.core import objects
 from bleepstore.core.objects import Doomed
-from bleepstore.domain import documents
+from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, NoSuchVersion, S3Error
 from bleepstore.domain.names import check_key, is_version_id
-from bleepstore.domain.patterns import Values
+from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.types import Condition, Removed
 from bleepstore.runtime import paced
 from bleepstore.s3 import xml

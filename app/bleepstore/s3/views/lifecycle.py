@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from bleepstore.core import lifecycle
+from bleepstore.domain.config.lifecycle import ALL_CLASSES, BY_CLASS
 from bleepstore.domain.errors import InvalidArgument
-from bleepstore.domain.lifecycle import ALL_CLASSES, BY_CLASS
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bleepstore.domain import acl
-from bleepstore.domain.access_logs import Configuration, KeyFormat
 from bleepstore.domain.acl import GRANTS_MAX, Grant, GranteeType, Permission
+from bleepstore.domain.config.access_logs import Configuration, KeyFormat
 from bleepstore.domain.errors import InvalidArgument, MalformedXML, UnresolvableGrantByEmailAddress
 from bleepstore.s3.xml.documents import grant_element
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES

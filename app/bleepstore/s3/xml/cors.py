@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from bleepstore.domain.cors import Rule
+from bleepstore.domain.config.cors import Rule
 from bleepstore.domain.errors import MalformedXML
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.text import document, element, optional

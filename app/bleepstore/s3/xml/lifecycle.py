@@ -6,9 +6,9 @@ import base64
 import json
 import secrets
 
+from bleepstore.domain.config.lifecycle import ALL_CLASSES, Configuration, Filter, Rule, Transition
 from bleepstore.domain.dates import iso_date, parse_date
 from bleepstore.domain.errors import MalformedXML, S3NotImplemented
-from bleepstore.domain.lifecycle import ALL_CLASSES, Configuration, Filter, Rule, Transition
 from bleepstore.s3.xml.text import document, element
 from bleepstore.s3.xml.tree import Element, parse
 

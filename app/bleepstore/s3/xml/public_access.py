@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from bleepstore.domain.config.public_access import SWITCHES, PublicAccessBlock
 from bleepstore.domain.errors import InvalidRequest, MalformedXML
-from bleepstore.domain.public_access import SWITCHES, PublicAccessBlock
 from bleepstore.s3.xml.limits import CONFIGURATION_MAX_BYTES
 from bleepstore.s3.xml.text import boolean, document
 from bleepstore.s3.xml.tree import parse

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from bleepstore.domain.acl import Grant, GranteeType, Permission
-from bleepstore.domain.documents import ACCESS_LOG
+from bleepstore.domain.config.names import ACCESS_LOG
 from bleepstore.domain.names import ACCOUNT_ID
 
 DOCUMENT: Final = ACCESS_LOG  # kind of the bucket's document

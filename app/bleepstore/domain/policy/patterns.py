@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from bleepstore.domain.globs import Glob
+from bleepstore.domain.policy.globs import Glob
 
 # Returns the values that a request has for a condition key, or None if the request does not have the key.
 Values = Callable[[str], tuple[str, ...] | None]

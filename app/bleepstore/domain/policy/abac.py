@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final
 
-from bleepstore.domain.policy_keys import BUCKET_TAGS
+from bleepstore.domain.policy.condition_keys import BUCKET_TAGS
 
 DOCUMENT: Final = "abac"  # kind of the bucket's document, which is there while the control is enabled
 DISABLED: Final = "Disabled"

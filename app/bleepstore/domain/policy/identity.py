@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from bleepstore.domain.names import ACCOUNT_ID, shown
-from bleepstore.domain.patterns import Pattern
-from bleepstore.domain.policy import PROVIDER, Policy, Principals
-from bleepstore.domain.policy_conditions import Condition, Malformed
-from bleepstore.domain.policy_reading import EVERYBODY, Checks, Loaded, Reader, check_syntax, either
+from bleepstore.domain.policy.conditions import Condition, Malformed
+from bleepstore.domain.policy.model import PROVIDER, Policy, Principals
+from bleepstore.domain.policy.parser import EVERYBODY, Checks, Loaded, Reader, check_syntax, either
+from bleepstore.domain.policy.patterns import Pattern
 
 IDENTITY_POLICY_MAX_CHARS = 6_144  # as at AWS, which does not count blanks
 ADMIN_POLICY_MAX_CHARS = 20_480  # for managed policies from the admin APIs; MinIO takes 20 KiB

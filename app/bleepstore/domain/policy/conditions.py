@@ -14,11 +14,11 @@ from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from functools import partial
 
-from bleepstore.domain.globs import AnyOf
 from bleepstore.domain.names import KMS_ARN_PREFIX, VAULT_MOUNT, key_name, shown
-from bleepstore.domain.networks import Networks, read_network
-from bleepstore.domain.patterns import Pattern, Values, no_values
-from bleepstore.domain.policy_keys import FAMILIES, KEYS, NARROWING
+from bleepstore.domain.policy.condition_keys import FAMILIES, KEYS, NARROWING
+from bleepstore.domain.policy.globs import AnyOf
+from bleepstore.domain.policy.networks import Networks, read_network
+from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 
 Patterns = Iterable[Pattern]
 # A test whether a value of the request matches the policy's values, and a function that makes such a test from them.

@@ -13,9 +13,9 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import Final
 
-from bleepstore.domain.globs import AnyOf, Glob
-from bleepstore.domain.patterns import Pattern, Values, no_values
-from bleepstore.domain.policy_conditions import Condition
+from bleepstore.domain.policy.conditions import Condition
+from bleepstore.domain.policy.globs import AnyOf, Glob
+from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 from bleepstore.domain.principals import Principal
 
 # Before the name of an identity provider, among names of roles: none can begin like this.
@@ -129,7 +129,7 @@ class Statement:
 
     @property
     def is_public(self) -> bool:
-        """Whether it allows something to everybody. Source: as for `bleepstore.domain.policy_keys.NARROWING`."""
+        """Whether it allows something to everybody. Source: as for `bleepstore.domain.policy.condition_keys.NARROWING`."""
         if self.denies or not (self.principals.everybody or self.principals.are_federated):
             return False
         return not any(condition.is_narrow for condition in self.conditions)

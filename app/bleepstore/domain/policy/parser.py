@@ -21,10 +21,10 @@ from threading import Lock
 from typing import Any
 
 from bleepstore.domain.names import shown
-from bleepstore.domain.patterns import Pattern, no_values
-from bleepstore.domain.policy import SERVICE, Choice, Policy, Principals, Statement
-from bleepstore.domain.policy_actions import ON_BUCKETS, ON_OBJECTS
-from bleepstore.domain.policy_conditions import Condition, Malformed, read_condition
+from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
+from bleepstore.domain.policy.conditions import Condition, Malformed, read_condition
+from bleepstore.domain.policy.model import SERVICE, Choice, Policy, Principals, Statement
+from bleepstore.domain.policy.patterns import Pattern, no_values
 
 POLICY_MAX_BYTES = 20 * 1024  # as at AWS
 LOADED_MAX_BYTES = 4 << 20  # of policy text whose compiled form is cached

@@ -11,9 +11,9 @@ from collections.abc import Collection, Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from bleepstore.domain.documents import CORS
+from bleepstore.domain.config.names import CORS
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
-from bleepstore.domain.globs import Glob
+from bleepstore.domain.policy.globs import Glob
 
 DOCUMENT: Final = CORS  # kind of the bucket's document, as `dump` writes it
 METHODS: Final = ("GET", "PUT", "HEAD", "POST", "DELETE")
