@@ -20,7 +20,7 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from bleepstore.auth.proofs import INVOCATION_ID
+from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.domain.identities import AccessKey, ManagedPolicy, PolicyVersion, Record, User
 from bleepstore.metadata.base_identities import IDENTITY_EDITS_MAX, IdentityEdit
 from loadtests import wrk

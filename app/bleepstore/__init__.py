@@ -362,8 +362,8 @@ def _pipeline(
     record: Recorder,
 ) -> Pipeline:
     from bleepstore.apis import APIS
+    from bleepstore.auth.disabled import Unchecked
     from bleepstore.auth.sigv4 import Authenticator
-    from bleepstore.auth.unchecked import Unchecked
     from bleepstore.s3.pipeline import Pipeline
     from bleepstore.s3.routing import Router
     from bleepstore.s3.views import BLUEPRINTS

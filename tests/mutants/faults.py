@@ -21,7 +21,8 @@ from typing import Any
 from urllib.parse import unquote, unquote_to_bytes
 
 from bleepstore import runtime
-from bleepstore.auth import access, chunked, claims, known_signers, sigv4
+from bleepstore.auth import chunked, signature_parser, signer_cache, sigv4
+from bleepstore.auth.authz import resource as access
 from bleepstore.auth.payload_mode import HEADER, read_mode
 from bleepstore.core import intake, objects
 from bleepstore.domain.errors import IncompleteBody, PreconditionFailed
@@ -81,17 +82,17 @@ def origins_are_reflected() -> None:
 
 def scopes_are_not_compared() -> None:
     """Region, service and date are whatever the client says; by these the signature is right."""
-    _put(claims, check_scope=lambda *_: None)
+    _put(signature_parser, check_scope=lambda *_: None)
 
 
 def signatures_never_expire() -> None:
-    _put(claims, SKEW_MAX_S=1 << 40, _check_validity=lambda *_: None)
+    _put(signature_parser, SKEW_MAX_S=1 << 40, _check_validity=lambda *_: None)
 
 
 def unsigned_headers_count() -> None:
     """A header need not be among the signed ones."""
     _put(sigv4, _check_signed=lambda *_: None)
-    _put(known_signers, unsigned_headers=lambda *_: [])
+    _put(signer_cache, unsigned_headers=lambda *_: [])
 
 
 def strangers_may() -> None:

@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 
-from bleepstore.auth import access, members, rights
-from bleepstore.auth.members import Member
-from bleepstore.auth.rights import Rights
+from bleepstore.auth.authz import identity as members, identity_policies, resource as access
+from bleepstore.auth.authz.identity import Member
+from bleepstore.auth.authz.identity_policies import Rights
 from bleepstore.domain.policy.model import Principals, Statement, Verdict
 from tests.security.aws_rules import Place, Question, Thing, Who
 from tests.security.decisions import ALICE, BUCKET, IAM, STORE, check_decision, questions
@@ -21,14 +21,14 @@ EXAMPLES_MAX = 30_000
 
 
 def forgets_denials_of_identities(patch: pytest.MonkeyPatch) -> None:
-    ruling = rights._ruling
+    ruling = identity_policies._ruling
 
     def deaf(policies: Any, *rest: Any) -> Any:
         found = ruling(policies, *rest)
         found._statements = [each for each in found._statements if not each.denies]
         return found
 
-    patch.setattr(rights, "_ruling", deaf)
+    patch.setattr(identity_policies, "_ruling", deaf)
 
 
 def forgets_denials_in_answers_from_memory(patch: pytest.MonkeyPatch) -> None:
@@ -36,7 +36,7 @@ def forgets_denials_in_answers_from_memory(patch: pytest.MonkeyPatch) -> None:
         asked = [each for one in policies for each in one.statements if each.is_about(principal, action)]
         return any(not each.denies and not each.conditions and each.resources.holds_below(arn) for each in asked)
 
-    patch.setattr(rights, "_allow_below", careless)
+    patch.setattr(identity_policies, "_allow_below", careless)
 
 
 def forgets_conditions_in_answers_from_memory(patch: pytest.MonkeyPatch) -> None:
@@ -44,7 +44,7 @@ def forgets_conditions_in_answers_from_memory(patch: pytest.MonkeyPatch) -> None
         asked = [each for one in policies for each in one.statements if each.is_about(principal, action)]
         return not any(each.denies for each in asked) and any(each.resources.holds_below(arn) for each in asked)
 
-    patch.setattr(rights, "_allow_below", careless)
+    patch.setattr(identity_policies, "_allow_below", careless)
 
 
 def forgets_denials_of_buckets(patch: pytest.MonkeyPatch) -> None:

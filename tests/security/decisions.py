@@ -10,9 +10,9 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from bleepstore.auth import access
-from bleepstore.auth.members import Member
-from bleepstore.auth.rights import Rights
+from bleepstore.auth.authz import resource as access
+from bleepstore.auth.authz.identity import Member
+from bleepstore.auth.authz.identity_policies import Rights
 from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import ALL_USERS, Acl, Grant, GranteeType, Permission
 from bleepstore.domain.policy import identity as identity_policies

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings, strategies as st
 
 from bleepstore import create_app
-from bleepstore.auth.proofs import INVOCATION_ID
+from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.config import load_config
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.short_way import ShortWay

@@ -15,8 +15,9 @@ import pytest
 
 from bleepstore import runtime
 from bleepstore.admin import minio_call
-from bleepstore.auth import admin_actions, post_policy
-from bleepstore.auth.rights import S3_ARN, Rights
+from bleepstore.auth import post_policy
+from bleepstore.auth.authz import admin_actions
+from bleepstore.auth.authz.identity_policies import S3_ARN, Rights
 from bleepstore.core.identities import policies, users
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.holders import attach_policy

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from bleepstore.auth.access import ACTIONS, Grounds
+from bleepstore.auth.authz.resource import ACTIONS, Grounds
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.headers import STORAGE_CLASSES

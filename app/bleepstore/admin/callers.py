@@ -11,8 +11,8 @@ from typing import Final
 from bleepstore.admin.errors import PayloadTooLarge, Unauthorized, WrongToken
 from bleepstore.admin.server import Server
 from bleepstore.auth import payload_mode
+from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
-from bleepstore.auth.proofs import Authenticated
 from bleepstore.domain.errors import InvalidRequest, MaxMessageLengthExceeded
 from bleepstore.domain.principals import Principal
 from bleepstore.s3.body import RequestPayload, Wire, read_all

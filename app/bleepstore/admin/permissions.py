@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import NoReturn
 
-from bleepstore.auth import admin_actions
-from bleepstore.auth.members import Member
+from bleepstore.auth.authz import admin_actions
+from bleepstore.auth.authz.identity import Member
 from bleepstore.core.identities.condition_keys import POLICY_KEY, arn_of_policy, keys_of
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import AccessDenied

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
-from bleepstore.auth.proofs import Authenticated
+from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.config import Config
 from bleepstore.core.store import Store
 from bleepstore.observe.health import HealthChecks

@@ -20,8 +20,8 @@ from bleepstore.auth.canonical import (
     string_to_sign,
 )
 from bleepstore.auth.chunked import ChunkSigner
-from bleepstore.auth.claims import EXPIRES_MAX_S
 from bleepstore.auth.credentials import Credential, Scope, scope_of, write_timestamp
+from bleepstore.auth.signature_parser import EXPIRES_MAX_S
 
 Pairs = Sequence[tuple[str, str]]
 

@@ -15,11 +15,11 @@ from urllib.parse import unquote
 
 from bleepstore.auth import payload_mode
 from bleepstore.auth.canonical import ALGORITHM
-from bleepstore.auth.claims import read_moment, require_no_skew, untimely
 from bleepstore.auth.credentials import Credential
-from bleepstore.auth.known_signers import TOKEN
+from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadMode, read_mode
-from bleepstore.auth.proofs import Authenticated
+from bleepstore.auth.signature_parser import read_moment, require_no_skew, untimely
+from bleepstore.auth.signer_cache import TOKEN
 from bleepstore.auth.sigv4 import Authenticator, FindSession
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import (

@@ -26,7 +26,10 @@ from bleepstore.auth.canonical import (
     string_to_sign,
 )
 from bleepstore.auth.chunked import ChunkSigner
-from bleepstore.auth.claims import (
+from bleepstore.auth.credentials import Credential, read_timestamp
+from bleepstore.auth.parsed_signature import Authenticated, Proof, SignedAlike
+from bleepstore.auth.payload_mode import PayloadHashMissing, read_mode
+from bleepstore.auth.signature_parser import (
     SKEW_MAX_S,
     Claim,
     Pairs,
@@ -39,10 +42,7 @@ from bleepstore.auth.claims import (
     usual_claim,
     usual_form,
 )
-from bleepstore.auth.credentials import Credential, read_timestamp
-from bleepstore.auth.known_signers import TOKEN, known_signer, query_signed_in_header, unsigned_headers
-from bleepstore.auth.payload_mode import PayloadHashMissing, read_mode
-from bleepstore.auth.proofs import Authenticated, Proof, SignedAlike
+from bleepstore.auth.signer_cache import TOKEN, known_signer, query_signed_in_header, unsigned_headers
 from bleepstore.domain.errors import (
     AccessDenied,
     InvalidAccessKeyId,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import encryption, object_lock, public_access
 from bleepstore.core.access_logs_spool import Waiting
 from bleepstore.core.buckets import check_grants

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import buckets
 from bleepstore.core.store import Store
 from bleepstore.domain.config.public_access import block_of

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from bleepstore.auth.access import REQUEST_PAYMENT_DOCUMENT
+from bleepstore.auth.authz.resource import REQUEST_PAYMENT_DOCUMENT
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InvalidRequest
 from bleepstore.domain.names import new_op_id

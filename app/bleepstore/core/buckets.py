@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import object_lock, placement
 from bleepstore.core.store import Directory, Store
 from bleepstore.domain import acl as acls

@@ -1,11 +1,11 @@
 """The public access block of a bucket, and the refusal of public ACLs by it. Source: specs/public-access.md.
 
-What the other switches do is in `bleepstore.auth.access` and `bleepstore.core.bucket_policy`.
+What the other switches do is in `bleepstore.auth.authz.resource` and `bleepstore.core.bucket_policy`.
 """
 
 from __future__ import annotations
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core.store import Store
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.config import public_access

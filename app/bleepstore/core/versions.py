@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import replace
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import check_grants, refuse_acl_if_enforced
 from bleepstore.core.store import Store
 from bleepstore.domain import acl as acls

@@ -11,7 +11,7 @@ PolicyLimits = tuple[tuple[str, ...], ...]
 
 
 class Member(Protocol):
-    """What is known of a caller who has policies or limits: see `bleepstore.auth.members.Member`."""
+    """What is known of a caller who has policies or limits: see `bleepstore.auth.authz.identity.Member`."""
 
     @property
     def arn(self) -> str: ...

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from itertools import chain, count
 
-from bleepstore.auth.rights import Rights
+from bleepstore.auth.authz.identity_policies import Rights
 from bleepstore.core.identities.directory import Identities, tag_values
 from bleepstore.core.identities.holders import checked
 from bleepstore.domain.identities import ARN_PREFIX, ROOT, Group, Role, User

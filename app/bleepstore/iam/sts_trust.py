@@ -10,8 +10,8 @@ import logging
 from collections.abc import Sequence
 from typing import Final
 
-from bleepstore.auth.members import Member
-from bleepstore.auth.rights import Rights
+from bleepstore.auth.authz.identity import Member
+from bleepstore.auth.authz.identity_policies import Rights
 from bleepstore.domain.identities import Role
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.policy import identity as identity_policies

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
 from bleepstore.core.access_logs import source_of
 from bleepstore.core.access_logs_spool import Spool, Waiting

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import annotations as core
 from bleepstore.core.objects import NewObject
 from bleepstore.domain.encryption import SSE_C

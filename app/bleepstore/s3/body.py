@@ -11,8 +11,8 @@ from typing import Protocol
 
 from bleepstore import runtime
 from bleepstore.auth.chunked import ChunkedDecoder
+from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import UNSIGNED, PayloadMode
-from bleepstore.auth.proofs import Authenticated
 from bleepstore.domain.digests import Digests, header_name, is_checksum, is_supported
 from bleepstore.domain.errors import (
     IncompleteBody,

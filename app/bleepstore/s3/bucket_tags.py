@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import buckets
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Tags

@@ -70,7 +70,7 @@ def value(request: S3Request, name: str, version: Version | None) -> tuple[str, 
 def late_keys(request: S3Request) -> tuple[str, ...]:
     """Return the condition keys whose values are still unknown: they are in the body, or in what is stored.
 
-    The view authorises the request again when it knows them. See `bleepstore.auth.access.Circumstances`.
+    The view authorises the request again when it knows them. See `bleepstore.auth.authz.resource.Circumstances`.
     """
     if request.described is None and request.rule.operation in _OF_STORED:
         return _OF_STORED[request.rule.operation]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
 from bleepstore.domain import conditions
 from bleepstore.domain.errors import AccessDenied

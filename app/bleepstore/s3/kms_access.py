@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, cast
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.domain.encryption import SSE_KMS, Encryption, context_pairs
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import ACCOUNT_ID, VAULT_MOUNT
@@ -17,7 +17,7 @@ from bleepstore.s3.permission import About
 from bleepstore.s3.request import S3Request
 
 if TYPE_CHECKING:
-    from bleepstore.auth.members import Member
+    from bleepstore.auth.authz.identity import Member
     from bleepstore.domain.policy.patterns import Values
 
 DECRYPT: Final = "kms:Decrypt"

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from bleepstore.auth import access
-from bleepstore.auth.members import Member
-from bleepstore.auth.rights import S3_ARN, Rights
+from bleepstore.auth.authz import resource as access
+from bleepstore.auth.authz.identity import Member
+from bleepstore.auth.authz.identity_policies import S3_ARN, Rights
 from bleepstore.domain.acl import LOG_DELIVERY, Permission
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import ACCOUNT_ID

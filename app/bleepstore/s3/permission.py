@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, MethodNotAllowed, NoSuchKey, NoSuchVersion, S3Error
 from bleepstore.domain.names import ACCOUNT_ID

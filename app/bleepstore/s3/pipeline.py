@@ -14,9 +14,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from bleepstore.auth import access, payload_mode
+from bleepstore.auth import payload_mode
+from bleepstore.auth.authz import resource as access
+from bleepstore.auth.parsed_signature import Authenticated, Proof, SignedAlike
 from bleepstore.auth.payload_mode import PayloadHashMissing
-from bleepstore.auth.proofs import Authenticated, Proof, SignedAlike
 from bleepstore.core import bodies, lookup
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents

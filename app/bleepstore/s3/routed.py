@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
-from bleepstore.auth.known_signers import query_signed_in_header
-from bleepstore.auth.proofs import Proof, SignedAlike
+from bleepstore.auth.parsed_signature import Proof, SignedAlike
+from bleepstore.auth.signer_cache import query_signed_in_header
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import check_key
 from bleepstore.s3.body import Wire

@@ -14,7 +14,7 @@ from itertools import chain, product
 from typing import Final
 from urllib.parse import quote, urlencode
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import encryption, object_lock, uploads
 from bleepstore.domain import acl, names
 from bleepstore.domain.dates import iso_date

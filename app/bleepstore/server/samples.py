@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from bleepstore.auth.claims import SIGNATURE_CHARS
-from bleepstore.auth.proofs import INVOCATION_ID
+from bleepstore.auth.parsed_signature import INVOCATION_ID
+from bleepstore.auth.signature_parser import SIGNATURE_CHARS
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routed import Routed, RoutedAlike
 from bleepstore.server.head import RequestHead

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import example, given, settings, strategies as st
 
 from bleepstore.auth.canonical import query_pairs
-from bleepstore.auth.claims import _PLAIN_FORM, SIGNATURE_CHARS, Form, presigned_claim, usual_form
+from bleepstore.auth.signature_parser import _PLAIN_FORM, SIGNATURE_CHARS, Form, presigned_claim, usual_form
 from bleepstore.domain.errors import S3Error
 
 REGION = "us-east-1"

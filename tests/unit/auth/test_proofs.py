@@ -6,8 +6,8 @@ import pytest
 
 from bleepstore.auth.canonical import joined_headers
 from bleepstore.auth.credentials import Credential
+from bleepstore.auth.disabled import Unchecked
 from bleepstore.auth.sigv4 import Authenticator, Proof
-from bleepstore.auth.unchecked import Unchecked
 from tests.signing import Draft, Keys, Signed, presign, sign
 from tests.unit.auth.examples import CREDENTIAL, NOW_S, REGION
 

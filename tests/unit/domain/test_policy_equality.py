@@ -11,7 +11,7 @@ from random import Random
 
 import pytest
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.parser import load
 from bleepstore.domain.types import Bucket, Version

@@ -14,9 +14,9 @@ from heapq import merge
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from bleepstore.auth.authz.identity import Member
+from bleepstore.auth.authz.identity_policies import Rights
 from bleepstore.auth.credentials import Credential
-from bleepstore.auth.members import Member
-from bleepstore.auth.rights import Rights
 from bleepstore.core.identities import sessions
 from bleepstore.core.identities.key import IdentityKey
 from bleepstore.core.identities.sessions import Session, Ties

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import buckets, public_access
 from bleepstore.s3 import xml
 from bleepstore.s3.blueprint import S3Blueprint

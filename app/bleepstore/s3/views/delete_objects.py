@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.auth.access import With
+from bleepstore.auth.authz.resource import With
 from bleepstore.core import objects
 from bleepstore.core.objects import Doomed
 from bleepstore.domain.config import names as documents

@@ -7,7 +7,7 @@ import re
 from typing import TYPE_CHECKING
 from urllib.parse import quote, unquote_to_bytes
 
-from bleepstore.auth.access import may_list
+from bleepstore.auth.authz.resource import may_list
 from bleepstore.core import lookup, public_access
 from bleepstore.domain import conditions
 from bleepstore.domain.errors import (

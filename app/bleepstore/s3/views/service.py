@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bleepstore import runtime
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import buckets, lookup
 from bleepstore.domain.errors import AccessDenied, NoSuchBucket
 from bleepstore.domain.types import Bucket, BucketQuery

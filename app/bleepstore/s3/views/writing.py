@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.auth import access
+from bleepstore.auth.authz import resource as access
 from bleepstore.core import object_lock, public_access
 from bleepstore.core.objects import NewObject
 from bleepstore.domain.acl import Acl

@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 from bleepstore.auth.canonical import ALGORITHM, canonical_request
 from bleepstore.auth.chunked import ChunkSigner
-from bleepstore.auth.claims import SKEW_MAX_S, Claim
 from bleepstore.auth.credentials import read_timestamp
-from bleepstore.auth.known_signers import TOKEN
 from bleepstore.auth.payload_mode import PayloadMode
+from bleepstore.auth.signature_parser import SKEW_MAX_S, Claim
+from bleepstore.auth.signer_cache import TOKEN
 from bleepstore.domain.principals import Principal
 
 

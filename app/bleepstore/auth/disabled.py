@@ -7,9 +7,9 @@ from collections.abc import Collection, Mapping
 
 from bleepstore.auth.canonical import query_pairs
 from bleepstore.auth.chunked import UncheckedSigner
-from bleepstore.auth.claims import presigned_version
+from bleepstore.auth.parsed_signature import Authenticated, Proof
 from bleepstore.auth.payload_mode import HEADER, UNSIGNED_PAYLOAD, read_mode
-from bleepstore.auth.proofs import Authenticated, Proof
+from bleepstore.auth.signature_parser import presigned_version
 from bleepstore.domain.principals import Principal
 
 

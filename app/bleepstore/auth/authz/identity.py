@@ -13,9 +13,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from bleepstore.auth import access
-from bleepstore.auth.access import Circumstances
-from bleepstore.auth.rights import S3_ARN, Rights
+from bleepstore.auth.authz import resource as access
+from bleepstore.auth.authz.identity_policies import S3_ARN, Rights
+from bleepstore.auth.authz.resource import Circumstances
 from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.patterns import Values, no_values
 from bleepstore.domain.principals import Principal

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from bleepstore.auth.rights import S3_ARN, Rights
+from bleepstore.auth.authz.identity_policies import S3_ARN, Rights
 from bleepstore.domain.policy.model import Policy, Statement
 from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 
