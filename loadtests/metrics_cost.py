@@ -19,8 +19,8 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from bleepstore.observe.metrics import Metrics
-from bleepstore.observe.repeats import PACKED_PER_S
+from bleepstore.observe.metrics.cached_responses import PACKED_PER_S
+from bleepstore.observe.metrics.registry import Metrics
 from bleepstore.s3.outcome import Handled
 from loadtests import wrk
 from loadtests.cases import Case, chosen

@@ -31,7 +31,7 @@ from gevent.socket import socket as gevent_socket
 
 from bleepstore import Lifecycle, create_app, ensure_default_buckets, runtime
 from bleepstore.config import load_config
-from bleepstore.observe import metrics, slots
+from bleepstore.observe.metrics import registry as metrics, worker_files
 from bleepstore.server.connection import Connection
 from bleepstore.server.environ import base_environ
 from bleepstore.server.limits import WireLimits
@@ -148,7 +148,7 @@ def _measure(what: str, rounds: int, *, is_counted_first: bool) -> NoReturn:
         for number in range(rounds):
             for is_counted in (True, False) if number % 2 else (False, True):
                 costs[is_counted].append(sides[is_counted].round())
-    shutil.rmtree(slots.directory() or "", ignore_errors=True)
+    shutil.rmtree(worker_files.directory() or "", ignore_errors=True)
     surplus = statistics.median(on - off for on, off in zip(costs[True], costs[False], strict=True))
     print(statistics.median(costs[False]), statistics.median(costs[True]), surplus, flush=True)
     os._exit(0)

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from bleepstore.keys.ring import KeyRing
     from bleepstore.metadata.base import MetadataStore
     from bleepstore.observe.health import HealthChecks
-    from bleepstore.observe.metrics import Metrics, NoMetrics
+    from bleepstore.observe.metrics.registry import Metrics, NoMetrics
     from bleepstore.observe.traces import Traces
     from bleepstore.s3.adapter import S3Flask
     from bleepstore.s3.front import Front
@@ -211,7 +211,7 @@ def _guard(config: Config, custodian: Custodian) -> Callable[[str, ObjectStorage
 def create_app(config: Config) -> Front:
     """Return the whole server as a WSGI application. Nothing is opened before `Lifecycle.open`."""
     from bleepstore.config.addresses import domains_in
-    from bleepstore.observe import metrics
+    from bleepstore.observe.metrics import registry as metrics
     from bleepstore.recorders import request_recorder
     from bleepstore.s3.front import Front
     from bleepstore.s3.pipeline import Settings
@@ -249,7 +249,7 @@ def create_app(config: Config) -> Front:
 
     def make_flask() -> S3Flask:
         from bleepstore.observe.endpoints import service_blueprint
-        from bleepstore.observe.guard import guard
+        from bleepstore.observe.metrics.token import guard
         from bleepstore.s3.adapter import S3Flask
         from bleepstore.s3.views import BLUEPRINTS
 
@@ -309,8 +309,14 @@ def _register_scraped(config: Config, store: Store, counters: Metrics) -> None:
     """Register metrics that are read at each scrape instead of counted: the store's contents and the processes."""
     from bleepstore.core.quarantine import quarantines
     from bleepstore.core.store_clock import StoreClock
-    from bleepstore.observe.scrape import ClockCollector, OrphanCollector, Sources, StoreCollector, disks_of
-    from bleepstore.observe.scrape_processes import ProcessCollector
+    from bleepstore.observe.metrics.process_collector import ProcessCollector
+    from bleepstore.observe.metrics.store_collector import (
+        ClockCollector,
+        OrphanCollector,
+        Sources,
+        StoreCollector,
+        disks_of,
+    )
 
     metadata, labels_max = store.metadata, config.observability.bucket_labels_max
     counters.register(StoreCollector(Sources(metadata.usage, metadata.file_bytes, disks_of(config), labels_max)))
@@ -384,7 +390,7 @@ def _pipeline(
     requests, failures = _limits(config, counters)
     tell_stage = getattr(counters, "auth_stage", None)
     if tell_stage is not None:
-        from bleepstore.observe.families import AUTH_SAMPLED_OF
+        from bleepstore.observe.metrics.families import AUTH_SAMPLED_OF
 
         authenticator.tell_stages(tell_stage, AUTH_SAMPLED_OF)
     return Pipeline(

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from bleepstore.core.access_logs_spool import Spool
     from bleepstore.core.store import Store
     from bleepstore.core.sweep_steps import Watch
-    from bleepstore.observe.metrics import Metrics
+    from bleepstore.observe.metrics.registry import Metrics
     from bleepstore.observe.traces import Traces
     from bleepstore.s3.short_way import ShortWay
 

@@ -250,7 +250,7 @@ def test_requests_to_each_back_end_are_counted(start_server: StartServer, tmp_pa
 
 def test_nothing_is_counted_where_metrics_are_off() -> None:
     from bleepstore.config import load_config
-    from bleepstore.observe import metrics
+    from bleepstore.observe.metrics import registry as metrics
     from bleepstore.registry import object_storages
     from bleepstore.storage.local import LocalStorage
     from bleepstore.storage.measured import Measured

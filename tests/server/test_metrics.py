@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from bleepstore.observe.families import FAMILIES, PREFIX
+from bleepstore.observe.metrics.families import FAMILIES, PREFIX
 from tests.components import require_promtool
 from tests.reliability.counting import ask, samples, scrape
 from tests.server.conftest import connect_with, paused

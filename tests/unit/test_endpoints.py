@@ -12,7 +12,7 @@ import pytest
 from bleepstore.domain.types import Health
 from bleepstore.observe.endpoints import service_blueprint
 from bleepstore.observe.health import HealthChecks
-from bleepstore.observe.metrics import Metrics, NoMetrics
+from bleepstore.observe.metrics.registry import Metrics, NoMetrics
 
 
 @pytest.fixture

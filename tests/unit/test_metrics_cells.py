@@ -8,10 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.observe import cells, slots
-from bleepstore.observe.cells import Cells, read
-from bleepstore.observe.metrics import Metrics
-from bleepstore.observe.repeats import (
+from bleepstore.observe.metrics import mmap_values, worker_files
+from bleepstore.observe.metrics.cached_responses import (
     BEGUN,
     COUNT,
     ENDED,
@@ -24,6 +22,8 @@ from bleepstore.observe.repeats import (
     Repeats,
     taken_apart,
 )
+from bleepstore.observe.metrics.mmap_values import Cells, read
+from bleepstore.observe.metrics.registry import Metrics
 
 
 def test_a_successor_counts_on_where_its_predecessor_ended(tmp_path: Path) -> None:
@@ -64,7 +64,7 @@ def test_without_room_counts_are_lost_and_nothing_else(tmp_path: Path, monkeypat
         raise OSError(28, "no space left on device")
 
     monkeypatch.setattr(os, "posix_fallocate", no_room)
-    places = {full.place((f"name-{number}",), cells.VALUES_MAX) for number in range(200)}
+    places = {full.place((f"name-{number}",), mmap_values.VALUES_MAX) for number in range(200)}
     assert len(places) < 70  # what fitted into the room that was taken, and one place for all others
     for place in places:
         full.values[place] += 1.0
@@ -72,9 +72,9 @@ def test_without_room_counts_are_lost_and_nothing_else(tmp_path: Path, monkeypat
 
 
 def test_a_full_file_takes_no_more(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cells, "FILE_MAX_BYTES", 1 << 16)
+    monkeypatch.setattr(mmap_values, "FILE_MAX_BYTES", 1 << 16)
     full = Cells(str(tmp_path / "a.cells"))
-    places = [full.place((number,), cells.VALUES_MAX) for number in range(100)]
+    places = [full.place((number,), mmap_values.VALUES_MAX) for number in range(100)]
     assert len(set(places)) < 70
     assert places[-1] == places[-2]
 
@@ -171,7 +171,7 @@ def test_a_worker_without_room_for_its_file_serves_and_is_not_counted(
     def no_room(file: int, offset: int, length: int) -> None:
         raise OSError(28, "no space left on device")
 
-    monkeypatch.setenv(slots.DIRECTORY_VARIABLE, str(tmp_path))
+    monkeypatch.setenv(worker_files.DIRECTORY_VARIABLE, str(tmp_path))
     monkeypatch.setattr(os, "posix_fallocate", no_room)
     metrics = Metrics()
     metrics.open()
@@ -186,15 +186,15 @@ def test_a_start_passes_over_directories_of_servers_that_end_meanwhile(tmp_path:
     def come_and_go() -> None:
         while not is_over.is_set():
             for name in "abcdefgh":
-                (tmp_path / f"{slots.DIRECTORY_PREFIX}{name}").mkdir()
+                (tmp_path / f"{worker_files.DIRECTORY_PREFIX}{name}").mkdir()
             for name in "abcdefgh":
-                (tmp_path / f"{slots.DIRECTORY_PREFIX}{name}").rmdir()
+                (tmp_path / f"{worker_files.DIRECTORY_PREFIX}{name}").rmdir()
 
     other = threading.Thread(target=come_and_go)
     other.start()
     try:
         for _ in range(3_000):
-            slots.remove_left_over(str(tmp_path))
+            worker_files.remove_left_over(str(tmp_path))
     finally:
         is_over.set()
         other.join()

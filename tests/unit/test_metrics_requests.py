@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.observe.bucket_labels import OTHER_BUCKETS, BucketLabels
-from bleepstore.observe.families import FAMILIES
-from bleepstore.observe.metrics import Metrics
+from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS, BucketLabels
+from bleepstore.observe.metrics.families import FAMILIES
+from bleepstore.observe.metrics.registry import Metrics
 from bleepstore.s3.outcome import Ending, Handled
 
 

@@ -47,7 +47,7 @@ def test_the_installed_package_serves_its_description_and_documentation(installe
     code = (
         "import flask, bleepstore\n"
         "from bleepstore.observe.endpoints import service_blueprint\n"
-        "from bleepstore.observe.metrics import NoMetrics\n"
+        "from bleepstore.observe.metrics.registry import NoMetrics\n"
         "web = flask.Flask('x', static_folder=None)\n"
         "web.register_blueprint(service_blueprint(None, NoMetrics()))\n"
         "client = web.test_client()\n"

@@ -6,8 +6,8 @@ import threading
 
 import pytest
 
-from bleepstore.observe import shared as sharing
-from bleepstore.observe.shared import CHEAP_S, KEPT_FOR, Kept, Shared
+from bleepstore.observe import singleflight as sharing
+from bleepstore.observe.singleflight import CHEAP_S, KEPT_FOR, Kept, Shared
 from tests.waiting import NEVER_S, PATIENCE_S, wait_until
 
 

@@ -7,7 +7,7 @@ import time
 
 from bleepstore import runtime
 from bleepstore.admin.minio_call import Call, NoSuchOperation, answer
-from bleepstore.observe.scrape_processes import begun_s
+from bleepstore.observe.metrics.process_collector import begun_s
 from bleepstore.s3.request import S3Response
 from bleepstore.version import __version__
 

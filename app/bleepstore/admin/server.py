@@ -10,7 +10,7 @@ from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.config import Config
 from bleepstore.core.store import Store
 from bleepstore.observe.health import HealthChecks
-from bleepstore.observe.metrics import Metrics
+from bleepstore.observe.metrics.registry import Metrics
 from bleepstore.s3.limits import FailureLimit
 from bleepstore.s3.outcome import Recorder
 from bleepstore.s3.proxies import TrustedProxies

@@ -17,9 +17,9 @@ from bleepstore.admin.errors import NotFound
 from bleepstore.config.display import shown
 from bleepstore.config.locations import places
 from bleepstore.domain.identity_errors import ValidationError
-from bleepstore.observe.metrics import Metrics, live_workers
-from bleepstore.observe.scrape import disks_of, read_disk
-from bleepstore.observe.scrape_processes import begun_s, read_process
+from bleepstore.observe.metrics.process_collector import begun_s, read_process
+from bleepstore.observe.metrics.registry import Metrics, live_workers
+from bleepstore.observe.metrics.store_collector import disks_of, read_disk
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:

@@ -14,11 +14,11 @@ from pathlib import Path
 import flask
 
 from bleepstore import runtime
-from bleepstore.observe.guard import ANYBODY, CHALLENGE
 from bleepstore.observe.health import NOTHING_HERE, PROBES, SERVICE_HEADERS, HealthChecks
-from bleepstore.observe.metrics import Metrics, NoMetrics
-from bleepstore.observe.minio_metrics import MinioCollector
-from bleepstore.observe.shared import Shared
+from bleepstore.observe.metrics.minio import MinioCollector
+from bleepstore.observe.metrics.registry import Metrics, NoMetrics
+from bleepstore.observe.metrics.token import ANYBODY, CHALLENGE
+from bleepstore.observe.singleflight import Shared
 
 ASSETS = Path(__file__).parent / "assets"
 ASSET_AGE_S = 3_600

@@ -73,7 +73,7 @@ class Recorder(Protocol):
 
 
 class Counts(Protocol):
-    """Counts requests. See `bleepstore.observe.requests.RequestCounts` for the meaning of each method."""
+    """Counts requests. See `bleepstore.observe.metrics.requests.RequestCounts` for the meaning of each method."""
 
     values: memoryview[float]
 

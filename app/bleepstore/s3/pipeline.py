@@ -32,7 +32,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import HOST_ID, bucket_of_host, check_key, is_version_id, new_request_id
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, FileSpan, Lookup
-from bleepstore.observe.repeats import PACKED_PER_S, QUICK_S
+from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
 from bleepstore.s3.body import RequestPayload
 from bleepstore.s3.headers import ENCRYPTED_AT_REST, refuse_unbuilt
 from bleepstore.s3.outcome import Counts, Ending, Handled, Outcome, Recorder, Repeat

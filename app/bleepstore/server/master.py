@@ -19,7 +19,8 @@ from typing import TYPE_CHECKING, Any
 from bleepstore import registry
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import S3Error
-from bleepstore.observe import logging, metrics
+from bleepstore.observe import logging
+from bleepstore.observe.metrics import registry as metrics
 from bleepstore.s3 import xml
 from bleepstore.server.announce import announce, warn
 from bleepstore.server.certificate import check_certificate

@@ -13,7 +13,7 @@ import pytest
 from bleepstore.domain.types import Health
 from bleepstore.observe.endpoints import service_blueprint
 from bleepstore.observe.health import HealthChecks
-from bleepstore.observe.metrics import NoMetrics
+from bleepstore.observe.metrics.registry import NoMetrics
 from bleepstore.s3.front import Front
 
 CALLERS = 8

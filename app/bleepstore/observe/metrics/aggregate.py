@@ -8,7 +8,7 @@ from itertools import accumulate
 from operator import itemgetter
 from typing import TYPE_CHECKING, TypeVar
 
-from bleepstore.observe.families import FAMILIES, PREFIX, Family
+from bleepstore.observe.metrics.families import FAMILIES, PREFIX, Family
 
 if TYPE_CHECKING:
     from prometheus_client import Metric

@@ -20,10 +20,10 @@ from collections.abc import Callable
 from typing import Final, Protocol
 
 from bleepstore.domain.errors import S3Error
-from bleepstore.observe.bucket_labels import OTHER_BUCKETS, BucketLabels
-from bleepstore.observe.cells import Cells
-from bleepstore.observe.families import DURATION_BUCKETS_S, OBJECT_SIZE, S3_IN_FLIGHT, SIZE_BUCKETS_BYTES
-from bleepstore.observe.repeats import Repeats
+from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS, BucketLabels
+from bleepstore.observe.metrics.cached_responses import Repeats
+from bleepstore.observe.metrics.families import DURATION_BUCKETS_S, OBJECT_SIZE, S3_IN_FLIGHT, SIZE_BUCKETS_BYTES
+from bleepstore.observe.metrics.mmap_values import Cells
 
 # Records of a process that may have their own bucket label. Later ones are counted under OTHER_BUCKETS.
 RECORDS_MAX: Final = 8_192

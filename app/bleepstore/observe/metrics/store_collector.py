@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from bleepstore.domain.types import BucketUsage, Usage
-from bleepstore.observe.bucket_labels import OTHER_BUCKETS
-from bleepstore.observe.shared import Kept
+from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS
+from bleepstore.observe.singleflight import Kept
 
 if TYPE_CHECKING:
     from prometheus_client import Metric

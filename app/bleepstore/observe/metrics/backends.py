@@ -5,9 +5,9 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
-from bleepstore.observe import families
-from bleepstore.observe.cells import Cells
-from bleepstore.observe.counting import Series, adder, observer
+from bleepstore.observe.metrics import families
+from bleepstore.observe.metrics.instruments import Series, adder, observer
+from bleepstore.observe.metrics.mmap_values import Cells
 
 # The label `outcome` for what a back end reports. Anything else counts as "error", so the label has few values.
 _OUTCOMES = {

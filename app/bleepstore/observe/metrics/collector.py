@@ -7,11 +7,11 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from bleepstore.observe import families, slots
-from bleepstore.observe.cells import Cells, Key, read
-from bleepstore.observe.counting import LIVE_GAUGES, lag_at
-from bleepstore.observe.request_samples import RequestSamples
-from bleepstore.observe.tally import Tally
+from bleepstore.observe.metrics import families, worker_files
+from bleepstore.observe.metrics.aggregate import Tally
+from bleepstore.observe.metrics.instruments import LIVE_GAUGES, lag_at
+from bleepstore.observe.metrics.mmap_values import Cells, Key, read
+from bleepstore.observe.metrics.request_samples import RequestSamples
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:
@@ -40,12 +40,12 @@ class CountedCollector:
         return tally.metrics()
 
     def _everybody(self) -> Iterator[tuple[int, bool, Records]]:
-        place = slots.directory()
+        place = worker_files.directory()
         if place is None:
             yield 0, True, self._own.read()
             return
-        live = {worker.slot for worker in slots.live_workers()}
-        for slot, path in slots.cell_files(place):
+        live = {worker.slot for worker in worker_files.live_workers()}
+        for slot, path in worker_files.cell_files(place):
             with contextlib.suppress(FileNotFoundError):
                 yield slot, slot in live, read(path)
 

@@ -25,8 +25,8 @@ from __future__ import annotations
 from math import floor
 from typing import Final
 
-from bleepstore.observe.cells import Cells, Key
-from bleepstore.observe.families import DURATION_BUCKETS_S
+from bleepstore.observe.metrics.families import DURATION_BUCKETS_S
+from bleepstore.observe.metrics.mmap_values import Cells, Key
 
 REPEAT: Final = "repeat"
 # Records of a process: one for each set of labels and size. Further answers are counted like all other requests.

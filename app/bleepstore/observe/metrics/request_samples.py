@@ -12,11 +12,12 @@ from operator import add
 from typing import Final
 
 from bleepstore.domain.errors import SlowDown
-from bleepstore.observe import families
-from bleepstore.observe.cells import Key
-from bleepstore.observe.families import SIZE_BUCKETS_BYTES
-from bleepstore.observe.repeats import REPEAT, taken_apart
-from bleepstore.observe.requests import (
+from bleepstore.observe.metrics import families
+from bleepstore.observe.metrics.aggregate import Tally
+from bleepstore.observe.metrics.cached_responses import REPEAT, taken_apart
+from bleepstore.observe.metrics.families import SIZE_BUCKETS_BYTES
+from bleepstore.observe.metrics.mmap_values import Key
+from bleepstore.observe.metrics.requests import (
     DURATIONS,
     FIRST_SECONDS,
     IN_BYTES,
@@ -31,7 +32,6 @@ from bleepstore.observe.requests import (
     SIZES,
     WHOLE,
 )
-from bleepstore.observe.tally import Tally
 
 Values = list[float]
 

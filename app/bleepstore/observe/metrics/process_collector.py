@@ -6,8 +6,8 @@ import os
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from bleepstore.observe.scrape import attempted, gauge
-from bleepstore.observe.slots import LiveWorker, live_workers
+from bleepstore.observe.metrics.store_collector import attempted, gauge
+from bleepstore.observe.metrics.worker_files import LiveWorker, live_workers
 
 if TYPE_CHECKING:
     from prometheus_client import Metric

@@ -13,13 +13,21 @@ import threading
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from bleepstore.observe import families, slots
-from bleepstore.observe.backend_metrics import BackendMetrics
-from bleepstore.observe.bucket_labels import BucketLabels
-from bleepstore.observe.cells import Cells
-from bleepstore.observe.counting import BackgroundMetrics, Series, SqliteMetrics, Vitals, adder, observer, reset_live
-from bleepstore.observe.requests import RequestCounts
-from bleepstore.observe.slots import LiveWorker, live_workers
+from bleepstore.observe.metrics import families, worker_files
+from bleepstore.observe.metrics.backends import BackendMetrics
+from bleepstore.observe.metrics.bucket_labels import BucketLabels
+from bleepstore.observe.metrics.instruments import (
+    BackgroundMetrics,
+    Series,
+    SqliteMetrics,
+    Vitals,
+    adder,
+    observer,
+    reset_live,
+)
+from bleepstore.observe.metrics.mmap_values import Cells
+from bleepstore.observe.metrics.requests import RequestCounts
+from bleepstore.observe.metrics.worker_files import LiveWorker, live_workers
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -98,12 +106,12 @@ class Metrics:
         """Return this process's cells. The first thread that needs them makes them."""
         with self._making:
             if self._made is None:
-                self._made = _own_cells(slots.directory())
+                self._made = _own_cells(worker_files.directory())
             return self._made
 
     def _labels(self) -> BucketLabels:
-        place = slots.directory()
-        return BucketLabels(None if place is None else slots.bucket_file(place), self._bucket_labels_max)
+        place = worker_files.directory()
+        return BucketLabels(None if place is None else worker_files.bucket_file(place), self._bucket_labels_max)
 
     # -- a scrape ------------------------------------------------------------------------------------------------
 
@@ -117,7 +125,7 @@ class Metrics:
 
     def counted(self) -> list[Metric]:
         """Return what all workers have counted. Call this in a thread."""
-        from bleepstore.observe.collecting import CountedCollector
+        from bleepstore.observe.metrics.collector import CountedCollector
 
         return list(CountedCollector(self.cells()).collect())
 
@@ -138,7 +146,7 @@ class Metrics:
         from prometheus_client import CollectorRegistry
         from prometheus_flask_exporter import PrometheusMetrics
 
-        from bleepstore.observe.collecting import CountedCollector
+        from bleepstore.observe.metrics.collector import CountedCollector
 
         registry = CollectorRegistry()
         collectors = (CountedCollector(self.cells()), *self._collectors)
@@ -156,7 +164,7 @@ def _own_cells(place: str | None) -> Cells:
     """
     if place is not None:
         try:
-            with slots.taking(place) as path:
+            with worker_files.taking(place) as path:
                 return _reset(Cells(path))
         except OSError as error:
             _log.error("metrics.no_room", extra={"error": str(error)})
@@ -178,7 +186,7 @@ def setup(config: Config) -> None:
     # With these variables, prometheus_client would look for files of its own.
     for name in ("PROMETHEUS_MULTIPROC_DIR", "prometheus_multiproc_dir"):
         os.environ.pop(name, None)
-    slots.setup(is_on=config.observability.metrics)
+    worker_files.setup(is_on=config.observability.metrics)
 
 
 __all__ = ["LiveWorker", "Metrics", "NoMetrics", "for_config", "live_workers", "setup"]

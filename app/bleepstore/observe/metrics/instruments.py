@@ -10,9 +10,9 @@ from bisect import bisect_left
 from collections.abc import Callable
 from typing import Final
 
-from bleepstore.observe import families
-from bleepstore.observe.cells import Cells, Key
-from bleepstore.observe.families import Family
+from bleepstore.observe.metrics import families
+from bleepstore.observe.metrics.families import Family
+from bleepstore.observe.metrics.mmap_values import Cells, Key
 
 Add = Callable[[float], None]
 
