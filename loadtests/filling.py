@@ -21,7 +21,7 @@ from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Content, NewBucket, NewVersion, Removal
 from bleepstore.metadata.sql.execution import PublishRequest, Request
 from bleepstore.metadata.sql.mutation import Mutation, Step
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.servers import ROOT
 
 BUCKET = "growth"

@@ -22,7 +22,7 @@ from pathlib import Path
 
 from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.domain.identities import AccessKey, ManagedPolicy, PolicyVersion, Record, User
-from bleepstore.metadata.base_identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 from loadtests import wrk
 from loadtests.conditions import settle
 from loadtests.interrupts import end_in_order

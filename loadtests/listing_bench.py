@@ -20,9 +20,9 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parent.parent))
 
 from bleepstore.domain.types import Listed, ListQuery, NewBucket, Page, VersionQuery
-from bleepstore.metadata.sql.connections import open_writer
 from bleepstore.metadata.sql.schema import ROOT_ID
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.connections import open_writer
+from bleepstore.metadata.sqlite.store import SqliteStore
 
 BUCKET = "bench"
 PREFIXES_BAR_MS = 50.0

@@ -22,7 +22,10 @@ def values_in_a_server(tmp_path: Path, names: list[str], environ: dict[str, str]
 
 
 def test_default_arguments_are_long_too_and_a_module_can_keep_its_timeouts(tmp_path: Path) -> None:
-    names = ["bleepstore.runtime:SerialThread.submit.__defaults__", "bleepstore.metadata.sql.connections:OPEN_WAIT_MS"]
+    names = [
+        "bleepstore.runtime:SerialThread.submit.__defaults__",
+        "bleepstore.metadata.sqlite.connections:OPEN_WAIT_MS",
+    ]
     assert values_in_a_server(tmp_path, names, {}) == [[NEVER_S], NEVER_S * 1_000]
     assert values_in_a_server(tmp_path, names, real_timeouts("runtime")) == [[10], NEVER_S * 1_000]
 

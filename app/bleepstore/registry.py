@@ -39,16 +39,16 @@ class Entry:
 
 
 METADATA_STORES = {
-    "sqlite": Entry("bleepstore.metadata.sql.sqlite:SqliteStore"),
-    "postgres": Entry("bleepstore.metadata.kv.postgres:PostgresStore", extra="postgres"),
-    "raft": Entry("bleepstore.metadata.sql.rqlite:RqliteStore"),
-    "redis": Entry("bleepstore.metadata.kv.redis:RedisStore", extra="redis"),
-    "dynamodb": Entry("bleepstore.metadata.kv.dynamodb:DynamoStore", extra="aws"),
-    "firestore": Entry("bleepstore.metadata.kv.firestore:FirestoreStore", extra="gcp"),
-    "cosmos": Entry("bleepstore.metadata.kv.cosmos:CosmosStore", extra="cosmos"),
-    "rocksdb": Entry("bleepstore.metadata.kv.rocksdb:RocksStore", extra="rocksdb"),
-    "local": Entry("bleepstore.metadata.kv.local:LocalStore"),
-    "memory": Entry("bleepstore.metadata.kv.memory:MemoryStore"),
+    "sqlite": Entry("bleepstore.metadata.sqlite.store:SqliteStore"),
+    "postgres": Entry("bleepstore.metadata.engines.postgres:PostgresStore", extra="postgres"),
+    "raft": Entry("bleepstore.metadata.engines.rqlite:RqliteStore"),
+    "redis": Entry("bleepstore.metadata.engines.redis:RedisStore", extra="redis"),
+    "dynamodb": Entry("bleepstore.metadata.engines.dynamodb:DynamoStore", extra="aws"),
+    "firestore": Entry("bleepstore.metadata.engines.firestore:FirestoreStore", extra="gcp"),
+    "cosmos": Entry("bleepstore.metadata.engines.cosmos:CosmosStore", extra="cosmos"),
+    "rocksdb": Entry("bleepstore.metadata.engines.rocksdb:RocksStore", extra="rocksdb"),
+    "local": Entry("bleepstore.metadata.engines.jsonl:LocalStore"),
+    "memory": Entry("bleepstore.metadata.engines.memory:MemoryStore"),
 }
 
 OBJECT_STORAGES = {

@@ -8,7 +8,7 @@ import pytest
 
 from bleepstore.core.identities.holders import INLINE_MAX_CHARS, INLINE_STORED_MAX_CHARS
 from bleepstore.domain.identities import ManagedPolicy, PolicyVersion
-from bleepstore.metadata.base_identities import IdentityEdit
+from bleepstore.metadata.features.identities import IdentityEdit
 from tests.admin.callers import IAM_ARN, Caller, allow, document, done, text
 from tests.admin.conftest import TOKEN, Run
 from tests.conftest import StartServer

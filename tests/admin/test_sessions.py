@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from bleepstore.domain.dates import iso_date
-from bleepstore.metadata.base_identities import IdentityEdit
+from bleepstore.metadata.features.identities import IdentityEdit
 from tests.admin.callers import Caller, allow, done, element, new_name, text
 from tests.admin.conftest import CONFIGURED, Run
 from tests.identities import identities_of

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from bleepstore import runtime
-from bleepstore.metadata.kv import grouped
-from bleepstore.metadata.sql import connections, sqlite
+from bleepstore.metadata.engines import group_commit
+from bleepstore.metadata.sqlite import connections, store as sqlite
 from bleepstore.storage import credentials, remote_calls, remote_memory, remote_probe, sqlite_file
 from tests.waiting import NEVER_S
 
@@ -17,7 +17,7 @@ from tests.waiting import NEVER_S
 def lift_common_timeouts(patch: pytest.MonkeyPatch) -> None:
     """Lift those of the modules that need no vendor's package."""
     lift(patch, sqlite, "CHECK_WAIT_MAX_S")
-    lift(patch, grouped, "CHECK_MAX_S")
+    lift(patch, group_commit, "CHECK_MAX_S")
     lift(patch, connections, "OPEN_WAIT_MS")
     lift(patch, sqlite_file, "BUSY_WAIT_MS")
     lift(patch, remote_probe, "WAIT_MAX_S")

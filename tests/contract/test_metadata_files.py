@@ -16,7 +16,7 @@ class TestRocksdb(CheapCasesInMakeTest, KeyedContract):
     @pytest.fixture
     def make(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Make:
         require_python("rocksdict", "rocksdict")
-        from bleepstore.metadata.kv import rocksdb
+        from bleepstore.metadata.engines import rocksdb
 
         lift(monkeypatch, rocksdb, "WAIT_MAX_S")
         return copies(tmp_path / "rocks", rocksdb.RocksStore.from_path)
@@ -25,6 +25,6 @@ class TestRocksdb(CheapCasesInMakeTest, KeyedContract):
 class TestLocal(CheapCasesInMakeTest, KeyedContract):
     @pytest.fixture
     def make(self, tmp_path: Path) -> Make:
-        from bleepstore.metadata.kv.local import LocalStore
+        from bleepstore.metadata.engines.jsonl import LocalStore
 
         return copies(tmp_path / "lines", LocalStore.from_path)

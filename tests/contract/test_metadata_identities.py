@@ -7,9 +7,9 @@ from collections.abc import Sequence
 import pytest
 
 from bleepstore.domain.errors import S3NotImplemented
-from bleepstore.metadata.base_identities import Identities, IdentityEdit
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.metadata.features.identities import Identities, IdentityEdit
 from bleepstore.metadata.kv.identities import KeyedIdentities
-from bleepstore.metadata.kv.memory import MemoryStore
 from tests.contract.metadata.identities import IdentityContract, add
 from tests.contract.runner import Finder, Patch, Seed, first_failure
 

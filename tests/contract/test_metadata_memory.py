@@ -10,9 +10,9 @@ import pytest
 from bleepstore.domain.quotas import Quota
 from bleepstore.domain.types import Versioning
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.engines.memory import MemoryKeyspace
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.keyspace import Batch
-from bleepstore.metadata.kv.memory import MemoryKeyspace
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.conftest import Engine
 from tests.contract.metadata.quotas import KEPT, quota_of, write

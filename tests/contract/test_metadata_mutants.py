@@ -19,18 +19,18 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.renames import Rename
 from bleepstore.domain.types import BlobRef, Condition, ListQuery, NewVersion, Page, Published, Version, VersionQuery
-from bleepstore.metadata.kv import annotations as keyed_annotations, contents, layout, renaming
+from bleepstore.metadata.engines.memory import MemoryKeyspace, MemoryStore
+from bleepstore.metadata.kv import annotations as keyed_annotations, layout, rename as renaming, shared_blobs
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
-from bleepstore.metadata.kv.appending import Appends
+from bleepstore.metadata.kv.append import Appends
+from bleepstore.metadata.kv.base import Plumbing
 from bleepstore.metadata.kv.buckets import Buckets
-from bleepstore.metadata.kv.history import History, check_condition
+from bleepstore.metadata.kv.key_rows import History, check_condition
 from bleepstore.metadata.kv.keyspace import Batch, Transaction
 from bleepstore.metadata.kv.listing import Listings, Walk
-from bleepstore.metadata.kv.memory import MemoryKeyspace, MemoryStore
-from bleepstore.metadata.kv.moving import Moving
+from bleepstore.metadata.kv.move import Moving
 from bleepstore.metadata.kv.objects import Objects
-from bleepstore.metadata.kv.plumbing import Plumbing
-from bleepstore.metadata.kv.renaming import Renames
+from bleepstore.metadata.kv.rename import Renames
 from bleepstore.metadata.kv.store import KeyValueStore
 from bleepstore.metadata.kv.sweeping import Sweeping
 from bleepstore.metadata.kv.uploads import Uploads
@@ -94,11 +94,11 @@ def loses_garbage(patch: Patch) -> None:
 
 
 def gives_up_what_is_referred_to(patch: Patch) -> None:
-    patch.setattr(contents, "_is_used", lambda hold, age: False)
+    patch.setattr(shared_blobs, "_is_used", lambda hold, age: False)
 
 
 def counts_grace_from_the_first_reference(patch: Patch) -> None:
-    patch.setattr(contents, "_is_used", lambda hold, age: bool(hold.count) or age is None)
+    patch.setattr(shared_blobs, "_is_used", lambda hold, age: bool(hold.count) or age is None)
 
 
 def forgets_what_it_condemned(patch: Patch) -> None:

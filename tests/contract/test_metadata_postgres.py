@@ -24,15 +24,13 @@ class TestPostgres(CheapCasesInCi, KeyedContract):
     def make(self, postgres: str, monkeypatch: pytest.MonkeyPatch) -> Make:
         import psycopg
 
-        from bleepstore.metadata.kv import postgres as engine, postgres_connections
-        from bleepstore.metadata.kv.postgres import INLINE_MAX_BYTES, PostgresKeyspace, PostgresStore
+        from bleepstore.metadata.engines import postgres as engine, postgres_pool
+        from bleepstore.metadata.engines.postgres import INLINE_MAX_BYTES, PostgresKeyspace, PostgresStore
 
         lift(monkeypatch, engine, "FREE_MAX_S", "CHECK_MAX_S")
-        lift(monkeypatch, postgres_connections, "CONNECT_MAX_S")
-        set_default(monkeypatch, postgres_connections.Pool.__init__, "answer_max_s", NEVER_S)
-        monkeypatch.setattr(
-            postgres_connections, "_SETTINGS", f"{postgres_connections._SETTINGS} SET lock_timeout = 0;"
-        )
+        lift(monkeypatch, postgres_pool, "CONNECT_MAX_S")
+        set_default(monkeypatch, postgres_pool.Pool.__init__, "answer_max_s", NEVER_S)
+        monkeypatch.setattr(postgres_pool, "_SETTINGS", f"{postgres_pool._SETTINGS} SET lock_timeout = 0;")
         with psycopg.connect(postgres) as connection:
             connection.execute("DROP SCHEMA IF EXISTS contract CASCADE")
         return lambda: PostgresStore(PostgresKeyspace(postgres, "contract"), inline_max_bytes=INLINE_MAX_BYTES)

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.sql import rqlite_client
-from bleepstore.metadata.sql.rqlite import RqliteStore
-from bleepstore.metadata.sql.rqlite_client import RqliteClient
+from bleepstore.metadata.engines import rqlite_client
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests import databases
 from tests.contract.metadata.durable import Reopen
 from tests.contract.metadata_contract import DurableMetadataContract

@@ -24,8 +24,8 @@ class TestRedis(KeyedContract):
     def make(self, redis_server: str, monkeypatch: pytest.MonkeyPatch) -> Make:
         import redis
 
-        from bleepstore.metadata.kv import redis as engine
-        from bleepstore.metadata.kv.redis import INLINE_MAX_BYTES, RedisKeyspace, RedisStore
+        from bleepstore.metadata.engines import redis as engine
+        from bleepstore.metadata.engines.redis import INLINE_MAX_BYTES, RedisKeyspace, RedisStore
 
         lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
         redis.Redis.from_url(redis_server).flushdb()

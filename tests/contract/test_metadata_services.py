@@ -13,8 +13,8 @@ import pytest
 from bleepstore.core.importing import ImportRefused
 from bleepstore.domain.errors import KeyTooLongError
 from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.kv.keyspace import Batch
-from bleepstore.metadata.kv.memory import MemoryStore
 from tests import emulators
 from tests.components import require_python
 from tests.contract.keyed import KeyedContract, Make, Reopening
@@ -40,8 +40,8 @@ def dynamodb() -> Iterator[str]:
 class OnDynamodb(Contract):
     @pytest.fixture
     def make(self, dynamodb: str, monkeypatch: Any, request: Any) -> Make:
-        from bleepstore.metadata.kv import dynamodb as engine
-        from bleepstore.metadata.kv.dynamodb import INLINE_MAX_BYTES, DynamoKeyspace, DynamoStore
+        from bleepstore.metadata.engines import dynamodb as engine
+        from bleepstore.metadata.engines.dynamodb import INLINE_MAX_BYTES, DynamoKeyspace, DynamoStore
 
         lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", "any")
@@ -83,8 +83,8 @@ class OnFirestore(Contract):
     @pytest.fixture
     def make(self, firestore: str, monkeypatch: Any, request: Any) -> Make:
         require_python("google.auth", "google-auth")
-        from bleepstore.metadata.kv import firestore as engine
-        from bleepstore.metadata.kv.firestore import INLINE_MAX_BYTES, FirestoreKeyspace, FirestoreStore
+        from bleepstore.metadata.engines import firestore as engine
+        from bleepstore.metadata.engines.firestore import INLINE_MAX_BYTES, FirestoreKeyspace, FirestoreStore
 
         lift(monkeypatch, engine, "CHECK_MAX_S")
         set_default(monkeypatch, FirestoreKeyspace._call, "wait_max_s", NEVER_S)
@@ -108,13 +108,13 @@ class OnCosmos(Contract):
     @pytest.fixture(autouse=True)
     def patient_client(self, monkeypatch: Any) -> None:
         require_python("azure.cosmos", "azure-cosmos")
-        from bleepstore.metadata.kv import cosmos as engine
+        from bleepstore.metadata.engines import cosmos as engine
 
         lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
 
     @pytest.fixture
     def make(self, cosmos: str, request: Any) -> Make:
-        from bleepstore.metadata.kv.cosmos import INLINE_MAX_BYTES, CosmosKeyspace, CosmosStore
+        from bleepstore.metadata.engines.cosmos import INLINE_MAX_BYTES, CosmosKeyspace, CosmosStore
 
         name = f"c{abs(hash(request.node.nodeid))}"
         return lambda: CosmosStore(
@@ -126,14 +126,14 @@ class TestCosmosInShort(OnCosmos, Reopening, NotesContract, IdentityContract, Ro
     """As for DynamoDB."""
 
     def test_an_account_that_shows_old_rows_is_refused(self) -> None:
-        from bleepstore.metadata.kv.cosmos import CosmosKeyspace
+        from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 
         with emulators.cosmos("Session") as weak, pytest.raises(MetadataUnavailable) as refused:
             CosmosKeyspace("database", "container", connection_string=weak).prepare()
         assert "Set it to Strong" in refused.value.advice
 
     def test_a_missing_container_is_not_taken_for_an_empty_one(self, cosmos: str) -> None:
-        from bleepstore.metadata.kv.cosmos import CosmosKeyspace
+        from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 
         with (
             closing(CosmosKeyspace("database", "gone", connection_string=cosmos)) as keyspace,
@@ -143,7 +143,7 @@ class TestCosmosInShort(OnCosmos, Reopening, NotesContract, IdentityContract, Ro
 
     def test_only_the_first_start_creates_anything(self, cosmos: str) -> None:
         """The identity of a machine is not allowed to."""
-        from bleepstore.metadata.kv.cosmos import CosmosKeyspace
+        from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 
         url = cosmos.partition("/;")[0].removeprefix("AccountEndpoint=")
         with FaultProxy(url) as proxy:
@@ -158,7 +158,7 @@ class TestCosmosInShort(OnCosmos, Reopening, NotesContract, IdentityContract, Ro
 
     def test_many_threads_get_whole_pages(self, cosmos: str) -> None:
         """The library mixes up the pages of queries that share a client."""
-        from bleepstore.metadata.kv.cosmos import CosmosKeyspace
+        from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 
         keyspace, keys = (
             CosmosKeyspace("database", "threads", connection_string=cosmos),

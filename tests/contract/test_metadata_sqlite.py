@@ -18,7 +18,7 @@ from tests.contract.metadata_contract import DurableMetadataContract
 from tests.contract.suites import MANY_ROWS, is_cheap, is_first_order
 from tests.unit.conftest import still_writer_clock  # noqa: F401 - a fixture
 
-pytest.importorskip("bleepstore.metadata.sql.sqlite")
+pytest.importorskip("bleepstore.metadata.sqlite.store")
 
 
 class TestSqlite(DurableMetadataContract):

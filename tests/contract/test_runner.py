@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from bleepstore.domain.errors import SlowDown
+from bleepstore.metadata.engines.memory import MemoryKeyspace, MemoryStore
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch
 from bleepstore.metadata.kv.listing import Listings
-from bleepstore.metadata.kv.memory import MemoryKeyspace, MemoryStore
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata_contract import MetadataContract
 from tests.contract.runner import Finder, Patch, first_failure

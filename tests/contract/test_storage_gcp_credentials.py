@@ -185,7 +185,7 @@ def test_default_credentials_are_looked_for_again_where_there_were_none(
 def test_without_a_token_metadata_are_unavailable_and_unchanged(
     tokens: TokenService, account: Path, outcome: str
 ) -> None:
-    from bleepstore.metadata.kv.firestore import FirestoreKeyspace
+    from bleepstore.metadata.engines.firestore import FirestoreKeyspace
 
     tokens.status = 400
     if outcome == "away":
@@ -202,7 +202,7 @@ def test_without_a_token_metadata_are_unavailable_and_unchanged(
 
 
 def test_metadata_name_the_setting_of_credentials_that_are_wrong(tmp_path: Path) -> None:
-    from bleepstore.metadata.kv.firestore import FirestoreKeyspace
+    from bleepstore.metadata.engines.firestore import FirestoreKeyspace
 
     wrong = tmp_path / "wrong.json"
     wrong.write_text('{"private_key": "very secret"}')

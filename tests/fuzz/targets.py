@@ -30,7 +30,7 @@ from bleepstore.domain.policy.model import Policy
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.iam import openid
 from bleepstore.iam.call import read_parameters
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.s3.tars import tar
 

@@ -51,7 +51,7 @@ def plugin(tmp_path: Path) -> Path:
     info.mkdir(parents=True)
     (info / "METADATA").write_text("Metadata-Version: 2.1\nName: example-sql\nVersion: 1.0\n")
     (info / "entry_points.txt").write_text(
-        f"[bleepstore.metadata]\n{PLUGIN} = bleepstore.metadata.kv.memory:MemoryStore\n"
+        f"[bleepstore.metadata]\n{PLUGIN} = bleepstore.metadata.engines.memory:MemoryStore\n"
     )
     return info.parent
 

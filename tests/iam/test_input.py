@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 from bleepstore import build_store
 from bleepstore.config import load_config
 from bleepstore.domain.identities import Kind, User, new_id
-from bleepstore.metadata.base_identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 from tests.conftest import StartServer
 from tests.iam.conftest import Account, code_of, policy
 from tests.servers import RunningServer

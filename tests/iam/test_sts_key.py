@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.core.identities.key import IdentityKey
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.iam.conftest import Account, code_of
 from tests.server.test_reload import Configured
 from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client

@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 
 from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.metadata.engines.rqlite_client import ANSWER_MAX_S
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
-from bleepstore.metadata.sql.rqlite_client import ANSWER_MAX_S
-from bleepstore.metadata.sql.space import WAL_CHECKPOINT_BYTES
-from bleepstore.metadata.sql.turnstile import Turnstile
+from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
+from bleepstore.metadata.sqlite.write_lock import Turnstile
 from bleepstore.storage.remote_probe import Probe
 from tests.databases import Database, Postgres, Redis, RqliteCluster
 from tests.fault_proxy import ALWAYS, Fault, FaultProxy, hang
@@ -33,7 +33,7 @@ from tests.unit.metadata.test_sqlite_locked import serve_beside_a_lock
 
 GREEDY = """
 import sys, time
-from bleepstore.metadata.sql.turnstile import Turnstile
+from bleepstore.metadata.sqlite.write_lock import Turnstile
 turnstile = Turnstile(sys.argv[1])
 print("ready", flush=True)
 while True:

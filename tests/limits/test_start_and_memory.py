@@ -13,7 +13,7 @@ import pytest
 
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Content, NewBucket, NewVersion
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.footprint import MIB, own_bytes, resident_bytes
 from tests.limits.conftest import Figure

@@ -28,9 +28,10 @@ from bleepstore.core import intake, objects
 from bleepstore.domain.errors import IncompleteBody, PreconditionFailed
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.principals import Principal
-from bleepstore.metadata.sql import objects as mutations, reading
-from bleepstore.metadata.sql.slots import Slots
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sql import objects as mutations
+from bleepstore.metadata.sql.generations import Slots
+from bleepstore.metadata.sqlite import readers
+from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.observe import health
 from bleepstore.s3 import body, copy_source, cross_origin, headers, permission, pipeline, target, xml
 from bleepstore.s3.request import Query, Target
@@ -226,11 +227,11 @@ def objects_are_written_by_their_key() -> None:
 
 def keys_are_written_into_statements() -> None:
     def look_up_row(connection: Any, bucket: str, key: str, version_id: str | None, inline: bool) -> Any:
-        text = reading._LOOK_UP[version_id is not None, inline].replace("?2", f"'{key}'")
+        text = readers._LOOK_UP[version_id is not None, inline].replace("?2", f"'{key}'")
         params = (bucket, key) if version_id is None else (bucket, key, version_id)
         return connection.execute(f"{text} AND ?2 IS NOT NULL", params).get
 
-    _put(reading, _look_up_row=look_up_row)
+    _put(readers, _look_up_row=look_up_row)
 
 
 def headers_set_internal_metadata() -> None:

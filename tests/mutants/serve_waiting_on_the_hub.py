@@ -9,7 +9,7 @@ import apsw
 
 from bleepstore.cli import main
 from bleepstore.metadata.sql.execution import Request
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.server import settings
 from tests.waiting import NEVER_S
 

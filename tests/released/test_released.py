@@ -12,7 +12,7 @@ import pytest
 
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.quotas import Quota
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.databases import Redis
 from tests.released.dump import differences, dump
 from tests.released.identities import dump_identities, outcomes

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from bleepstore.domain.types import BlobRef, Content, NewBucket, NewVersion, Removal
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.local import LocalStorage
 
 REQUESTS = ("put", "put", "commit", "put", "commit")  # of one round; a commit is a DELETE

@@ -12,7 +12,7 @@ import sys
 import time
 
 from bleepstore.domain.types import Content, NewVersion, Removal
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 
 
 def main(database: str, bucket: str) -> None:

@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError, HTTPClientError
 from bleepstore.domain import quotas
 from bleepstore.domain.names import canonical_id, new_op_id
 from bleepstore.domain.quotas import Limits, Quota
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.servers import RunningServer, boto_client
 

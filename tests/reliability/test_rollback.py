@@ -88,7 +88,7 @@ def test_a_dump_is_restored_beside_a_running_server(start_server: StartServer, d
 @pytest.mark.parametrize("database", [Postgres], indirect=True)
 def test_postgres_takes_commits_again_after_a_restore(database: Database) -> None:
     """Fails if its connections are kept: the dump has older numbers of their commits, so each further one conflicts."""
-    from bleepstore.metadata.kv.postgres import PostgresKeyspace, PostgresStore
+    from bleepstore.metadata.engines.postgres import PostgresKeyspace, PostgresStore
 
     with closing(PostgresStore(PostgresKeyspace(database.url), inline_max_bytes=0)) as store:
         store.migrate()

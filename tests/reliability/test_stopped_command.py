@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
 
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.file_locks import is_locked
 from tests.reliability.instrumented import INSTRUMENTED, paused_at, resume, wait_for_pause
@@ -26,7 +26,7 @@ Around = Callable[[], AbstractContextManager[object]]
 COMMAND = f"""
 import sys, time
 from bleepstore.cli.stop import stopping_aside
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 
 store = SqliteStore(sys.argv[1], reserve_bytes=0)
 store.open()

@@ -14,7 +14,7 @@ import pytest
 
 from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.types import Completion, Content, Manifest, NewVersion, PartRun
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.data_files import blob_files
 from tests.s3.conftest import Crowd, ring

@@ -11,7 +11,7 @@ import pytest
 from bleepstore.domain.digests import checksum_of, combine_crcs, multipart_etag
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import BlobRef, Checksum, Part
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.data_files import blob_files
 from tests.s3.naming import refusal

@@ -26,7 +26,7 @@ def _spied(call: Callable[..., Any], name: str, file: int) -> Callable[..., Any]
 
 
 def main() -> int:
-    from bleepstore.metadata.sql.sqlite import SqliteStore
+    from bleepstore.metadata.sqlite.store import SqliteStore
     from bleepstore.storage.local import LocalStorage
 
     file = os.open(os.environ["SPY_FILE"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)

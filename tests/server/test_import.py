@@ -14,7 +14,7 @@ from bleepstore.core.importing import Importer
 from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.contract.metadata.exchange import load, whole, written
 from tests.contract.metadata.importing import BRANCHED, CutOff, appended

@@ -8,7 +8,7 @@ import pytest
 
 from bleepstore.core.import_file import ImportRefused
 from bleepstore.core.importing import Importer
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.contract.metadata.exchange import load, whole, written
 from tests.contract.metadata.importing import CutOff

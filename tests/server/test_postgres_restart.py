@@ -17,7 +17,7 @@ def test_a_lost_connection_does_not_fail_the_health_check(tmp_path: Path, monkey
     with databases.Postgres.running(tmp_path) as server:
         import psycopg
 
-        from bleepstore.metadata.kv import postgres
+        from bleepstore.metadata.engines import postgres
 
         lift(monkeypatch, postgres, "CHECK_MAX_S")
         with closing(postgres.PostgresKeyspace(server.url, "health")) as keyspace:

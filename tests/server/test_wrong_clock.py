@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 
 from bleepstore.cli import main
 from bleepstore.core.store_clock import NOTE, Reading, advanced, dumped
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.server.clocked import TEN_MINUTES_S, Clock

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bleepstore.metadata.sql import writer
+from bleepstore.metadata.sqlite import writer
 from tests.contract.patience import lift_common_timeouts
 
 

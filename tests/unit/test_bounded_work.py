@@ -29,7 +29,7 @@ from bleepstore.domain.policy.globs import SHORT_PIECE_MAX_CHARS, _starts_of_lon
 from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.patterns import Pattern
 from bleepstore.domain.principals import Principal
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.s3.views.downloads import _keys_in
 from bleepstore.s3.xml import tree
 

@@ -14,8 +14,8 @@ import yaml
 from bleepstore.cli import main
 from bleepstore.config import all_settings, load_config
 from bleepstore.config.file_paths import absolute
-from bleepstore.metadata.sql.connections import open_writer
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.connections import open_writer
+from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.version import __version__
 
 ROOT = Path(__file__).parents[2]

@@ -8,7 +8,7 @@ import pytest
 
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import ListQuery
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from loadtests import filling, ladder
 from loadtests.growth import main
 from loadtests.ladder import Growth, Measured, Size, growth_of

@@ -22,7 +22,7 @@ from bleepstore.core.custodian import Custodian
 from bleepstore.core.import_state import require_finished
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.metadata.base import STORE_NOTE, MetadataDenied, MetadataMissing, MetadataStore
-from bleepstore.metadata.sql.connections import SchemaOutdated
+from bleepstore.metadata.sqlite.connections import SchemaOutdated
 from bleepstore.server import announce, permissions, ports
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.recovery import unusable_back_ends

@@ -77,7 +77,7 @@ def _renew_checksums(config: Config) -> bool:
     """Give all pages of the database new checksums. Returns whether that succeeded. Raises: ConfigError."""
     import apsw
 
-    from bleepstore.metadata.sql.resealing import reseal_as_told
+    from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
     from bleepstore.server.locks import DataLock, DataLocked
 
     path = config.metadata.sqlite.path

@@ -61,7 +61,7 @@ from bleepstore.domain.types import (
     VersionQuery,
 )
 from bleepstore.metadata.base import STORE_NOTE, BlobCondemned, MetadataStore
-from bleepstore.metadata.base_identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 
 SAVE_EVERY_S: Final = 1.0
 GROUP_MAX: Final = 200  # versions that are written together

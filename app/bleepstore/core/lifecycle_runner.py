@@ -36,7 +36,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
-from bleepstore.metadata.base_aging import Reminder
+from bleepstore.metadata.features.lifecycle import Reminder
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:

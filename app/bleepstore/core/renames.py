@@ -11,7 +11,7 @@ from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.object_lock import of_new_object
 from bleepstore.domain.renames import Rename, Token
 from bleepstore.domain.types import Bucket, Condition, Published, Version
-from bleepstore.metadata.base_aging import Reminder
+from bleepstore.metadata.features.lifecycle import Reminder
 
 
 def rename_object(

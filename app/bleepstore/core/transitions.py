@@ -22,7 +22,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Attributes, Restored, Version, VersionChange
-from bleepstore.metadata.base_aging import Reminder
+from bleepstore.metadata.features.lifecycle import Reminder
 from bleepstore.storage.base import ObjectStorage
 
 SOON_MS = 60_000

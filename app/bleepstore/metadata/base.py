@@ -49,13 +49,13 @@ from bleepstore.domain.types import (
     Versioning,
     VersionQuery,
 )
-from bleepstore.metadata.base_aging import Aging
-from bleepstore.metadata.base_annotations import Annotations
-from bleepstore.metadata.base_appending import Appending
-from bleepstore.metadata.base_copy import CopiedBlob, MetadataCopy
-from bleepstore.metadata.base_identities import Identities
-from bleepstore.metadata.base_quotas import Quotas
-from bleepstore.metadata.base_renaming import Renaming
+from bleepstore.metadata.features.annotations import Annotations
+from bleepstore.metadata.features.append import Appending
+from bleepstore.metadata.features.identities import Identities
+from bleepstore.metadata.features.lifecycle import Aging
+from bleepstore.metadata.features.quotas import Quotas
+from bleepstore.metadata.features.rename import Renaming
+from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
 
 GARBAGE_SLICE_MAX = 100  # rows that one step of the sweep may touch
 CHANGES_PAGE_MAX = 1_000

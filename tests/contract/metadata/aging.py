@@ -6,7 +6,7 @@ import pytest
 
 from bleepstore.domain.errors import PreconditionFailed
 from bleepstore.domain.types import Attributes, Restored, Version, VersionChange, Versioning
-from bleepstore.metadata.base_aging import Reminder
+from bleepstore.metadata.features.lifecycle import Reminder
 from tests.contract.metadata.base import Contract, is_part_of
 from tests.contract.metadata.scene import Scene
 

@@ -23,8 +23,8 @@ from bleepstore.domain.object_lock import Lock, LockChange
 from bleepstore.domain.quotas import Limits
 from bleepstore.domain.types import Attributes, Checksum, Content, Restored, VersionChange, Versioning
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.base_identities import IdentityEdit
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.metadata.features.identities import IdentityEdit
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.scene import OTHER, OWNER, START_MS, Scene
 

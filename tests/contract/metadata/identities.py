@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.base_identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 from tests.contract.metadata.base import Contract, is_part_of
 from tests.contract.metadata.scene import Scene, race, task
 

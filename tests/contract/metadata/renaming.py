@@ -28,7 +28,7 @@ from bleepstore.domain.types import (
     VersionChange,
     Versioning,
 )
-from bleepstore.metadata.base_aging import Reminder
+from bleepstore.metadata.features.lifecycle import Reminder
 from tests.contract.metadata.annotations import annotate, names
 from tests.contract.metadata.base import Contract, is_part_of
 from tests.contract.metadata.scene import OWNER, START_MS, Scene, inline, race

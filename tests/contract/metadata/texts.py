@@ -9,8 +9,8 @@ import pytest
 from hypothesis import strategies as st
 
 from bleepstore.domain.types import Attributes, ListQuery, PartRun, UploadQuery, VersionChange, Versioning, VersionQuery
-from bleepstore.metadata.base_aging import Reminder
-from bleepstore.metadata.base_identities import IdentityEdit
+from bleepstore.metadata.features.identities import IdentityEdit
+from bleepstore.metadata.features.lifecycle import Reminder
 from tests.contract.metadata.annotations import annotate, names
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.listing import tried

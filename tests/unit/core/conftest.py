@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import pytest
 
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.kv.memory import MemoryStore
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 
 
 @pytest.fixture(params=["memory", "sqlite"])

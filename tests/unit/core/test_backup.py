@@ -26,7 +26,7 @@ from bleepstore.core.store import Limits, Store
 from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.local import LocalStorage
 from bleepstore.storage.places import Places

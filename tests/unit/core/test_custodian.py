@@ -21,9 +21,9 @@ from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.errors import BucketAlreadyOwnedByYou, S3Error
 from bleepstore.domain.types import BlobRef, Content, NewBucket, NewVersion
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.kv.memory import MemoryStore
-from bleepstore.metadata.sql.resealing import reseal_as_told
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
+from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN, PlaceUnavailable
 from bleepstore.storage.local import LocalStorage
 

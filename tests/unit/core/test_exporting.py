@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from bleepstore.core.exporting import PAGE
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 from tests.contract.metadata.exchange import export
 from tests.contract.metadata.scene import OTHER, OWNER, Scene
 

@@ -14,9 +14,9 @@ from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.multipart import runs_of
 from bleepstore.domain.types import Content, Manifest, NewBucket, NewVersion, Part
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.kv import layout, sparing
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.metadata.kv import garbage_check, layout
 from bleepstore.metadata.kv.keyspace import Transaction
-from bleepstore.metadata.kv.memory import MemoryStore
 from bleepstore.metadata.kv.rows import Hold, dump_hold
 from tests.guard import no_safety_net
 from tests.unit.core.world import BUCKET, OWNER, World
@@ -98,8 +98,8 @@ def test_a_blob_stays_if_its_hold_counts_only_the_part_that_shares_it(check: Che
 @pytest.mark.parametrize("sample_s", [3_600, 0])
 def test_a_large_bucket_is_sampled_in_bounded_pages(monkeypatch: pytest.MonkeyPatch, sample_s: int) -> None:
     """One sample serves all garbage of its time, and the next one begins where it ended."""
-    monkeypatch.setattr(sparing, "SAMPLE_ROWS_MAX", 10)
-    monkeypatch.setattr(sparing, "SAMPLE_S", sample_s)
+    monkeypatch.setattr(garbage_check, "SAMPLE_ROWS_MAX", 10)
+    monkeypatch.setattr(garbage_check, "SAMPLE_S", sample_s)
     metadata = MemoryStore()
     world = World(metadata)
     for number in range(28):

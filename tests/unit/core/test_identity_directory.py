@@ -7,7 +7,7 @@ from bleepstore.core.identities.directory import REFUSED_MAX, Identities
 from bleepstore.core.identities.key import IdentityKey
 from bleepstore.domain.identities import Actor, Kind
 from bleepstore.domain.principals import Principal
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 
 BY = Actor("root")
 

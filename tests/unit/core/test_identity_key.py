@@ -10,7 +10,7 @@ from bleepstore.core.identities import key
 from bleepstore.core.identities.key import NOTE, RETIRED_MAX, IdentityKey, IdentityKeyUnknown
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 
 
 @pytest.fixture

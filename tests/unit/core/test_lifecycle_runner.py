@@ -14,8 +14,8 @@ from bleepstore.core.versions import put_tags
 from bleepstore.domain.config.lifecycle import DAY_MS, Configuration, Filter, Rule, chosen
 from bleepstore.domain.types import Removal, Upload, Version, Versioning
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.kv.memory import MemoryStore
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.core.world import BUCKET, OWNER, START_MS, World
 
 DAY_S = 86_400.0

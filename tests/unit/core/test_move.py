@@ -20,7 +20,7 @@ from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.errors import BlobMissing, InternalError, NoSuchBucket, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Content, NewBucket, NewVersion, Version, Versioning, VersionQuery
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import ObjectStorage, name_in
 from bleepstore.storage.memory import MemoryStorage, MemoryWriter
 from bleepstore.storage.places import Places

@@ -19,8 +19,8 @@ from bleepstore.core.ticks import SESSIONS_MAX
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import Content, NewBucket, NewVersion
 from bleepstore.metadata.base import STORE_NOTE, MetadataStore
+from bleepstore.metadata.engines.jsonl import LinesKeyspace
 from bleepstore.metadata.kv.keyspace import Keyspace
-from bleepstore.metadata.kv.local import LinesKeyspace
 from bleepstore.metadata.kv.store import KeyValueStore
 from bleepstore.storage.base import MAIN
 from bleepstore.storage.local import LocalStorage

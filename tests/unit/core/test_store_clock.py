@@ -24,7 +24,7 @@ from bleepstore.core.sweep import LEASE, LEASE_TTL_MS, Sweeper
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Content
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 from tests.unit.core.world import START_MS, World
 
 MINUTE_S, HOUR_S, DAY_S = 60, 3_600, 86_400

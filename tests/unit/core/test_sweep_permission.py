@@ -18,7 +18,7 @@ from bleepstore.core.sweep_steps import SweepReport
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Content
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import MAIN
 from bleepstore.storage.local import LocalStorage
 from tests.contract.storage_contract import SHORT, put

@@ -14,7 +14,7 @@ from bleepstore.core import garbage
 from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 from tests.unit.core.world import BUCKET, World
 
 

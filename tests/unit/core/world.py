@@ -25,7 +25,7 @@ from bleepstore.domain.types import (
     Version,
 )
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.kv.memory import MemoryStore
+from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.memory import MemoryStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, put, read_all

@@ -11,7 +11,7 @@ from typing import Any
 import apsw
 import pytest
 
-from bleepstore.metadata.sql import checksums, sqlite
+from bleepstore.metadata.sqlite import checksums, store as sqlite
 
 _numbers = itertools.count(1)
 

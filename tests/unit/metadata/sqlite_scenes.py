@@ -8,17 +8,17 @@ from functools import partial
 from pathlib import Path
 
 from bleepstore.domain.types import BlobRef, Condition, Content, NewBucket, NewVersion
-from bleepstore.metadata.sql.beside import Beside
-from bleepstore.metadata.sql.checkpoint import WalKeeper
-from bleepstore.metadata.sql.connections import open_writer
 from bleepstore.metadata.sql.execution import Request
+from bleepstore.metadata.sql.generations import Slots
 from bleepstore.metadata.sql.objects import PUBLISH_BLOB, PUBLISH_INLINE
 from bleepstore.metadata.sql.params import of_version
-from bleepstore.metadata.sql.slots import Slots
-from bleepstore.metadata.sql.space import Bounds, DiskSpace
-from bleepstore.metadata.sql.sqlite import SqliteStore
-from bleepstore.metadata.sql.turnstile import Turnstile
-from bleepstore.metadata.sql.writer import Writer
+from bleepstore.metadata.sqlite.checkpoint import WalKeeper
+from bleepstore.metadata.sqlite.checkpoint_thread import Beside
+from bleepstore.metadata.sqlite.connections import open_writer
+from bleepstore.metadata.sqlite.space import Bounds, DiskSpace
+from bleepstore.metadata.sqlite.store import SqliteStore
+from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.writer import Writer
 from tests.waiting import PATIENCE_S
 
 OWNER = "a" * 64

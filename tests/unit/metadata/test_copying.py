@@ -14,13 +14,13 @@ import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Content, NewBucket, NewVersion, Part, Upload
-from bleepstore.metadata.kv.memory import MemoryStore
-from bleepstore.metadata.sql import copying
-from bleepstore.metadata.sql.connections import SchemaMismatch
-from bleepstore.metadata.sql.migrate import migrate
+from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.sql.schema import MIGRATIONS
-from bleepstore.metadata.sql.sqlite import SqliteStore
-from bleepstore.metadata.sql.turnstile import Turnstile
+from bleepstore.metadata.sqlite import snapshot as copying
+from bleepstore.metadata.sqlite.connections import SchemaMismatch
+from bleepstore.metadata.sqlite.migrate import migrate
+from bleepstore.metadata.sqlite.store import SqliteStore
+from bleepstore.metadata.sqlite.write_lock import Turnstile
 from tests.waiting import NEVER_S
 
 OWNER = "a" * 64

@@ -29,7 +29,12 @@ def service(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Keyspace, Control
     with emulators.cosmos() as place:
         url = place.partition("/;")[0].removeprefix("AccountEndpoint=")
         with closing(cosmos(url)) as keyspace:
-            lift(monkeypatch, pytest.importorskip("bleepstore.metadata.kv.cosmos"), "ANSWER_MAX_S", "THROTTLED_MAX_S")
+            lift(
+                monkeypatch,
+                pytest.importorskip("bleepstore.metadata.engines.cosmos"),
+                "ANSWER_MAX_S",
+                "THROTTLED_MAX_S",
+            )
             keyspace.prepare()
             yield keyspace, partial(emulators.control, url)
 

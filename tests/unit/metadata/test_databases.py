@@ -42,10 +42,10 @@ def patient(server: Database, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def keyspace_of(server: Database, place: str = "", *, requires_persistence: bool = True) -> Keyspace:
     if isinstance(server, Redis):
-        from bleepstore.metadata.kv.redis import RedisKeyspace
+        from bleepstore.metadata.engines.redis import RedisKeyspace
 
         return RedisKeyspace(server.url, place, requires_persistence=requires_persistence)
-    from bleepstore.metadata.kv.postgres import PostgresKeyspace
+    from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
     return PostgresKeyspace(server.url, place or "bleepstore", requires_persistence=requires_persistence)
 
@@ -144,7 +144,7 @@ def test_requests_one_after_the_other_share_a_connection(server: Database) -> No
 @pytest.mark.parametrize("server", [POSTGRES], indirect=True)
 @pytest.mark.usefixtures("patient")
 def test_a_connection_in_use_is_closed_when_it_returns_to_a_closed_pool(server: Database) -> None:
-    from bleepstore.metadata.kv.postgres_connections import Pool
+    from bleepstore.metadata.engines.postgres_pool import Pool
 
     pool = Pool(server.url, 1, 10)
     with pool.connection() as connection:
@@ -168,7 +168,7 @@ def test_a_server_starts_while_pg_dump_reads_the_table(server: Database) -> None
 @pytest.mark.usefixtures("patient")
 def test_a_bucket_that_the_statistics_do_not_know_is_not_scanned_for_a_key(server: Database) -> None:
     """The planner takes such a bucket for empty, until a tenth of the whole table has changed."""
-    from bleepstore.metadata.kv.postgres import PostgresKeyspace
+    from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
     fill = "INSERT INTO bleepstore.rows SELECT %s, ('k' || n)::bytea, '', 1 FROM generate_series(1, %s::int) AS n"
     fetched = "SELECT idx_tup_fetch + seq_tup_read FROM pg_stat_xact_user_tables WHERE relname = 'rows'"
@@ -192,7 +192,7 @@ def test_a_bucket_that_the_statistics_do_not_know_is_not_scanned_for_a_key(serve
 @pytest.mark.parametrize("server", [POSTGRES], indirect=True)
 @pytest.mark.usefixtures("patient")
 def test_a_database_of_any_encoding_works_or_is_refused_by_name(server: Database) -> None:
-    from bleepstore.metadata.kv.postgres import PostgresKeyspace
+    from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
     def in_database(encoding: str) -> closing[PostgresKeyspace]:
         with require_python("psycopg").connect(server.url, autocommit=True) as admin:

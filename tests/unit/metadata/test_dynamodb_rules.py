@@ -13,14 +13,15 @@ import pytest
 from bleepstore.core.importing import ImportRefused
 from bleepstore.domain.errors import MetadataTooLarge
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.base_identities import IDENTITY_EDITS_MAX, IdentityEdit
-from bleepstore.metadata.kv import dynamodb as engine, dynamodb_guards as guards, layout, plumbing
-from bleepstore.metadata.kv.dynamodb import DynamoKeyspace
+from bleepstore.metadata.engines import dynamodb as engine, dynamodb_guards as guards
+from bleepstore.metadata.engines.dynamodb import DynamoKeyspace
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.metadata.kv import base as plumbing, layout
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Transaction
 from bleepstore.metadata.kv.layout import BUCKET
-from bleepstore.metadata.kv.memory import MemoryStore
 from bleepstore.metadata.kv.store import KeyValueStore
-from bleepstore.metadata.kv.tally import SHARDS, Tally
+from bleepstore.metadata.kv.usage_delta import SHARDS, Tally
 from tests import emulators
 from tests.contract.metadata.exchange import export, load
 from tests.contract.metadata.scene import Scene, inline

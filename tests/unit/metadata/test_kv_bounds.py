@@ -11,10 +11,10 @@ from bleepstore.core.ledger import Ledger
 from bleepstore.core.ticks import Ticks
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import RACES_MAX, MetadataStore
-from bleepstore.metadata.kv import layout, plumbing
+from bleepstore.metadata.engines.memory import MemoryKeyspace
+from bleepstore.metadata.kv import base as plumbing, layout
+from bleepstore.metadata.kv.base import SEQUENCES_S
 from bleepstore.metadata.kv.keyspace import Batch, Entry
-from bleepstore.metadata.kv.memory import MemoryKeyspace
-from bleepstore.metadata.kv.plumbing import SEQUENCES_S
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata.annotations import annotate, put
 from tests.contract.metadata.scene import Scene, inline

@@ -21,8 +21,8 @@ from bleepstore.domain.types import (
     UploadQuery,
 )
 from bleepstore.metadata.base import BlobCondemned, OutcomeUnknown
+from bleepstore.metadata.engines.memory import MemoryKeyspace
 from bleepstore.metadata.kv.keyspace import Batch
-from bleepstore.metadata.kv.memory import MemoryKeyspace
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata.scene import OWNER, REGION, START_MS, Scene
 from tests.unit.metadata.test_kv_interleavings import outcome

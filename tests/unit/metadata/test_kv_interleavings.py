@@ -28,8 +28,8 @@ from bleepstore.domain.types import (
     Versioning,
 )
 from bleepstore.metadata.base import BlobCondemned, MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.engines.memory import MemoryKeyspace
 from bleepstore.metadata.kv.keyspace import Batch, Entry
-from bleepstore.metadata.kv.memory import MemoryKeyspace
 from bleepstore.metadata.kv.quotas import PATIENCE_MS
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata.annotations import annotate, put

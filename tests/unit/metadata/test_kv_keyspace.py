@@ -10,11 +10,11 @@ from hypothesis import given, strategies as st
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import ListQuery, NewBucket
+from bleepstore.metadata.engines.memory import MemoryKeyspace
+from bleepstore.metadata.engines.sorted_keys import CHUNK_MAX, SortedKeys
 from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.base import ATTEMPTS_MAX
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry
-from bleepstore.metadata.kv.memory import MemoryKeyspace
-from bleepstore.metadata.kv.memory_keys import CHUNK_MAX, SortedKeys
-from bleepstore.metadata.kv.plumbing import ATTEMPTS_MAX
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata.scene import Scene, inline
 

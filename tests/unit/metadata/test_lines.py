@@ -10,8 +10,8 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.metadata.engines.jsonl import LinesKeyspace
 from bleepstore.metadata.kv.keyspace import Batch, Conflict
-from bleepstore.metadata.kv.local import LinesKeyspace
 from tests.disks import mount_tmpfs, unmount
 from tests.waiting import wait_until
 

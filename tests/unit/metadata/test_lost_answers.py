@@ -12,9 +12,9 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Keyspace
-from bleepstore.metadata.sql.rqlite import RqliteStore
-from bleepstore.metadata.sql.rqlite_client import RqliteClient
 from tests import emulators
 from tests.components import require_python
 from tests.contract.metadata.scene import Scene
@@ -29,20 +29,20 @@ JSON = "application/json"
 
 def firestore(url: str) -> Keyspace:
     require_python("google.auth", "google-auth")
-    from bleepstore.metadata.kv.firestore import FirestoreKeyspace
+    from bleepstore.metadata.engines.firestore import FirestoreKeyspace
 
     return FirestoreKeyspace("metadata", "project", endpoint_url=url)
 
 
 def cosmos(url: str) -> Keyspace:
     require_python("azure.cosmos", "azure-cosmos")
-    from bleepstore.metadata.kv.cosmos import CosmosKeyspace
+    from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 
     return CosmosKeyspace("database", "container", connection_string=f"AccountEndpoint={url}/;AccountKey=a2V5;")
 
 
 def dynamodb(url: str) -> Keyspace:
-    from bleepstore.metadata.kv.dynamodb import DynamoKeyspace
+    from bleepstore.metadata.engines.dynamodb import DynamoKeyspace
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("AWS_ACCESS_KEY_ID", "any")

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from bleepstore.metadata.base_annotations import STAGED_MS
+from bleepstore.metadata.engines.memory import MemoryStore
+from bleepstore.metadata.features.annotations import STAGED_MS
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.memory import MemoryStore
 from tests.contract.metadata.annotations import annotate
 from tests.contract.metadata.scene import Scene, inline
 

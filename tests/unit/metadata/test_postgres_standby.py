@@ -24,7 +24,7 @@ pytestmark = [
     pytest.mark.parametrize("server", [Postgres], indirect=True),
 ]
 
-ENGINE = "bleepstore.metadata.kv.postgres"
+ENGINE = "bleepstore.metadata.engines.postgres"
 CONNECTIONS_MAX, WRITERS_MAX = 4, 3
 
 
@@ -67,7 +67,7 @@ def threads(admin: Admin) -> Iterator[ThreadPoolExecutor]:
 
 @pytest.fixture
 def keyspace(admin: Admin) -> Iterator[Keyspace]:
-    from bleepstore.metadata.kv.postgres import PostgresKeyspace
+    from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
     with closing(PostgresKeyspace(admin.url, connections_max=CONNECTIONS_MAX)) as keyspace:
         keyspace.prepare()
@@ -150,7 +150,7 @@ def test_a_commit_whose_wait_was_ended_is_acknowledged_only_with_the_standby(
 
 
 def test_a_user_who_may_not_see_the_backends_can_write(admin: Admin) -> None:
-    from bleepstore.metadata.kv.postgres import PostgresKeyspace
+    from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
     admin.run("CREATE USER plain; CREATE SCHEMA bleepstore AUTHORIZATION plain")
     admin.run("REVOKE SELECT ON pg_stat_activity FROM PUBLIC")

@@ -44,7 +44,7 @@ class Pair:
         self.old.replicaof("127.0.0.1", self.old.info()["tcp_port"])
 
     def keyspace(self) -> Keyspace:
-        from bleepstore.metadata.kv.redis import RedisKeyspace
+        from bleepstore.metadata.engines.redis import RedisKeyspace
 
         return RedisKeyspace(f"unix://{self.address}")
 
@@ -59,7 +59,7 @@ class Pair:
 @pytest.fixture
 def pair(monkeypatch: pytest.MonkeyPatch) -> Iterator[Pair]:
     require_python(Redis.package)
-    from bleepstore.metadata.kv import redis as engine
+    from bleepstore.metadata.engines import redis as engine
 
     lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
     with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:  # a socket's path has to be short

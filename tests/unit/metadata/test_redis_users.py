@@ -25,7 +25,7 @@ S = b"scope"
 @pytest.fixture
 def admin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     package = require_python(Redis.package)
-    from bleepstore.metadata.kv import redis as engine
+    from bleepstore.metadata.engines import redis as engine
 
     lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
     with Redis.running(tmp_path) as server, package.from_url(server.url) as client:
@@ -34,7 +34,7 @@ def admin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
 
 def as_user(admin: Any, *further_rules: str) -> Keyspace:
     """Return a keyspace whose user has the manual's ACL."""
-    from bleepstore.metadata.kv.redis import RedisKeyspace
+    from bleepstore.metadata.engines.redis import RedisKeyspace
 
     listed = re.search(r"needs the keys `(.+?)`.+? commands: `(.+?)`", (ROOT / "docs/metadata.md").read_text())
     assert listed

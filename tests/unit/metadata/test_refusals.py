@@ -18,10 +18,10 @@ import pytest
 from bleepstore.domain.errors import PreconditionFailed
 from bleepstore.domain.types import Condition
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.engines import rqlite_client
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch
-from bleepstore.metadata.sql import rqlite_client
-from bleepstore.metadata.sql.rqlite import RqliteStore
-from bleepstore.metadata.sql.rqlite_client import RqliteClient
 from tests.components import require, require_python
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, set_default

@@ -21,13 +21,13 @@ from tests.conftest import StartServer
 from tests.waiting import NEVER_S, PATIENCE_S, takes_at_least
 
 S = b"scope"
-WAIT_MAX_S = "bleepstore.metadata.kv.rocksdb.WAIT_MAX_S"
+WAIT_MAX_S = "bleepstore.metadata.engines.rocksdb.WAIT_MAX_S"
 KEYS = [b"k%03d" % number for number in range(100)]
 
 
 def opened(folder: Path) -> Keyspace:
     require_python("rocksdict")
-    from bleepstore.metadata.kv.rocksdb import RocksKeyspace
+    from bleepstore.metadata.engines.rocksdb import RocksKeyspace
 
     keyspace = RocksKeyspace(str(folder))
     keyspace.open()

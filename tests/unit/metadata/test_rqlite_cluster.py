@@ -15,9 +15,9 @@ import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.sql import rqlite_client
-from bleepstore.metadata.sql.rqlite import RqliteStore
-from bleepstore.metadata.sql.rqlite_client import RqliteClient
+from bleepstore.metadata.engines import rqlite_client
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests.contract.metadata.scene import Scene
 from tests.databases import Rqlite, RqliteCluster, wait_for_leader
 from tests.ports import free_port

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore.domain.types import Content, ListQuery, PartRun, UploadQuery, Versioning, VersionQuery
-from bleepstore.metadata.sql import rqlite_client
-from bleepstore.metadata.sql.rqlite import RqliteStore
-from bleepstore.metadata.sql.rqlite_client import RqliteClient
+from bleepstore.metadata.engines import rqlite_client
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, set_default
 from tests.databases import Rqlite

@@ -9,7 +9,7 @@ import apsw
 import pytest
 
 from bleepstore.domain.errors import InternalError
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.contract.metadata.annotations import annotate
 from tests.contract.metadata.scene import Scene
 from tests.waiting import PATIENCE_S

@@ -8,7 +8,7 @@ from typing import Any
 import apsw
 
 from bleepstore.domain.types import NewBucket
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, OWNER
 
 

@@ -24,10 +24,17 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.metadata.sql import buckets, changes, garbage, objects, uploads
-from bleepstore.metadata.sql.cache import ENTRY_BYTES, PointCache
+from bleepstore.metadata.sql.generations import (
+    KINDS_OF_BUCKETS,
+    KINDS_OF_KEYS,
+    SLOTS,
+    Slots,
+    slot_of_bucket,
+    slot_of_key,
+)
 from bleepstore.metadata.sql.mutation import Mutation
-from bleepstore.metadata.sql.slots import KINDS_OF_BUCKETS, KINDS_OF_KEYS, SLOTS, Slots, slot_of_bucket, slot_of_key
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.cache import ENTRY_BYTES, PointCache
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_faults import FaultyDisk
 from tests.unit.metadata.sqlite_scenes import BUCKET, OWNER, made_store, new_version, put, running_writer
 

@@ -15,10 +15,10 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import ListQuery
-from bleepstore.metadata.sql import checkpoint
-from bleepstore.metadata.sql.space import Bounds
-from bleepstore.metadata.sql.sqlite import SqliteStore
-from bleepstore.metadata.sql.writer import GROUP_BYTES_MAX, Writer
+from bleepstore.metadata.sqlite import checkpoint
+from bleepstore.metadata.sqlite.space import Bounds
+from bleepstore.metadata.sqlite.store import SqliteStore
+from bleepstore.metadata.sqlite.writer import GROUP_BYTES_MAX, Writer
 from tests.unit.metadata.sqlite_faults import FaultyDisk
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, new_version, put, running_writer
 from tests.waiting import NEVER_S, PATIENCE_S, eventually, wait_until

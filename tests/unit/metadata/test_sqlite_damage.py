@@ -10,8 +10,8 @@ import pytest
 
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import ListQuery
-from bleepstore.metadata.sql import checksums
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite import checksums
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, new_version
 
 PLACES = 200

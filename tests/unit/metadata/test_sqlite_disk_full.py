@@ -11,8 +11,8 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import ListQuery, Removal
-from bleepstore.metadata.sql.space import MIB, Bounds, DiskSpace, bounds_for
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.space import MIB, Bounds, DiskSpace, bounds_for
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.components import require_root
 from tests.unit.metadata.sqlite_scenes import BUCKET, OWNER, made_store, new_version
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import apsw
 import pytest
 
-from bleepstore.metadata.sql.content import ForeignLog, note_complete
-from bleepstore.metadata.sql.sqlite import SqliteStore
-from bleepstore.metadata.sql.state import Record, State
+from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.metadata.sqlite.store import SqliteStore
+from bleepstore.metadata.sqlite.wal_check import ForeignLog, note_complete
 from tests.unit.metadata.sqlite_scenes import made_store, new_version
 from tests.waiting import PATIENCE_S
 

@@ -14,7 +14,6 @@ import pytest
 from bleepstore.domain.errors import PreconditionFailed, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Removal
 from bleepstore.metadata.base import OutcomeUnknown
-from bleepstore.metadata.sql import writer as writer_module
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.garbage import (
     CONDEMN_BLOB,
@@ -26,9 +25,10 @@ from bleepstore.metadata.sql.garbage import (
 from bleepstore.metadata.sql.mutation import Mutation, Outcome, Step
 from bleepstore.metadata.sql.objects import REMOVE
 from bleepstore.metadata.sql.params import of_removal
-from bleepstore.metadata.sql.sqlite import SqliteStore
-from bleepstore.metadata.sql.turnstile import Turnstile
-from bleepstore.metadata.sql.writer import Writer
+from bleepstore.metadata.sqlite import writer as writer_module
+from bleepstore.metadata.sqlite.store import SqliteStore
+from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.writer import Writer
 from tests.unit.metadata.sqlite_faults import FaultyDisk
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, put, running_writer
 from tests.waiting import NEVER_S, attempts

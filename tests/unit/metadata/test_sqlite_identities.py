@@ -12,16 +12,16 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.metadata.base_identities import IdentityEdit
+from bleepstore.metadata.features.identities import IdentityEdit
 from tests.servers import ROOT
 from tests.unit.metadata.sqlite_scenes import made_store
 from tests.unit.metadata.test_sqlite_foreign_log import publish
 
 DIES = """
 import os, signal, sys
-from bleepstore.metadata.base_identities import IdentityEdit
-from bleepstore.metadata.sql.slots import Slots
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.features.identities import IdentityEdit
+from bleepstore.metadata.sql.generations import Slots
+from bleepstore.metadata.sqlite.store import SqliteStore
 
 before = Slots.{step}
 def die(self, slots):

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.metadata.sql.space import WAL_CHECKPOINT_BYTES
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store
 from tests.waiting import PATIENCE_S
 
@@ -21,7 +21,7 @@ WRITERS = 2
 WRITE = """
 import os, sys, threading
 from bleepstore.metadata.sql import space
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import new_version
 from tests.waiting import PATIENCE_S
 space.WAL_CHECKPOINT_BYTES = int(sys.argv[3])
@@ -42,7 +42,7 @@ FORK = """
 import apsw
 getattr(apsw, "fork_checker", lambda: None)()  # where apsw was built with it
 import os, sys
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import made_store, new_version
 from pathlib import Path
 from tests.waiting import PATIENCE_S

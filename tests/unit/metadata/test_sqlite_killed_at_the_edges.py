@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.components import require
 from tests.servers import ROOT
 from tests.unit.metadata.sqlite_scenes import made_store
@@ -50,9 +50,7 @@ def test_a_kill_anywhere_loses_nothing_and_refuses_nothing(tmp_path: Path, step:
 
 def is_killed(path: str, step: str, call: int) -> bool:
     """Do the step in a process that is killed at its so-and-so-manieth call; false where it has ended before."""
-    code = (
-        f"import sys; from bleepstore.metadata.sql.sqlite import SqliteStore; store = SqliteStore(sys.argv[1]); {step}"
-    )
+    code = f"import sys; from bleepstore.metadata.sqlite.store import SqliteStore; store = SqliteStore(sys.argv[1]); {step}"
     inject = ["-e", f"trace={CALLS}", "-e", f"inject={CALLS}:signal=SIGKILL:when={call}"]
     done = subprocess.run(
         [require("strace"), "-f", "-o", "/dev/null", *inject, sys.executable, "-B", "-c", code, path],

@@ -7,8 +7,8 @@ import pytest
 
 from bleepstore.config import load_config
 from bleepstore.config.kinds import ConfigError
-from bleepstore.metadata.sql.library import check_library, is_safe_for_several
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
+from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_several
 
 
 @pytest.mark.parametrize("version", ["3.40.1", "3.51.2", "3.50.99"])

@@ -12,10 +12,10 @@ import pytest
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Attributes, Checksum, Content, ListQuery, NewVersion
 from bleepstore.metadata.sql import listing
-from bleepstore.metadata.sql.connections import OTHER_CACHE_KIB, open_reader, open_writer
 from bleepstore.metadata.sql.execution import PublishRequest
 from bleepstore.metadata.sql.schema import ROOT_ID
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, open_reader, open_writer
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, OWNER, made_store
 
 KEYS = 6_000

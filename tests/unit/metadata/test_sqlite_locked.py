@@ -24,7 +24,7 @@ import gevent, json, sys, time
 from bleepstore import runtime
 runtime.enable_gevent()
 from bleepstore.domain.types import ListQuery
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, new_version
 from tests.waiting import PATIENCE_S, eventually
 store = SqliteStore(sys.argv[1], wait_max_s=PATIENCE_S)

@@ -13,10 +13,10 @@ import apsw
 import pytest
 
 from bleepstore.domain.types import BucketUsage, Listed, ListQuery, VersionQuery
-from bleepstore.metadata.sql import migrate as migrating
-from bleepstore.metadata.sql.connections import PAGE_SIZE_BYTES, SchemaMismatch
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite import migrate as migrating
+from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, SchemaMismatch
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, new_version
 
 ROOT = Path(__file__).parent.parent.parent.parent

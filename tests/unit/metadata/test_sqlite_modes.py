@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.test_private import umask_of
 
 

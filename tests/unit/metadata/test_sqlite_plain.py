@@ -25,7 +25,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Request
 from bleepstore.metadata.sql.mutation import Outcome
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, OWNER, made_store, new_version, running_writer
 from tests.unit.metadata.test_sqlite_group_commit import as_one_group, keys_in
 

@@ -11,10 +11,10 @@ import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import OutcomeUnknown
-from bleepstore.metadata.sql import content, open_files
-from bleepstore.metadata.sql.open_files import OURS, SQLITES
-from bleepstore.metadata.sql.sqlite import SqliteStore
-from bleepstore.metadata.sql.state import State
+from bleepstore.metadata.sqlite import open_files, wal_check
+from bleepstore.metadata.sqlite.open_files import OURS, SQLITES
+from bleepstore.metadata.sqlite.state import State
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import made_store, new_version
 
 pytestmark = pytest.mark.usefixtures("still_writer_clock")
@@ -176,6 +176,6 @@ def test_looking_at_the_file_leaves_no_descriptors_behind(store: SqliteStore) ->
     for number in range(20):
         os.utime(store.path, ns=(number, number))
         publish(store, f"k{number}")
-        assert content.difference(store.path, state) is None
+        assert wal_check.difference(store.path, state) is None
     state.close()
     assert len(os.listdir("/proc/self/fd")) <= open_before + 1

@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.metadata.sql.resealing import reseal_as_told
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, new_version
 
 ROOT = Path(__file__).parents[3]

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.metadata.sql.sqlite import SqliteStore
+from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import made_store
 from tests.unit.metadata.test_sqlite_foreign_log import keys_of, killed, publish
 from tests.waiting import PATIENCE_S
@@ -38,7 +38,7 @@ def test_one_that_takes_too_long_leaves_everything_in_the_log(
     ended: SqliteStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     wal = Path(f"{ended.path}-wal").read_bytes()
-    monkeypatch.setattr("bleepstore.metadata.sql.settling.threading.Timer", InterruptsAtOnce)
+    monkeypatch.setattr("bleepstore.metadata.sqlite.final_checkpoint.threading.Timer", InterruptsAtOnce)
     with pytest.raises(ServiceUnavailable):
         ended.settle(PATIENCE_S)
     assert Path(f"{ended.path}-wal").read_bytes() == wal

@@ -9,10 +9,11 @@ from pathlib import Path
 import pytest
 
 from bleepstore.domain.types import ListQuery
-from bleepstore.metadata.sql import listing, short_scans
-from bleepstore.metadata.sql.connections import Readers
+from bleepstore.metadata.sql import listing
 from bleepstore.metadata.sql.schema import LISTED
-from bleepstore.metadata.sql.short_scans import ShortScans
+from bleepstore.metadata.sqlite import short_scans
+from bleepstore.metadata.sqlite.connections import Readers
+from bleepstore.metadata.sqlite.short_scans import ShortScans
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, put
 
 KEYS = 3_000

@@ -15,22 +15,19 @@ from bleepstore.metadata.sql import (
     annotations as annotating,
     buckets,
     changes,
-    connections,
     garbage,
     listing,
     objects,
-    plain,
-    reading,
     scans,
-    sqlite,
     uploads,
-    verifying,
+    verify as verifying,
 )
+from bleepstore.metadata.sql.constraint_errors import refusal_in, s3_error
 from bleepstore.metadata.sql.execution import execute
 from bleepstore.metadata.sql.listing import successor
 from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation
-from bleepstore.metadata.sql.refusals import refusal_in, s3_error
 from bleepstore.metadata.sql.schema import MIGRATIONS, REFUSALS
+from bleepstore.metadata.sqlite import connections, readers, simple_writes, store as sqlite
 from tests.unit.metadata.sqlite_scenes import made_store, put
 
 MODULES: tuple[ModuleType, ...] = (
@@ -40,8 +37,8 @@ MODULES: tuple[ModuleType, ...] = (
     garbage,
     listing,
     objects,
-    plain,
-    reading,
+    simple_writes,
+    readers,
     scans,
     sqlite,
     uploads,
@@ -83,7 +80,7 @@ def statements() -> dict[str, str]:
         for name, value in vars(module).items():
             if isinstance(value, str) and IS_STATEMENT.match(value):
                 found[f"{module.__name__}.{name}"] = value
-    found |= {f"look_up{key}": text for key, text in reading._LOOK_UP.items()}
+    found |= {f"look_up{key}": text for key, text in readers._LOOK_UP.items()}
     return found
 
 
@@ -156,7 +153,7 @@ def test_prepared_statements_are_never_planned_anew(connection: apsw.Connection)
 
     # The authorizer is asked whenever a statement is planned, and only then.
     connection.authorizer = note
-    for sql in (objects.PUBLISH_BLOB.plan, *reading._LOOK_UP.values()):
+    for sql in (objects.PUBLISH_BLOB.plan, *readers._LOOK_UP.values()):
         assert sql is not None
         for number in range(10):
             key = f"k{number}"

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.domain.errors import SlowDown
-from bleepstore.metadata.sql.turnstile import Turnstile
+from bleepstore.metadata.sqlite.write_lock import Turnstile
 from tests.file_locks import is_locked
 from tests.unit.metadata.sqlite_faults import impatient
 from tests.unit.metadata.sqlite_scenes import made_store
@@ -24,7 +24,7 @@ ROOT = Path(__file__).parent.parent.parent.parent
 
 STOP_WITH_THE_TURN = """
 import os, signal, sys
-from bleepstore.metadata.sql.turnstile import Turnstile
+from bleepstore.metadata.sqlite.write_lock import Turnstile
 Turnstile(sys.argv[1]).enter()
 os.kill(os.getpid(), signal.SIGSTOP)
 """

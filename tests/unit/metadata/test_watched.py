@@ -9,14 +9,14 @@ from types import SimpleNamespace
 import pytest
 
 from bleepstore import runtime
-from bleepstore.metadata import watched
-from bleepstore.metadata.watched import UNKNOWN, Watched
+from bleepstore.metadata import polled_generation
+from bleepstore.metadata.polled_generation import UNKNOWN, Watched
 from tests.waiting import PATIENCE_S, eventually
 
 
 def test_a_change_is_acknowledged_when_no_process_trusts_the_old_number(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watched, "LIFETIME_S", 0.3)
-    monkeypatch.setattr(watched, "REFRESH_S", 0.05)
+    monkeypatch.setattr(polled_generation, "LIFETIME_S", 0.3)
+    monkeypatch.setattr(polled_generation, "REFRESH_S", 0.05)
     shared = [1]
     one, other = Watched(lambda: shared[0]), Watched(lambda: shared[0])
     assert eventually(lambda: one.value() == other.value() == 2)
@@ -29,8 +29,8 @@ def test_a_change_is_acknowledged_when_no_process_trusts_the_old_number(monkeypa
 
 
 def test_without_an_answer_the_number_is_soon_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watched, "LIFETIME_S", 0.2)
-    monkeypatch.setattr(watched, "REFRESH_S", 0.01)
+    monkeypatch.setattr(polled_generation, "LIFETIME_S", 0.2)
+    monkeypatch.setattr(polled_generation, "REFRESH_S", 0.01)
     is_away = [False]
 
     def read() -> int:
@@ -50,7 +50,7 @@ def test_without_an_answer_the_number_is_soon_unknown(monkeypatch: pytest.Monkey
 
 def test_a_stop_waits_for_the_read_under_way(monkeypatch: pytest.MonkeyPatch) -> None:
     """The store closes its connections next, and would miss the one that this read uses."""
-    monkeypatch.setattr(watched, "STOP_MAX_S", PATIENCE_S)
+    monkeypatch.setattr(polled_generation, "STOP_MAX_S", PATIENCE_S)
     has_begun, may_end, happened = threading.Event(), threading.Event(), list[str]()
 
     def read() -> int:
@@ -70,7 +70,7 @@ def test_a_stop_waits_for_the_read_under_way(monkeypatch: pytest.MonkeyPatch) ->
 
 
 def test_a_stop_gives_up_on_a_read_that_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watched, "STOP_MAX_S", 0.01)
+    monkeypatch.setattr(polled_generation, "STOP_MAX_S", 0.01)
     has_begun, may_end, has_ended = threading.Event(), threading.Event(), threading.Event()
 
     def read() -> int:
@@ -89,7 +89,7 @@ def test_a_stop_gives_up_on_a_read_that_hangs(monkeypatch: pytest.MonkeyPatch) -
 
 def test_nobody_reads_while_nobody_asks(monkeypatch: pytest.MonkeyPatch) -> None:
     now_s, reads, started = [100.0], [0], list[Callable[[], object]]()
-    monkeypatch.setattr(watched, "REFRESH_S", 0)
+    monkeypatch.setattr(polled_generation, "REFRESH_S", 0)
     monkeypatch.setattr(runtime, "start_thread", started.append)
 
     def read() -> int:
@@ -100,15 +100,15 @@ def test_nobody_reads_while_nobody_asks(monkeypatch: pytest.MonkeyPatch) -> None
     number = Watched(read, lambda: now_s[0])
     assert number.value() == UNKNOWN
     started[0]()  # ends by itself, because nobody asks again
-    assert reads[0] == watched.IDLE_S
+    assert reads[0] == polled_generation.IDLE_S
     number.value()
     assert len(started) == 2
 
 
 def test_a_change_that_did_not_happen_waits_for_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
     sleeps: list[float] = []
-    monkeypatch.setattr(watched, "runtime", SimpleNamespace(sleep=sleeps.append))
+    monkeypatch.setattr(polled_generation, "runtime", SimpleNamespace(sleep=sleeps.append))
     assert not Watched(lambda: 1).change(lambda: False)
     assert sleeps == []
     assert Watched(lambda: 1).change(lambda: True)
-    assert sleeps == [watched.LIFETIME_S]
+    assert sleeps == [polled_generation.LIFETIME_S]

@@ -18,7 +18,7 @@ from bleepstore.domain.identity_errors import (
     UnmodifiableEntity,
     ValidationError,
 )
-from bleepstore.metadata.base_identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 
 ATTEMPTS_MAX: Final = 20
 TAGS_MAX: Final = 50

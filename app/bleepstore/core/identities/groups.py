@@ -11,7 +11,7 @@ from bleepstore.core.identities.drafts import Draft, change
 from bleepstore.core.identities.users import GROUPS_MAX
 from bleepstore.domain.identities import Actor, Group, Kind, User, new_id
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded
-from bleepstore.metadata.base_identities import IDENTITY_EDITS_MAX
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX
 from bleepstore.runtime import paced
 
 

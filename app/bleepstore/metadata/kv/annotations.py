@@ -17,7 +17,7 @@ from bleepstore.domain.errors import ConditionalRequestConflict, InternalError, 
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Checksum, Condition, NewVersion, Published, Version
 from bleepstore.metadata.base import after_commit, attempts_at
-from bleepstore.metadata.base_annotations import STAGED_MS, Annotations
+from bleepstore.metadata.features.annotations import STAGED_MS, Annotations
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.feed import Feed
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Transaction

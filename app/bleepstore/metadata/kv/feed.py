@@ -14,8 +14,8 @@ from typing import Any
 from bleepstore.domain.types import Change
 from bleepstore.metadata.base import CHANGES_PAGE_MAX
 from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.base import Plumbing
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Transaction
-from bleepstore.metadata.kv.plumbing import Plumbing
 from bleepstore.metadata.kv.rows import FeedRow, dump, dump_bucket, dump_feed, load, load_bucket, load_feed
 
 MOVE_MAX = 40  # changes moved, or trimmed, in one commit

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import Any
 
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.base_identities import IdentityEdit
+from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.plumbing import Plumbing
+from bleepstore.metadata.kv.base import Plumbing
 from bleepstore.metadata.kv.rows import dump, load
-from bleepstore.metadata.watched import Watched
+from bleepstore.metadata.polled_generation import Watched
 
 
 class KeyedIdentities(Plumbing, MetadataStore):

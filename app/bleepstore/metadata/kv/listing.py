@@ -18,8 +18,8 @@ from bleepstore.domain.types import (
     VersionQuery,
 )
 from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.base import Plumbing
 from bleepstore.metadata.kv.keyspace import Keyspace
-from bleepstore.metadata.kv.plumbing import Plumbing
 from bleepstore.metadata.kv.rows import UploadRow, load, load_listed, load_upload, load_version
 
 # Entries in the first read of a listing with a delimiter. Each further read doubles it, until a common prefix is found.

@@ -32,8 +32,7 @@ from bleepstore.domain.types import (
     Versioning,
 )
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.aging import remind_of
-from bleepstore.metadata.kv.history import (
+from bleepstore.metadata.kv.key_rows import (
     History,
     check_condition,
     check_condition_on_named,
@@ -42,6 +41,7 @@ from bleepstore.metadata.kv.history import (
     heads,
 )
 from bleepstore.metadata.kv.keyspace import Transaction
+from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.quotas import KeyedQuotas
 from bleepstore.metadata.kv.rows import UploadRow, dump_upload, load_upload
 from bleepstore.metadata.kv.usage import counters_of

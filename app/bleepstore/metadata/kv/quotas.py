@@ -28,8 +28,8 @@ from bleepstore.domain.types import Bucket
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import BucketRow, dump, load
-from bleepstore.metadata.kv.tally import EVERYBODY, NOTHING, Tally, Used, total
 from bleepstore.metadata.kv.usage import Counters, add_to_counters, read_counters
+from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, Tally, Used, total
 
 HEADROOM_DIVISOR: Final = 256  # a new claim exceeds what is needed by this fraction of the limit
 PATIENCE_MS: Final = 5_000  # after that, the writer of a waiting claim is taken for dead

@@ -10,18 +10,18 @@ from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Health, Version
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataMissing, MetadataStore
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.aging import Aging
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
-from bleepstore.metadata.kv.appending import Appends
+from bleepstore.metadata.kv.append import Appends
 from bleepstore.metadata.kv.buckets import Buckets
 from bleepstore.metadata.kv.identities import KeyedIdentities
+from bleepstore.metadata.kv.lifecycle import Aging
 from bleepstore.metadata.kv.listing import Listings
-from bleepstore.metadata.kv.moving import Moving
-from bleepstore.metadata.kv.notes import Notes
+from bleepstore.metadata.kv.move import Moving
+from bleepstore.metadata.kv.properties import Notes
 from bleepstore.metadata.kv.rows import dump, load
 from bleepstore.metadata.kv.sweeping import Sweeping
 from bleepstore.metadata.kv.uploads import Uploads
-from bleepstore.metadata.kv.verification import verify_bucket
+from bleepstore.metadata.kv.verify import verify_bucket
 
 
 class KeyValueStore(

@@ -12,7 +12,7 @@ from itertools import islice
 from bleepstore.domain.types import BlobRef, Garbage, GarbageKind, UploadState
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.contents import Verdict
+from bleepstore.metadata.kv.garbage_check import Sparing
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import (
     Age,
@@ -22,7 +22,7 @@ from bleepstore.metadata.kv.rows import (
     load_part,
     load_upload,
 )
-from bleepstore.metadata.kv.sparing import Sparing
+from bleepstore.metadata.kv.shared_blobs import Verdict
 
 PARTS_SLICE = min(25, GARBAGE_SLICE_MAX)  # for each, one commit writes a part row, a hold and a slice row (BATCH_MAX)
 

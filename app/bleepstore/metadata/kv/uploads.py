@@ -11,8 +11,8 @@ from itertools import islice
 from bleepstore.domain.errors import NoSuchUpload
 from bleepstore.domain.types import Part, Upload, UploadState
 from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.base import Plumbing
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
-from bleepstore.metadata.kv.plumbing import Plumbing
 from bleepstore.metadata.kv.rows import (
     UploadRow,
     dump_part,

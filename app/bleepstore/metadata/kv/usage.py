@@ -13,10 +13,10 @@ from bleepstore.domain import quotas
 from bleepstore.domain.types import BucketUsage, NewVersion, Usage
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.base import Plumbing
 from bleepstore.metadata.kv.keyspace import Transaction
-from bleepstore.metadata.kv.plumbing import Plumbing
 from bleepstore.metadata.kv.rows import dump, load, load_bucket, load_version
-from bleepstore.metadata.kv.tally import EVERYBODY, NOTHING, SHARDS, Tally, Used, total
+from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, SHARDS, Tally, Used, total
 
 WRITERS_MAX: Final = 10_000  # whom a process remembers
 COUNTED_NOTE: Final = "usage"  # set once the versions of earlier releases are counted

@@ -18,13 +18,13 @@ from bleepstore.domain.errors import InternalError
 from bleepstore.domain.object_lock import GOVERNANCE
 from bleepstore.domain.types import Checksum, Condition, NewVersion, Published, Version, Versioning
 from bleepstore.metadata.base import attempts_at
-from bleepstore.metadata.base_annotations import STAGED_MS
+from bleepstore.metadata.features.annotations import STAGED_MS
 from bleepstore.metadata.sql import params
+from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.listing import BEHIND_ALL, successor
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
 from bleepstore.metadata.sql.objects import publish_of
-from bleepstore.metadata.sql.refusals import NOTHING_TO_DO
 from bleepstore.metadata.sql.writing import Writing
 
 if TYPE_CHECKING:

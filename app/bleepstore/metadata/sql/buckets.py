@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from bleepstore.domain.types import Bucket, BucketQuery, Page
 from bleepstore.metadata.sql import rows, usage
-from bleepstore.metadata.sql.aging import FORGET_ALL
+from bleepstore.metadata.sql.lifecycle import FORGET_ALL
 from bleepstore.metadata.sql.listing import BEHIND_ALL, successor
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Params, Step, plan
 from bleepstore.metadata.sql.rows import BUCKET_COLUMNS

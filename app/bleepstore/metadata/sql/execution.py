@@ -10,10 +10,10 @@ import apsw
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import Condition, NewVersion, Removal
 from bleepstore.metadata.sql import objects, params as values
+from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, refusal_in, s3_error
+from bleepstore.metadata.sql.generations import slot_of, slot_of_key
 from bleepstore.metadata.sql.mutation import LOG_CHANGE, Found, Mutation, Outcome
-from bleepstore.metadata.sql.plain import Lane
-from bleepstore.metadata.sql.refusals import NOTHING_TO_DO, REPEATED, refusal_in, s3_error
-from bleepstore.metadata.sql.slots import slot_of, slot_of_key
+from bleepstore.metadata.sqlite.simple_writes import Lane
 
 
 class Request:

@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.domain.errors import ConditionalRequestConflict
-from bleepstore.metadata.base_identities import IdentityEdit
+from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.sql.execution import Batch, Request
+from bleepstore.metadata.sql.generations import IDENTITIES_SLOT, Slots
 from bleepstore.metadata.sql.mutation import Mutation, Step, plan
 from bleepstore.metadata.sql.params import Named
-from bleepstore.metadata.sql.slots import IDENTITIES_SLOT, Slots
 from bleepstore.metadata.sql.writing import Writing
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from bleepstore.domain.names import creation_of_upload, has_version_time
 from bleepstore.domain.types import ListedVersion, ListQuery, Page, Upload, UploadQuery, Version, VersionQuery
-from bleepstore.metadata.sql import rows, walks
+from bleepstore.metadata.sql import listing_statements, rows
 from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sql.rows import UPLOAD_COLUMNS, VERSION_COLUMNS
 from bleepstore.metadata.sql.version_ids import NEXT_NEWER
@@ -26,17 +26,17 @@ _LAST_CHARACTER: Final = "\U0010ffff"
 BEHIND_ALL: Final = _LAST_CHARACTER * (KEY_MAX_BYTES // 4 + 1)
 
 _VERSION_ROW: Final = tuple(VERSION_COLUMNS.split(", "))
-_FLAT_CURRENT: Final = walks.flat_current(_VERSION_ROW)
-_FLAT_SHOWN: Final = walks.flat_current(walks.WITH_OWNER)
-_FLAT_SHOWN_BARE: Final = walks.flat_current(walks.CURRENT_SHOWN)
-_WALK_CURRENT: Final = walks.walk_current(_VERSION_ROW)
-_WALK_SHOWN: Final = walks.walk_current(walks.WITH_OWNER)
-_WALK_SHOWN_BARE: Final = walks.walk_current(walks.CURRENT_SHOWN)
-_FLAT_VERSIONS: Final = walks.flat_versions(_VERSION_ROW)
-_FLAT_VERSIONS_SHOWN: Final = walks.flat_versions(walks.VERSION_SHOWN)
-_WALK_VERSIONS: Final = walks.walk_versions(_VERSION_ROW)
-_WALK_VERSIONS_SHOWN: Final = walks.walk_versions(walks.VERSION_SHOWN)
-_WALK_UPLOADS: Final = walks.walk_uploads(tuple(UPLOAD_COLUMNS.split(", ")))
+_FLAT_CURRENT: Final = listing_statements.flat_current(_VERSION_ROW)
+_FLAT_SHOWN: Final = listing_statements.flat_current(listing_statements.WITH_OWNER)
+_FLAT_SHOWN_BARE: Final = listing_statements.flat_current(listing_statements.CURRENT_SHOWN)
+_WALK_CURRENT: Final = listing_statements.walk_current(_VERSION_ROW)
+_WALK_SHOWN: Final = listing_statements.walk_current(listing_statements.WITH_OWNER)
+_WALK_SHOWN_BARE: Final = listing_statements.walk_current(listing_statements.CURRENT_SHOWN)
+_FLAT_VERSIONS: Final = listing_statements.flat_versions(_VERSION_ROW)
+_FLAT_VERSIONS_SHOWN: Final = listing_statements.flat_versions(listing_statements.VERSION_SHOWN)
+_WALK_VERSIONS: Final = listing_statements.walk_versions(_VERSION_ROW)
+_WALK_VERSIONS_SHOWN: Final = listing_statements.walk_versions(listing_statements.VERSION_SHOWN)
+_WALK_UPLOADS: Final = listing_statements.walk_uploads(tuple(UPLOAD_COLUMNS.split(", ")))
 
 # What the short forms in the index stand for: algorithm and type of a checksum for `schema.LISTED_CHECKSUM`, and the
 # usual storage class for the NULL of `schema.LISTED_CLASS`.
@@ -130,7 +130,9 @@ def list_uploads(read: Read, bucket_id: int, query: UploadQuery) -> Page[Upload]
     params = _params(bucket_id, query)
     seed = None
     if query.after_upload_id is not None and _is_inside(query):
-        place = read(walks.CREATION_OF, {"bucket_id": bucket_id, "key": query.after, "id": query.after_upload_id})
+        place = read(
+            listing_statements.CREATION_OF, {"bucket_id": bucket_id, "key": query.after, "id": query.after_upload_id}
+        )
         seed = place[0][0] if place else creation_of_upload(query.after_upload_id)
         if seed is None:
             params["start"] = query.after
@@ -207,7 +209,7 @@ def _place_of(read: Read, bucket_id: int, key: str, version_id: str) -> int | No
     If the version has been deleted and its id contains no time, the page repeats versions instead of skipping any.
     """
     named: Params = {"bucket_id": bucket_id, "key": key, "id": version_id}
-    found = read(walks.SEQUENCE_OF, named)
+    found = read(listing_statements.SEQUENCE_OF, named)
     if not found and has_version_time(version_id):
         found = read(NEXT_NEWER, named)
     return found[0][0] if found else None

@@ -10,7 +10,7 @@ from typing import Final
 
 from bleepstore.domain.object_lock import GOVERNANCE
 from bleepstore.domain.types import Condition, NewVersion, Removal
-from bleepstore.metadata.sql.aging import REMIND_OF_CHANGE, REMIND_OF_REMOVAL
+from bleepstore.metadata.sql.lifecycle import REMIND_OF_CHANGE, REMIND_OF_REMOVAL
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
 from bleepstore.metadata.sql.quota_steps import COUNT_PUBLISHED, COUNT_REMOVED, COUNTS_REMOVED, counts_new
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS, newest_of

@@ -22,17 +22,17 @@ from bleepstore import runtime
 from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchBucket, S3Error
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.base import after_commit
-from bleepstore.metadata.base_identities import IdentityEdit
+from bleepstore.metadata.features.identities import IdentityEdit
+from bleepstore.metadata.polled_generation import Watched
 from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.changes import TRIM
+from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, s3_error
 from bleepstore.metadata.sql.execution import Batch, Request
 from bleepstore.metadata.sql.identities import EditIdentity
 from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Found, Mutation, Outcome, Params, Step
 from bleepstore.metadata.sql.params import Named
-from bleepstore.metadata.sql.refusals import NOTHING_TO_DO, REPEATED, s3_error
 from bleepstore.metadata.sql.rows import BUCKET_COLUMNS, VERSION_COLUMNS, VERSION_WIDTH, newest_of
 from bleepstore.metadata.sql.store import SqlStore
-from bleepstore.metadata.watched import Watched
 
 CONCURRENT_MAX: Final = 16  # requests of one `submit_all`
 OPERATIONS_KEPT_MS: Final = 24 * 3_600_000  # how long a repeated request is recognised

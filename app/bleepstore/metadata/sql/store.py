@@ -31,15 +31,15 @@ from bleepstore.domain.types import (
     VersionQuery,
 )
 from bleepstore.metadata.base import CHANGES_PAGE_MAX
-from bleepstore.metadata.base_aging import Reminder, Written
+from bleepstore.metadata.features.lifecycle import Reminder, Written
 from bleepstore.metadata.sql import (
-    aging,
     buckets,
     changes,
     garbage,
+    lifecycle as aging,
     listing,
-    moving,
-    notes,
+    move as moving,
+    properties as notes,
     rows,
     scans,
     sweeping,

@@ -26,18 +26,18 @@ from bleepstore.domain.types import (
     Versioning,
 )
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.sql import buckets, moving, objects, params, rows, uploads
+from bleepstore.metadata.sql import buckets, move as moving, objects, params, rows, uploads
+from bleepstore.metadata.sql.constraint_errors import REPEATED
 from bleepstore.metadata.sql.execution import Batch, PublishRequest, RemoveRequest, Request
 from bleepstore.metadata.sql.mutation import Found, Mutation, Outcome
-from bleepstore.metadata.sql.refusals import REPEATED
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.domain.appends import Append
     from bleepstore.domain.renames import Rename
-    from bleepstore.metadata.sql import appending, renaming
+    from bleepstore.metadata.sql import append as appending, rename as renaming
 else:
-    appending, renaming = Later("bleepstore.metadata.sql.appending"), Later("bleepstore.metadata.sql.renaming")
+    appending, renaming = Later("bleepstore.metadata.sql.append"), Later("bleepstore.metadata.sql.rename")
 
 RENAMES_MAX = 1_000
 

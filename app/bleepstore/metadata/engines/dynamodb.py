@@ -1,0 +1,347 @@
+"""The DynamoDB engine.
+
+    partition key  s    the scope
+    sort key       k    the key; binary sort keys are in the order of their unsigned bytes (I6)
+                   v    the value
+                   t    the token: a random text for each write
+
+All reads are strongly consistent, and listings are queries by sort key. A commit is one TransactWriteItems, whose client
+token makes a repeated one harmless. dynamodb_guards.py keeps the commits of a bucket from cancelling each other.
+Source: "TransactWriteItems" and "Query", Amazon DynamoDB API reference.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
+
+import boto3
+from botocore.config import Config as ClientConfig
+from botocore.exceptions import (
+    BotoCoreError,
+    ClientError,
+    ConnectTimeoutError,
+    EndpointConnectionError,
+    NoCredentialsError,
+)
+
+from bleepstore.config.kinds import ConfigError
+from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, S3Error, SlowDown
+from bleepstore.domain.types import Health
+from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown, after_commit
+from bleepstore.metadata.engines import dynamodb_guards as guards
+from bleepstore.metadata.kv.keyspace import BATCH_MAX, Batch, Conflict, Entry, Keyspace
+from bleepstore.metadata.kv.layout import BUCKET
+from bleepstore.metadata.kv.store import ServerStore
+from bleepstore.metadata.threads import THREADS_MAX, in_threads
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+INLINE_MAX_BYTES: Final = 65_536
+ITEM_MAX_BYTES: Final = 400 << 10
+TRANSACTION_MAX_BYTES: Final = 4 << 20
+SORT_KEY_MAX_BYTES: Final = 1_024
+ANSWER_MAX_S: Final = 5
+CHECK_MAX_S: Final = 0.8
+UNKNOWN_MAX_S: Final = 20.0  # for repeating a commit whose answer was lost
+CREATION_MAX_S: Final = 30.0  # for a new table to become usable
+# Errors that prove that a transaction was not applied, besides _BUSY. TransactionInProgressException is not one of them.
+_REFUSALS: Final = {
+    "TransactionCanceledException",
+    "ValidationException",
+    "ResourceNotFoundException",
+    "AccessDeniedException",
+    "ExpiredTokenException",
+    "IncompleteSignatureException",
+    "InvalidSignatureException",
+    "MissingAuthenticationTokenException",
+    "UnrecognizedClientException",
+}
+_CONFLICTS: Final = {"ConditionalCheckFailed", "TransactionConflict"}
+_BUSY: Final = {
+    "ProvisionedThroughputExceededException",
+    "ThrottlingException",
+    "RequestLimitExceeded",
+    "ProvisionedThroughputExceeded",
+    "ThrottlingError",
+}
+_USABLE: Final = ("ACTIVE", "UPDATING")  # states of a table
+_NOT_SENT: Final = (ConnectTimeoutError, EndpointConnectionError, NoCredentialsError)
+
+T = TypeVar("T")
+
+
+class _Cancelled(Conflict):
+    """`busy` are the keys that were part of another transaction, and `changed` those whose check has failed."""
+
+    def __init__(self, keys: Sequence[bytes], error: ClientError) -> None:
+        reasons = list(zip(keys, error.response.get("CancellationReasons", ()), strict=False))
+        self.busy = {key for key, reason in reasons if reason.get("Code") == "TransactionConflict"}
+        self.changed = {key for key, reason in reasons if reason.get("Code") == "ConditionalCheckFailed"}
+
+
+class DynamoKeyspace(Keyspace):
+    name = "dynamodb"
+    shared = True
+    is_remote = True
+    value_max_bytes = 380_000
+
+    def __init__(self, table: str, region: str = "", endpoint_url: str = "") -> None:
+        self._table = table
+
+        def client(answer_max_s: float, attempts_max: int) -> Any:
+            settings = ClientConfig(
+                connect_timeout=answer_max_s,
+                read_timeout=answer_max_s,
+                max_pool_connections=THREADS_MAX + 2,
+                retries={"total_max_attempts": attempts_max, "mode": "standard"},
+            )
+            return session.client("dynamodb", endpoint_url=endpoint_url or None, config=settings)
+
+        try:
+            session = boto3.session.Session(region_name=region or None)
+            self._client = client(ANSWER_MAX_S, 3)
+            self._committer = client(ANSWER_MAX_S, 1)  # botocore's retries would hide that an answer was lost
+            self._prober = client(CHECK_MAX_S, 1)
+        except (BotoCoreError, ValueError) as error:
+            raise ConfigError(f"metadata.dynamodb: {error}") from None
+
+    def prepare(self) -> None:
+        """Create the table if there is none, and wait until it is usable. Raises: MetadataUnavailable."""
+        if self._status() is None:
+            self._create()
+        until_s = time.monotonic() + CREATION_MAX_S
+        while (status := self._status()) in (None, "CREATING") and time.monotonic() < until_s:
+            time.sleep(1)
+        if status not in _USABLE:
+            raise MetadataUnavailable(
+                f"DynamoDB: the table {self._table} is {status or 'missing, and could not be created'}."
+            )
+
+    def open(self) -> None:
+        """Do nothing: connections are made when they are needed."""
+
+    def close(self) -> None:
+        for client in (self._client, self._committer, self._prober):
+            client.close()
+
+    def get(self, scope: bytes, key: bytes) -> Entry | None:
+        if len(key) > SORT_KEY_MAX_BYTES:
+            return None
+        found = _read(lambda: self._client.get_item(TableName=self._table, Key=_place(scope, key), ConsistentRead=True))
+        item = found.get("Item")
+        return None if item is None else _entry(item)
+
+    def scan(self, scope: bytes, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
+        found: list[tuple[bytes, Entry]] = []
+        if limit < 1 or end <= start:
+            return found
+        # BETWEEN includes its second value, and both may have SORT_KEY_MAX_BYTES. What is too much is left out below.
+        query: dict[str, Any] = {
+            "TableName": self._table,
+            "KeyConditionExpression": "s = :s AND k BETWEEN :start AND :end",
+            "ExpressionAttributeValues": {
+                ":s": {"B": scope},
+                ":start": {"B": start[:SORT_KEY_MAX_BYTES] or b"\0"},
+                ":end": {"B": end[:SORT_KEY_MAX_BYTES]},
+            },
+            "ConsistentRead": True,
+        }
+        while len(found) < limit:
+            page = _read(lambda: self._client.query(**query, Limit=limit - len(found)))  # noqa: B023 - called at once
+            found += [(_bytes(item["k"]), _entry(item)) for item in page["Items"] if start <= _bytes(item["k"]) < end]
+            if "LastEvaluatedKey" not in page:
+                break
+            query["ExclusiveStartKey"] = page["LastEvaluatedKey"]
+        return found
+
+    def commit(self, scope: bytes, batch: Batch) -> None:
+        if any(len(key) > SORT_KEY_MAX_BYTES for key in batch.writes):
+            raise KeyTooLongError("With the metadata engine dynamodb, keys may have 970 bytes.")
+        sent = guards.with_guards(batch)
+        try:
+            self._transact(scope, sent, guards.guarded_token())
+        except _Cancelled as cancelled:
+            token = guards.next_token(batch, cancelled.busy, cancelled.changed)
+            if token is not None:
+                self._rewrite_bucket(scope, batch.checks.get(BUCKET), token)
+            raise
+        if BUCKET in batch.checks and BUCKET not in sent.checks:
+            with after_commit():
+                record = self.get(scope, BUCKET)
+            if record is None or guards.is_of_earlier_release(record.token):
+                raise OutcomeUnknown("The bucket was changed during the request. The outcome is unknown.")
+
+    def check(self) -> Health:
+        try:
+            self._prober.describe_table(TableName=self._table)
+        except (ClientError, BotoCoreError) as error:
+            return Health(False, _unavailable(error).advice)
+        return Health(ok=True)
+
+    # -- parts ---------------------------------------------------------------------------------------------------
+
+    def _status(self) -> str | None:
+        """Return the table's state, or None if it is missing, as a new one may be for a moment."""
+        try:
+            status: str = self._client.describe_table(TableName=self._table)["Table"]["TableStatus"]
+        except (ClientError, BotoCoreError) as error:
+            if isinstance(error, ClientError) and "ResourceNotFoundException" in _codes(error):
+                return None
+            raise _unavailable(error) from error
+        return status
+
+    def _create(self) -> None:
+        try:
+            self._client.create_table(
+                TableName=self._table,
+                KeySchema=[{"AttributeName": "s", "KeyType": "HASH"}, {"AttributeName": "k", "KeyType": "RANGE"}],
+                AttributeDefinitions=[{"AttributeName": name, "AttributeType": "B"} for name in ("s", "k")],
+                BillingMode="PAY_PER_REQUEST",
+            )
+        except ClientError as error:
+            # Another server, or the operator, may be creating it.
+            if not _codes(error) & {"ResourceInUseException", "AccessDeniedException"}:
+                raise _unavailable(error) from error
+        except BotoCoreError as error:
+            raise _unavailable(error) from error
+
+    def _rewrite_bucket(self, scope: bytes, seen: int | str | None, token: str) -> None:
+        """Give the bucket's record another token if it still has `seen`. A failure costs only speed."""
+        with suppress(Conflict, S3Error):
+            record = self.get(scope, BUCKET)
+            if record is not None and record.token == seen:
+                batch = Batch({BUCKET: seen}, {BUCKET: record.value})
+                self._transact(scope, guards.with_guards(batch) if guards.is_guarded(token) else batch, token)
+
+    def _transact(self, scope: bytes, batch: Batch, token: str) -> None:
+        """Raises: Conflict, MetadataTooLarge, MetadataUnavailable, OutcomeUnknown, SlowDown."""
+        keys = list(batch.checks.keys() | batch.writes.keys())
+        _require_fit(scope, batch, token)
+        items = [self._item(scope, key, batch, token) for key in keys]
+        expected = [batch.checks.get(key) for key in keys]
+        send = partial(
+            self._committer.transact_write_items, TransactItems=items, ClientRequestToken=secrets.token_hex(16)
+        )
+        try:
+            send()
+        except _NOT_SENT as error:
+            raise _unavailable(error) from error
+        except ClientError as error:
+            if _codes(error) & (_REFUSALS | _BUSY):
+                raise (_Cancelled(keys, error) if _codes(error) & _CONFLICTS else _refusal(error)) from error
+            _repeat(send, expected, error)
+        except BotoCoreError as error:
+            _repeat(send, expected, error)
+
+    def _item(self, scope: bytes, key: bytes, batch: Batch, token: str) -> dict[str, Any]:
+        """Return the check of a key, its write, or both as one action: a transaction may name an item only once."""
+        action: dict[str, Any] = {"TableName": self._table}
+        if key in batch.checks:
+            expected = batch.checks[key]
+            if expected is None:
+                action["ConditionExpression"] = "attribute_not_exists(s)"
+            else:
+                action["ConditionExpression"] = "t = :expected"
+                action["ExpressionAttributeValues"] = {":expected": {"S": str(expected)}}
+        if key not in batch.writes:
+            return {"ConditionCheck": {**action, "Key": _place(scope, key)}}
+        value = batch.writes[key]
+        if value is None:
+            return {"Delete": {**action, "Key": _place(scope, key)}}
+        return {"Put": {**action, "Item": {**_place(scope, key), "v": {"B": value}, "t": {"S": token}}}}
+
+
+def _require_fit(scope: bytes, batch: Batch, token: str) -> None:
+    """Raises: MetadataTooLarge. DynamoDB's own refusal would look like a fault of the service, which clients repeat."""
+    shared_bytes = len("skvt") + len(scope) + len(token)  # the names of attributes count too
+    sizes = [shared_bytes + len(key) + len(value) for key, value in batch.writes.items() if value is not None]
+    if max(sizes, default=0) > ITEM_MAX_BYTES:
+        raise MetadataTooLarge(
+            "With the metadata engine dynamodb, a record may have 400 KB. All settings of a bucket are one record, and so "
+            "is a user, a role, or a policy with its versions. Make them shorter."
+        )
+    if sum(sizes) > TRANSACTION_MAX_BYTES or len(batch.checks.keys() | batch.writes.keys()) > BATCH_MAX:
+        raise MetadataTooLarge(f"With the metadata engine dynamodb, one change may have 4 MB in {BATCH_MAX} records.")
+
+
+def _repeat(send: Callable[[], object], expected: Sequence[int | str | None], lost: Exception) -> None:
+    """Send a commit again whose answer was lost. With the same client token it happens once.
+
+    `expected` has the token that each item checks. The first attempt may still be on its way, so only a changed token
+    proves that it will never happen: tokens do not come back, but a key that must not exist may be deleted again.
+    Raises: Conflict, OutcomeUnknown.
+    """
+    until_s = time.monotonic() + UNKNOWN_MAX_S
+    while time.monotonic() < until_s:
+        try:
+            send()
+            return
+        except ClientError as error:
+            reasons = zip(expected, error.response.get("CancellationReasons", ()), strict=False)
+            failed = [token for token, reason in reasons if reason.get("Code") == "ConditionalCheckFailed"]
+            if any(token is not None for token in failed):
+                raise Conflict from None
+            if failed:
+                break
+        except BotoCoreError:
+            pass
+        time.sleep(0.2)
+    raise OutcomeUnknown from lost
+
+
+def _place(scope: bytes, key: bytes) -> dict[str, Any]:
+    return {"s": {"B": scope}, "k": {"B": key}}
+
+
+def _entry(item: dict[str, Any]) -> Entry:
+    return Entry(_bytes(item["v"]), item["t"]["S"])
+
+
+def _bytes(attribute: dict[str, Any]) -> bytes:
+    return bytes(attribute["B"])
+
+
+def _codes(error: ClientError) -> set[str]:
+    """Return the code of an error, and for a cancelled transaction those of its items."""
+    return {each.get("Code", "") for each in (error.response["Error"], *error.response.get("CancellationReasons", ()))}
+
+
+def _refusal(error: ClientError) -> Exception:
+    return SlowDown() if _codes(error) & _BUSY else _unavailable(error)
+
+
+def _read(call: Callable[[], T]) -> T:
+    """Raises: SlowDown, MetadataUnavailable."""
+    try:
+        return call()
+    except ClientError as error:
+        raise _refusal(error) from error
+    except BotoCoreError as error:
+        raise _unavailable(error) from error
+
+
+def _unavailable(error: Exception) -> MetadataUnavailable:
+    return MetadataUnavailable(f"DynamoDB: {error}")
+
+
+@in_threads()
+class DynamoStore(ServerStore):
+    backup_advice = "Use `bleepstore export`. DynamoDB's own backups may hold half a commit: see docs/metadata.md before you rely on them."
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        settings = config.metadata.dynamodb
+        if not settings.table:
+            raise ConfigError("metadata.dynamodb.table: is needed")
+        return cls(
+            DynamoKeyspace(settings.table, settings.region, settings.endpoint_url), inline_max_bytes=INLINE_MAX_BYTES
+        )
+
+
+__all__ = ["DynamoKeyspace", "DynamoStore"]

@@ -1,0 +1,314 @@
+"""The Firestore engine, for databases in native mode, by the REST API.
+
+    <collection>/<scope>/k/<key>       v: the value; t: a random text, without which writing the same value anew would
+                                       change nothing, the time of the update included, which is the token
+    <collection>-marks/<mark>          outcome: of one commit, "done" or "never"; expires: for a TTL policy
+
+A commit checks the keys that it writes by preconditions. Those that it only checks are read in a transaction: many
+commits may do that at the same time. Source: "Method: projects.databases.documents.commit", Firestore REST reference.
+"""
+
+from __future__ import annotations
+
+import base64
+import secrets
+import time
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+from threading import Lock
+from typing import TYPE_CHECKING, Any, Final, Self
+
+import google.auth
+import requests
+from google.auth.exceptions import GoogleAuthError
+from google.auth.transport.requests import AuthorizedSession
+from requests.adapters import HTTPAdapter
+
+from bleepstore.config.gcp_accounts import credentials_in
+from bleepstore.config.kinds import ConfigError
+from bleepstore.domain.errors import KeyTooLongError, SlowDown
+from bleepstore.domain.types import Health
+from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.kv.key_encoding import from_text, to_text
+from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
+from bleepstore.metadata.kv.store import ServerStore
+from bleepstore.metadata.threads import THREADS_MAX, in_threads
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+ENDPOINT: Final = "https://firestore.googleapis.com"
+SCOPE: Final = "https://www.googleapis.com/auth/datastore"
+INLINE_MAX_BYTES: Final = 65_536
+KEY_MAX_BYTES: Final = 1_120  # a document's name has up to 1,500 bytes
+ANSWER_MAX_S: Final = 10
+CHECK_MAX_S: Final = 0.8
+UNKNOWN_MAX_S: Final = 10.0  # for finding out what became of a commit whose answer was lost
+MARK_LIFETIME: Final = timedelta(days=1)
+
+
+class Refused(Exception):
+    """The service answered with an error. `status` is its name for it, such as ABORTED."""
+
+    def __init__(self, code: int, status: str, message: str) -> None:
+        super().__init__(f"{status or code}: {message}")
+        self.code = code
+        self.status = status
+
+
+_FAILURES: Final = (Refused, requests.RequestException, MetadataUnavailable)
+
+
+class FirestoreKeyspace(Keyspace):
+    name = "firestore"
+    shared = True
+    is_remote = True
+    reads_many = True
+    value_max_bytes = 900_000
+
+    def __init__(self, collection: str, project: str = "", credentials_file: str = "", endpoint_url: str = "") -> None:
+        """`endpoint_url` is that of an emulator, which takes no credentials."""
+        self._collection = collection
+        self._project = project
+        self._credentials_file = credentials_file
+        self._endpoint = endpoint_url.rstrip("/") or ENDPOINT
+        self._is_emulator = bool(endpoint_url)
+        self._opened: requests.Session | None = None
+        self._opening = Lock()
+
+    def prepare(self) -> None:
+        """Raises: MetadataUnavailable if the database cannot be reached or is not in native mode."""
+        self.get(b"any", b"any")
+
+    def open(self) -> None:
+        """Do nothing: connections are made when they are needed."""
+
+    def close(self) -> None:
+        if self._opened is not None:
+            self._opened.close()
+
+    def get(self, scope: bytes, key: bytes) -> Entry | None:
+        return self.get_many(scope, [key])[0]
+
+    def get_many(self, scope: bytes, keys: Sequence[bytes]) -> Sequence[Entry | None]:
+        names = [self._name(scope, key) for key in keys]
+        found = dict(_documents(self._read("batchGet", {"documents": names})))
+        return [found.get(name) for name in names]
+
+    def scan(self, scope: bytes, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
+        if limit < 1 or end <= start:
+            return []
+        conditions = [
+            {
+                "fieldFilter": {
+                    "field": {"fieldPath": "__name__"},
+                    "op": op,
+                    "value": {"referenceValue": self._name(scope, key)},
+                }
+            }
+            for op, key in (("GREATER_THAN_OR_EQUAL", start), ("LESS_THAN", end))
+        ]
+        query = {
+            "from": [{"collectionId": "k"}],
+            "where": {"compositeFilter": {"op": "AND", "filters": conditions}},
+            "orderBy": [{"field": {"fieldPath": "__name__"}}],
+            "limit": limit,
+        }
+        parent = f"{self._collection}/{_text(scope)}"
+        found = _documents(self._read("runQuery", {"structuredQuery": query}, parent))
+        return [(from_text(name.rpartition("/")[2][1:]), entry) for name, entry in found if entry is not None]
+
+    def commit(self, scope: bytes, batch: Batch) -> None:
+        if any(len(key) > KEY_MAX_BYTES for key in batch.writes):
+            raise KeyTooLongError("With the metadata engine firestore, keys may have 1,040 bytes.")
+        only_checked = {self._name(scope, key): token for key, token in batch.checks.items() if key not in batch.writes}
+        body: dict[str, Any] = {}
+        if only_checked:
+            body["transaction"] = self._checked(only_checked)
+        mark = f"{self._root}/{self._collection}-marks/{secrets.token_hex(16)}"
+        body["writes"] = [self._write(scope, key, batch) for key in batch.writes] + [_marked(mark, "done")]
+        try:
+            self._call("commit", body)
+        except Refused as error:
+            if error.status in ("ABORTED", "ALREADY_EXISTS", "FAILED_PRECONDITION", "NOT_FOUND"):
+                raise Conflict from None
+            if error.status == "RESOURCE_EXHAUSTED":
+                raise SlowDown from None
+            if error.status in ("INVALID_ARGUMENT", "PERMISSION_DENIED", "UNAUTHENTICATED"):
+                raise _unavailable(error) from error
+            self._resolve(mark, error)
+        except requests.RequestException as error:
+            self._resolve(mark, error)
+
+    def check(self) -> Health:
+        try:
+            self._call("batchGet", {"documents": [self._name(b"any", b"any")]}, wait_max_s=CHECK_MAX_S)
+        except _FAILURES as error:
+            return Health(False, _unavailable(error).advice)
+        return Health(ok=True)
+
+    # -- commits -------------------------------------------------------------------------------------------------
+
+    def _checked(self, expected: dict[str, int | str | None]) -> str:
+        """Begin a transaction that reads these documents. Return its id. Raises: Conflict."""
+        answer = self._read("batchGet", {"documents": list(expected), "newTransaction": {"readWrite": {}}})
+        transaction = next(each["transaction"] for each in answer if each.get("transaction"))
+        found = {name: None if entry is None else entry.token for name, entry in _documents(answer)}
+        if found != expected:
+            try:
+                self._call("rollback", {"transaction": transaction})  # others would wait for its locks
+            except _FAILURES:
+                pass
+            raise Conflict
+        return str(transaction)
+
+    def _write(self, scope: bytes, key: bytes, batch: Batch) -> dict[str, Any]:
+        name, value = self._name(scope, key), batch.writes[key]
+        write: dict[str, Any] = {"delete": name}
+        if value is not None:
+            fields = {"v": {"bytesValue": base64.b64encode(value).decode()}, "t": {"stringValue": secrets.token_hex(8)}}
+            write = {"update": {"name": name, "fields": fields}}
+        if key in batch.checks:
+            token = batch.checks[key]
+            write["currentDocument"] = {"exists": False} if token is None else {"updateTime": token}
+        return write
+
+    def _resolve(self, mark: str, error: Exception) -> None:
+        """Return if a commit has happened whose answer was lost. If not, it cannot happen any more.
+
+        Raises: Conflict (it has not), OutcomeUnknown.
+        """
+        until_s = time.monotonic() + UNKNOWN_MAX_S
+        while time.monotonic() < until_s:
+            try:
+                try:
+                    self._call("commit", {"writes": [_marked(mark, "never")]})
+                except Refused as refused:
+                    if refused.status != "ALREADY_EXISTS":
+                        raise
+                (answer,) = self._call("batchGet", {"documents": [mark]})
+            except _FAILURES:
+                time.sleep(0.2)
+                continue
+            if answer["found"]["fields"]["outcome"]["stringValue"] == "done":
+                return
+            raise Conflict from None
+        raise OutcomeUnknown from error
+
+    # -- requests ------------------------------------------------------------------------------------------------
+
+    @property
+    def _root(self) -> str:
+        self._session()  # which may know the project
+        return f"projects/{self._project}/databases/(default)/documents"
+
+    def _name(self, scope: bytes, key: bytes) -> str:
+        return f"{self._root}/{self._collection}/{_text(scope)}/k/{_text(key)}"
+
+    def _read(self, method: str, body: dict[str, Any], parent: str = "") -> Any:
+        """Call a method that changes nothing, once more if there was no answer. Raises: MetadataUnavailable, SlowDown."""
+        for is_last in (False, True):
+            try:
+                return self._call(method, body, parent)
+            except Refused as error:
+                if error.status == "RESOURCE_EXHAUSTED":
+                    raise SlowDown from None
+                if error.status == "ABORTED" and "newTransaction" in body:
+                    raise Conflict from None  # another transaction has won the locks
+                if is_last or error.code < 500:
+                    raise _unavailable(error) from error
+            except requests.RequestException as error:
+                if is_last:
+                    raise _unavailable(error) from error
+        raise AssertionError("the last attempt returns or raises")
+
+    def _call(self, method: str, body: dict[str, Any], parent: str = "", wait_max_s: float = ANSWER_MAX_S) -> Any:
+        """Raises: Refused; requests.RequestException; MetadataUnavailable if there are no credentials for it."""
+        place = f"{self._root}/{parent}" if parent else self._root
+        try:
+            answer = self._session().post(f"{self._endpoint}/v1/{place}:{method}", json=body, timeout=wait_max_s)
+        except GoogleAuthError as error:
+            raise _unavailable(error) from error
+        said = answer.json() if answer.content else {}
+        # Reads are answered as a stream. If one fails after its first result, the status is 200 and the error comes last.
+        refusal = (said[-1] if said and isinstance(said, list) else said or {}).get("error", {})
+        if answer.status_code == 200 and not refusal:
+            return said
+        code = refusal.get("code", answer.status_code)
+        raise Refused(code, refusal.get("status", ""), refusal.get("message", answer.reason))
+
+    def _session(self) -> requests.Session:
+        """Return the session, with credentials. Raises: ConfigError, MetadataUnavailable."""
+        if self._opened is None:
+            with self._opening:
+                if self._opened is None:
+                    try:
+                        self._opened = self._made()
+                    except GoogleAuthError as error:
+                        raise _unavailable(error) from error
+        return self._opened
+
+    def _made(self) -> requests.Session:
+        if self._is_emulator:
+            session = requests.Session()
+            session.headers["Authorization"] = "Bearer owner"  # an emulator's administrator
+        else:
+            if self._credentials_file:
+                credentials = credentials_in(self._credentials_file, SCOPE, "metadata.firestore.credentials_file")
+                project = credentials.project_id
+            else:
+                credentials, project = google.auth.default(scopes=(SCOPE,))
+            self._project = self._project or project or ""
+            session = AuthorizedSession(credentials)
+        for scheme in ("https://", "http://"):
+            session.mount(scheme, HTTPAdapter(pool_maxsize=THREADS_MAX + 2))
+        return session
+
+
+def _documents(answer: Any) -> Iterator[tuple[str, Entry | None]]:
+    """Yield the documents of an answer by name; None for those that do not exist."""
+    for each in answer:
+        document = each.get("found") or each.get("document")
+        if document is not None:
+            value = base64.b64decode(document["fields"]["v"].get("bytesValue", ""))
+            yield document["name"], Entry(value, document["updateTime"])
+        elif "missing" in each:
+            yield each["missing"], None
+
+
+def _marked(mark: str, outcome: str) -> dict[str, Any]:
+    expires = (datetime.now(UTC) + MARK_LIFETIME).isoformat().replace("+00:00", "Z")
+    return {
+        "update": {
+            "name": mark,
+            "fields": {"outcome": {"stringValue": outcome}, "expires": {"timestampValue": expires}},
+        },
+        "currentDocument": {"exists": False},
+    }
+
+
+def _text(key: bytes) -> str:
+    """Return a key as the name of a document. Names such as __x__ are reserved, hence the first letter."""
+    return f"k{to_text(key)}"
+
+
+def _unavailable(error: Exception) -> MetadataUnavailable:
+    return error if isinstance(error, MetadataUnavailable) else MetadataUnavailable(f"Firestore: {error}")
+
+
+@in_threads()
+class FirestoreStore(ServerStore):
+    backup_advice = "Use the managed exports or the point-in-time recovery of Firestore."
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        settings = config.metadata.firestore
+        if settings.endpoint_url and not settings.project:
+            raise ConfigError("metadata.firestore.project: is needed with endpoint_url")
+        keyspace = FirestoreKeyspace(
+            settings.collection, settings.project, settings.credentials_file, settings.endpoint_url
+        )
+        return cls(keyspace, inline_max_bytes=INLINE_MAX_BYTES)
+
+
+__all__ = ["FirestoreKeyspace", "FirestoreStore"]

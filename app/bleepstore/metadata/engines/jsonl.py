@@ -1,0 +1,134 @@
+"""The local engine: all metadata in memory, and every commit in a file of JSON Lines (lines.py). For one process."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Final, Self
+
+from bleepstore import runtime
+from bleepstore.metadata.engines.group_commit import Commit, FileStore, GroupedKeyspace
+from bleepstore.metadata.engines.jsonl_files import CommitFiles
+from bleepstore.metadata.engines.memory import MemoryKeyspace
+from bleepstore.metadata.kv.keyspace import Batch, Entry
+from bleepstore.metadata.threads import in_threads
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+INLINE_MAX_BYTES: Final = 4_096  # everything inline is in memory
+COMPACT_MIN_BYTES: Final = 64 << 20
+COMPACT_GROWTH: Final = 2  # compacts when the newer files have so many times the size of the compacted one
+_PAGE: Final = 1_000
+
+
+class LinesKeyspace(GroupedKeyspace):
+    """`compact_min_bytes`: less is never compacted."""
+
+    name = "local"
+    value_max_bytes = 1 << 20
+
+    def __init__(
+        self, root: str, *, compacts_at_start: bool = True, compact_min_bytes: int = COMPACT_MIN_BYTES
+    ) -> None:
+        super().__init__(root)
+        self._files = CommitFiles(root)
+        self._compacts_at_start = compacts_at_start
+        self._compact_min_bytes = compact_min_bytes
+        self._retry_at_bytes = 0  # after a compaction that failed
+        self._rows = _Rows()
+        self._is_compacting = False
+
+    def open(self) -> None:
+        self._rows = _Rows()
+        try:
+            for commit in self._files.read():
+                self._rows.apply(commit)
+            if self._compacts_at_start and self._files.log_bytes > max(
+                self._compact_min_bytes, self._files.compacted_bytes
+            ):
+                first = self._files.newest + 2
+                self._files.begin(first)
+                self._files.replace(first, self._rows.all())
+        except BaseException:
+            self._files.close()
+            raise
+        self.start(self._files.newest)
+
+    def close(self) -> None:
+        self.stop()
+        self._files.close()
+
+    def get(self, scope: bytes, key: bytes) -> Entry | None:
+        return self._rows.get(scope, key)
+
+    def scan(self, scope: bytes, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
+        return self._rows.scan(scope, start, end, limit)
+
+    def write(self, commits: Sequence[Commit]) -> None:
+        self._files.append(commits)
+        for commit in commits:
+            self._rows.apply(commit)
+        files = self._files
+        due_bytes = max(self._compact_min_bytes, COMPACT_GROWTH * files.compacted_bytes, self._retry_at_bytes)
+        if files.log_bytes > due_bytes and not self._is_compacting:
+            self._begin_compaction()
+
+    def file_bytes(self) -> Mapping[str, int]:
+        return {"database": self._files.compacted_bytes, "wal": self._files.log_bytes}
+
+    def _begin_compaction(self) -> None:
+        first = self._files.newest + 2  # the number between them names the compacted file
+        try:
+            self._files.begin(first)
+        except OSError:
+            self._retry_at_bytes = 2 * self._files.log_bytes
+            return
+        self._newest = first
+        self._is_compacting = True
+        runtime.start_thread(lambda: self._compact(first))
+
+    def _compact(self, first: int) -> None:
+        """Write what is there into one file, while commits go on in another.
+
+        What is written may already hold some of these commits. Read again, they come after it and change nothing.
+        """
+        try:
+            self._files.replace(first, self._rows.all())
+            self._retry_at_bytes = 0
+        except OSError:
+            self._retry_at_bytes = 2 * self._files.log_bytes  # the older files are still complete
+        finally:
+            self._is_compacting = False
+
+
+class _Rows(MemoryKeyspace):
+    def apply(self, commit: Commit) -> None:
+        with self._lock:
+            self._commits = commit.number
+            self._apply(commit.scope, Batch(writes=dict(commit.writes)))
+
+    def all(self) -> Iterator[Sequence[Commit]]:
+        """Yield everything in groups, one key a commit. Others may write meanwhile."""
+        with self._lock:
+            scopes = list(self._scopes)
+        for scope in scopes:
+            start = b""
+            while page := self.scan(scope, start, b"\xff" * 8, _PAGE):
+                yield [Commit(int(entry.token), scope, {key: entry.value}) for key, entry in page]
+                start = page[-1][0] + b"\x00"
+
+
+# These read a few rows in memory, or wait for a commit without a thread.
+@in_threads(except_for={"bucket", "look_up", "publish", "put_part", "remove", "update_version", "upload"})
+class LocalStore(FileStore):
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        settings = config.metadata.local
+        return cls.from_path(settings.root_dir, compacts_at_start=settings.compact_on_startup)
+
+    @classmethod
+    def from_path(cls, path: object, *, compacts_at_start: bool = True) -> Self:
+        return cls(LinesKeyspace(str(path), compacts_at_start=compacts_at_start), inline_max_bytes=INLINE_MAX_BYTES)
+
+
+__all__ = ["LinesKeyspace", "LocalStore"]

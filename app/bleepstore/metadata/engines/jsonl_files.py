@@ -1,0 +1,262 @@
+"""The files of the `local` engine: JSON Lines, which anybody can read and no library is needed for.
+
+    <root>/commits-<number>.jsonl       groups of commits in their order; none has a lower number than the file
+    <root>/lock                         locked by the process that uses the folder
+
+    [<CRC-32 of the rest>, [<number>, "<scope>", {"<key>": "<value>" | null, …}], …]
+
+Scopes, keys and values are bytes. They are written as text where they are UTF-8, behind a "=", and else as base64, behind
+a ":". null deletes a key. The first line of a file that was compacted is `"compacted"`: older files are not needed any more.
+
+A line is appended and synced before its commits are acknowledged. So only the last line can be incomplete, after a crash.
+Nobody was told of its commits, and it is cut off.
+"""
+
+from __future__ import annotations
+
+import base64
+import errno
+import fcntl
+import json
+import os
+from codecs import BOM_UTF8
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+from zlib import crc32
+
+from bleepstore.domain.errors import SlowDown
+from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.metadata.engines.group_commit import Commit
+from bleepstore.util import file_modes
+
+_PREFIX: Final = "commits-"
+_SUFFIX: Final = ".jsonl"
+_UNFINISHED: Final = ".new"
+_COMPACTED: Final = b'"compacted"'
+
+
+def dump(commits: Iterable[Commit]) -> bytes:
+    """Return the line of a group of commits."""
+    group = [
+        [number, _text(scope), {_text(key): None if value is None else _text(value) for key, value in writes.items()}]
+        for number, scope, writes in commits
+    ]
+    rest = json.dumps(group, separators=(",", ":"))[1:].encode()
+    return b"[%d,%b\n" % (crc32(rest), rest)
+
+
+def load(line: bytes) -> list[Commit]:
+    """Raises: ValueError if the line is damaged."""
+    said, _, rest = _bare(line)[1:].partition(b",")
+    if not said.isdigit() or int(said) != crc32(rest):
+        raise ValueError("its checksum is wrong")
+    return [
+        Commit(
+            number,
+            _bytes(scope),
+            {_bytes(key): None if value is None else _bytes(value) for key, value in writes.items()},
+        )
+        for number, scope, writes in json.loads(b"[" + rest)
+    ]
+
+
+def _bare(line: bytes) -> bytes:
+    """Return a line without its end, and without what an editor may have added."""
+    return line.removeprefix(BOM_UTF8).strip()
+
+
+def _text(data: bytes) -> str:
+    try:
+        return f"={data.decode()}"
+    except UnicodeDecodeError:
+        return f":{base64.b64encode(data).decode()}"
+
+
+def _bytes(text: str) -> bytes:
+    return text[1:].encode() if text[0] == "=" else base64.b64decode(text[1:])
+
+
+class CommitFiles:
+    """The files of one folder. One thread appends; another may `replace` older files meanwhile."""
+
+    def __init__(self, root: str) -> None:
+        self.root = root
+        self.compacted_bytes = 0  # the size of the compacted file
+        self.log_bytes = 0  # the size of all others
+        self._size_bytes = 0  # of the one that commits are appended to
+        self.newest = 0  # no commit and no file has a higher number
+        self._file = -1
+        self._lock = -1
+
+    def read(self) -> Iterator[Commit]:
+        """Yield all commits, and open the last file for more.
+
+        Raises: MetadataUnavailable if another process uses the folder, or if a file is damaged; OSError.
+        """
+        file_modes.make_directories(self.root)
+        self._take_lock()
+        names = self._clean()
+        for name in names:
+            self.newest = max(self.newest, _number(name))
+            size_bytes = os.path.getsize(self._path(name))
+            if self._is_compacted(name):
+                self.compacted_bytes = size_bytes
+            else:
+                self.log_bytes += size_bytes
+            for commit in self._commits(name, is_last=name == names[-1]):
+                self.newest = max(self.newest, commit.number)
+                yield commit
+        if names and not self._is_compacted(names[-1]):
+            self._append_to(names[-1])
+        else:
+            self.begin(self.newest + 1)
+
+    def begin(self, number: int) -> None:
+        """Append to a new file from now on, whose first commit has this number. Raises: OSError; nothing changes then."""
+        name = _name(number)
+        os.close(file_modes.open_file(self._path(name), os.O_WRONLY))
+        try:
+            self._sync_folder()
+            self._append_to(name)
+        except OSError:
+            with suppress(OSError):
+                os.unlink(self._path(name))
+            raise
+        self.newest = max(self.newest, number)
+
+    def append(self, commits: Sequence[Commit]) -> None:
+        """Append commits and sync them.
+
+        Raises: SlowDown if the disk is full, MetadataUnavailable; nothing was appended then. OSError if that is unknown.
+        """
+        data = dump(commits)
+        try:
+            written = os.write(self._file, data)
+            while written < len(data):
+                written += os.write(self._file, data[written:])
+        except OSError as error:
+            os.ftruncate(self._file, self._size_bytes)
+            os.fdatasync(self._file)  # a line that lacks only its end would count after a power cut
+            if error.errno in (errno.ENOSPC, errno.EDQUOT):
+                raise SlowDown("The disk is full. Delete something or add space.") from error
+            raise MetadataUnavailable(f"{self.root} cannot be written: {error.strerror}") from error
+        os.fdatasync(self._file)
+        self._size_bytes += len(data)
+        self.log_bytes += len(data)
+        self.newest = commits[-1].number
+
+    def replace(self, number: int, groups: Iterable[Sequence[Commit]]) -> None:
+        """Write a compacted file, which takes the place of all older ones, and remove these. Raises: OSError.
+
+        `number` is that of the file that is being appended to. The compacted one comes just before it.
+        """
+        name = _name(number - 1)
+        path = self._path(name)
+        try:
+            made = file_modes.open_file(path + _UNFINISHED, os.O_WRONLY | os.O_TRUNC)
+            with open(made, "wb") as file:
+                file.write(_COMPACTED + b"\n")
+                file.writelines(map(dump, groups))
+                file.flush()
+                os.fsync(made)
+                size_bytes = os.fstat(made).st_size
+            os.rename(path + _UNFINISHED, path)
+        except OSError:
+            with suppress(OSError):
+                os.unlink(path + _UNFINISHED)  # it takes room on a disk that may be full
+            raise
+        self._sync_folder()
+        for other in self._names():
+            if other < name:
+                os.unlink(self._path(other))
+        self.compacted_bytes, self.log_bytes = size_bytes, self._size_bytes
+
+    def close(self) -> None:
+        for descriptor in (self._file, self._lock):
+            if descriptor >= 0:
+                os.close(descriptor)
+        self._file = self._lock = -1
+
+    # -- the folder ----------------------------------------------------------------------------------------------
+
+    def _take_lock(self) -> None:
+        self._lock = file_modes.open_file(self._path("lock"), os.O_RDWR)
+        try:
+            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            self.close()
+            raise MetadataUnavailable(
+                f"another process uses the metadata in {self.root}. Stop the server first."
+            ) from None
+
+    def _clean(self) -> list[str]:
+        """Remove what a crash has left behind, and return the names of the files to read."""
+        for name in os.listdir(self.root):
+            if name.startswith(_PREFIX) and name.endswith(_UNFINISHED):
+                os.unlink(self._path(name))
+        names = self._names()
+        first = max((at for at, name in enumerate(names) if self._is_compacted(name)), default=0)
+        for name in names[:first]:
+            os.unlink(self._path(name))
+        del names[:first]
+        while len(names) > 1 and not os.path.getsize(self._path(names[-1])):
+            os.unlink(self._path(names.pop()))  # so that the last file is the one that may have an incomplete line
+        return names
+
+    def _names(self) -> list[str]:
+        return sorted(name for name in os.listdir(self.root) if name.startswith(_PREFIX) and name.endswith(_SUFFIX))
+
+    def _path(self, name: str) -> str:
+        return os.path.join(self.root, name)
+
+    def _is_compacted(self, name: str) -> bool:
+        with open(self._path(name), "rb") as file:
+            return _bare(file.readline()) == _COMPACTED
+
+    def _sync_folder(self) -> None:
+        folder = os.open(self.root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        try:
+            os.fsync(folder)
+        finally:
+            os.close(folder)
+
+    # -- one file ------------------------------------------------------------------------------------------------
+
+    def _commits(self, name: str, *, is_last: bool) -> Iterator[Commit]:
+        path, at = self._path(name), 0
+        with open(path, "r+b") as file:
+            for row, line in enumerate(file, start=1):
+                if _bare(line) not in (b"", _COMPACTED):
+                    try:
+                        commits = load(line)
+                    except ValueError as error:
+                        if not is_last or file.read(1):
+                            raise MetadataUnavailable(
+                                f"{path}, line {row}, is damaged: {error}. Restore the folder from a backup."
+                            ) from None
+                        file.truncate(at)
+                        os.fsync(file.fileno())
+                        return
+                    yield from commits
+                at += len(line)
+                if not line.endswith(b"\n"):  # its checksum shows that nothing else is missing
+                    file.write(b"\n")
+
+    def _append_to(self, name: str) -> None:
+        file = os.open(self._path(name), os.O_WRONLY | os.O_APPEND | os.O_CLOEXEC)
+        if self._file >= 0:
+            os.close(self._file)
+        self._file, self._size_bytes = file, os.fstat(file).st_size
+
+
+def _name(number: int) -> str:
+    return f"{_PREFIX}{number:020d}{_SUFFIX}"
+
+
+def _number(name: str) -> int:
+    digits = name.removeprefix(_PREFIX).removesuffix(_SUFFIX)
+    return int(digits) if digits.isdigit() else 0
+
+
+__all__ = ["CommitFiles"]

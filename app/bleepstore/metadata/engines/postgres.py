@@ -1,0 +1,373 @@
+"""The PostgreSQL engine, for version 14 and newer: ordered keys in one table.
+
+    rows      scope, key, value         keys are in the order of their bytes (I6)
+              token                     from a sequence, so each write of a key has another
+    writers   id, number                a connection, and how many commits it has made
+
+A commit is one call of the function `change`. It locks the batch's keys; those that are only checked are locked for
+writers alone. All commits lock in the same order, so none of them has to be undone. Those of one bucket that change
+different keys run at the same time.
+
+If the answer to a commit is lost, the number in `writers` says whether it happened. A commit is made for one number, so
+another number keeps one that is still on its way from being applied.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import secrets
+import time
+from collections.abc import Sequence
+from contextlib import closing
+from typing import TYPE_CHECKING, Any, Final, Self
+
+import psycopg
+from psycopg.conninfo import conninfo_to_dict
+from psycopg.sql import SQL, Identifier, Literal
+
+from bleepstore.config.kinds import ConfigError
+from bleepstore.domain.errors import SlowDown
+from bleepstore.domain.types import Health
+from bleepstore.metadata.base import MetadataDenied, MetadataMissing, MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.engines.postgres_pool import NO_STANDBY, Connection, Pool
+from bleepstore.metadata.kv.keyspace import Batch, Conflict, Entry, Keyspace
+from bleepstore.metadata.kv.store import ServerStore
+from bleepstore.metadata.threads import in_threads
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+INLINE_MAX_BYTES: Final = 131_072
+VERSION_MIN: Final = 140_000  # as the server tells it
+UNKNOWN_MAX_S: Final = 10.0  # for finding out what became of a commit whose answer was lost
+FREE_MAX_S: Final = 10.0  # how long a request waits for a connection
+CHECK_MAX_S: Final = 2  # the shortest time that libpq allows for connecting
+NEVER: Final = -1  # the number of a connection whose last commit was given up
+
+# Classes and codes of SQLSTATE with which PostgreSQL rolls a statement back: wrong data, a constraint, a read-only
+# transaction, a missing schema, a serialisation failure, a deadlock, a missing right or table, a lack of resources, a
+# limit, a lock timeout. Source: "PostgreSQL Error Codes".
+_REFUSALS: Final = ("22", "23", "25006", "3F", "40001", "40P01", "42", "53", "54", "55P03")
+# libpq gives no SQLSTATE for a failed login. In another language than English, it passes for a server that is away.
+_LOGIN_DENIED: Final = re.compile(
+    r'authentication failed|no password supplied|no pg_hba.conf entry|FATAL: +(role|database) ".*" does not exist'
+)
+_ENCODING_ADVICE: Final = "In the password, percent-encode special characters: / is %2F, @ is %40 and % is %25"
+_STALLED: Final = f"PostgreSQL: {NO_STANDBY}"
+
+# ALTER TABLE locks out everybody and waits for a running pg_dump, so only the first start runs these.
+_TABLES: Final = """
+CREATE TABLE {schema}.rows (
+    scope bytea NOT NULL, key bytea NOT NULL, value bytea NOT NULL, token bigint NOT NULL, PRIMARY KEY (scope, key)
+);
+ALTER TABLE {schema}.rows ALTER COLUMN value SET STORAGE EXTERNAL;
+CREATE SEQUENCE {schema}.tokens;
+CREATE TABLE {schema}.writers (
+    id bigint PRIMARY KEY, number bigint NOT NULL DEFAULT 0, since timestamptz NOT NULL DEFAULT now()
+) WITH (fillfactor = 50);
+"""
+_HAS_TABLES: Final = b"SELECT 1 FROM pg_tables WHERE schemaname = %s AND tablename = 'rows'"
+_FORGET_WRITERS: Final = "DELETE FROM {schema}.writers WHERE since < now() - interval '2 days'"
+
+# Locks last until the transaction's end. Each statement of the function sees what was committed before it began, and so
+# the check sees the commits for which a lock has waited.
+_CHANGE: Final = """
+CREATE OR REPLACE FUNCTION {schema}.change(
+    writer bigint, counted bigint, locks bigint[], are_written boolean[], place bytea, checked bytea[], tokens bigint[],
+    deleted bytea[], written bytea[], contents bytea[]
+) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+    token_now bigint;
+    gone bytea;
+BEGIN
+    FOR i IN 1 .. cardinality(locks) LOOP
+        IF are_written[i] THEN
+            PERFORM pg_advisory_xact_lock(locks[i]);
+        ELSE
+            PERFORM pg_advisory_xact_lock_shared(locks[i]);
+        END IF;
+    END LOOP;
+    PERFORM 1 FROM unnest(checked, tokens) AS expected (key, token)
+        WHERE (SELECT found.token FROM {schema}.rows AS found WHERE found.scope = place AND found.key = expected.key)
+            IS DISTINCT FROM expected.token;
+    IF FOUND THEN
+        RETURN false;
+    END IF;
+    UPDATE {schema}.writers SET number = number + 1 WHERE id = writer AND number = counted;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    token_now := nextval({tokens});
+    FOREACH gone IN ARRAY deleted LOOP
+        DELETE FROM {schema}.rows WHERE scope = place AND key = gone;
+    END LOOP;
+    INSERT INTO {schema}.rows (scope, key, value, token)
+        SELECT place, new.key, new.value, token_now FROM unnest(written, contents) AS new (key, value)
+        ON CONFLICT (scope, key) DO UPDATE SET value = excluded.value, token = excluded.token;
+    RETURN true;
+END $$;
+"""
+_GET: Final = "SELECT value, token FROM {schema}.rows WHERE scope = %b AND key = %b"
+# One look-up for each key. With `key = ANY (…)` the planner reads the whole of a scope that its statistics do not know yet.
+_GET_MANY: Final = """
+SELECT wanted.key, found.value, found.token FROM unnest(%b::bytea[]) AS wanted (key),
+    LATERAL (SELECT value, token FROM {schema}.rows WHERE scope = %b AND key = wanted.key LIMIT 1) AS found
+"""
+_SCAN: Final = """
+SELECT key, value, token FROM {schema}.rows WHERE scope = %b AND key >= %b AND key < %b ORDER BY key LIMIT %b
+"""
+_COMMIT: Final = """
+SELECT {schema}.change(%b, %b, %b::bigint[], %b::boolean[], %b, %b::bytea[], %b::bigint[], %b::bytea[], %b::bytea[],
+    %b::bytea[])
+"""
+_REGISTER: Final = "INSERT INTO {schema}.writers (id) VALUES (%b)"
+# This waits for the commit to end. It writes in either case, so a synchronous standby has the commit when it returns.
+_GIVE_UP: Final = """
+UPDATE {schema}.writers SET number = CASE number WHEN %b THEN %b ELSE number END WHERE id = %b RETURNING number
+"""
+_COUNTED: Final = "SELECT number FROM {schema}.writers WHERE id = %b"
+
+
+class PostgresKeyspace(Keyspace):
+    name = "postgres"
+    shared = True
+    is_remote = True
+    reads_many = True
+    value_max_bytes = 1 << 20
+
+    def __init__(
+        self, url: str, schema: str = "bleepstore", connections_max: int = 10, *, requires_persistence: bool = True
+    ) -> None:
+        """`requires_persistence`: refuse a server that may lose what it has acknowledged. Raises: ConfigError."""
+        _check_url(url)
+        self._url = url
+        self._schema = schema
+        self._requires_persistence = requires_persistence
+        self._trouble = ""
+        self._pool = Pool(url, connections_max, FREE_MAX_S)
+        self._prober = Pool(url, 1, CHECK_MAX_S, CHECK_MAX_S)
+        self._get, self._get_many, self._scan = map(self._named, (_GET, _GET_MANY, _SCAN))
+        self._commit, self._register = map(self._named, (_COMMIT, _REGISTER))
+        self._give_up, self._counted = map(self._named, (_GIVE_UP, _COUNTED))
+
+    def prepare(self) -> None:
+        """Raises: MetadataUnavailable if the server cannot be used, or may lose what it has acknowledged."""
+        try:
+            with closing(Connection(self._url)) as connection:
+                complaint = self._complaint(connection)
+                if complaint:
+                    raise MetadataUnavailable(complaint)
+                with connection.raw.transaction():  # servers that start at the same moment take turns
+                    connection.rows(b"SELECT pg_advisory_xact_lock(%b::bigint)", self._lock(b"", b""))
+                    if not connection.rows(b"SELECT 1 FROM pg_namespace WHERE nspname = %s", self._schema):
+                        connection.raw.execute(self._named("CREATE SCHEMA {schema}"))
+                    if not connection.rows(_HAS_TABLES, self._schema):
+                        connection.raw.execute(self._named(_TABLES))
+                    connection.raw.execute(self._named(_FORGET_WRITERS))
+                    connection.raw.execute(self._named(_CHANGE))
+        except psycopg.Error as error:
+            raise self._failed(error) from error
+
+    def open(self) -> None:
+        """Do nothing: connections are made when they are needed."""
+
+    def close(self) -> None:
+        self._pool.close()
+        self._prober.close()
+
+    def get(self, scope: bytes, key: bytes) -> Entry | None:
+        found = self._read(self._get, scope, key)
+        return Entry(*found[0]) if found else None
+
+    def get_many(self, scope: bytes, keys: Sequence[bytes]) -> Sequence[Entry | None]:
+        found = {key: Entry(value, token) for key, value, token in self._read(self._get_many, list(keys), scope)}
+        return [found.get(key) for key in keys]
+
+    def scan(self, scope: bytes, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
+        found = self._read(self._scan, scope, start, end, limit)
+        return [(key, Entry(value, token)) for key, value, token in found]
+
+    def commit(self, scope: bytes, batch: Batch) -> None:
+        locks = sorted(
+            (self._lock(scope, key), key in batch.writes) for key in batch.checks.keys() | batch.writes.keys()
+        )
+        written = {key: value for key, value in batch.writes.items() if value is not None}
+        values = (
+            [lock for lock, _ in locks], [is_written for _, is_written in locks],
+            scope, list(batch.checks), list(batch.checks.values()),
+            [key for key, value in batch.writes.items() if value is None], list(written), list(written.values()),
+        )  # fmt: skip
+        try:
+            is_done = self._change(values)
+        except psycopg.Error as error:  # the commit has certainly not happened
+            raise self._failed(error) from error
+        if not is_done:
+            raise Conflict
+        self._trouble = ""
+
+    def check(self) -> Health:
+        try:
+            complaint = self._probe()
+        except psycopg.Error as error:
+            self._failed(error)
+            return Health(False, self._trouble)
+        self._trouble = complaint
+        return Health(not complaint, complaint)
+
+    def trouble(self) -> str:
+        return self._trouble or (_STALLED if self._pool.is_stalled else "")
+
+    def _probe(self) -> str:
+        """Return `_complaint`. A connection that a restart of the server has ended says nothing about the server now."""
+        began_s = time.monotonic()
+        try:
+            with self._prober.connection() as connection:
+                return self._complaint(connection)
+        except psycopg.Error as error:
+            if (
+                not _is_lost(error) or time.monotonic() - began_s > CHECK_MAX_S / 2
+            ):  # no second wait for a silent server
+                raise
+        with self._prober.connection() as connection:
+            return self._complaint(connection)
+
+    def _complaint(self, connection: Connection) -> str:
+        """Return why the server cannot be used; empty if it can."""
+        version, fsync, read_only = (
+            connection.rows(b"SELECT current_setting(%s)", name)[0][0]
+            for name in ("server_version_num", "fsync", "transaction_read_only")
+        )
+        if int(version) < VERSION_MIN:
+            return f"PostgreSQL {int(version) // 10_000} is too old: 14 or newer is needed."
+        if fsync != "on" and self._requires_persistence:
+            return (
+                "PostgreSQL may lose what it has acknowledged, because fsync is off. Turn it on, or set "
+                "metadata.postgres.require_persistence to false for a store that may be lost."
+            )
+        if read_only == "on":
+            return "PostgreSQL accepts no writes at present."
+        return _STALLED if self._pool.find_stalled(connection) else ""
+
+    def _change(self, values: Sequence[Any]) -> bool:
+        """Make a commit. Return False if there was a conflict. Raises: psycopg.Error, SlowDown, OutcomeUnknown."""
+        with self._pool.writing() as connection:
+            if connection.writer is None:
+                writer = secrets.randbits(63)
+                connection.rows(self._register, writer)
+                connection.writer = writer
+            try:
+                is_done: bool = connection.rows(self._commit, connection.writer, connection.counted, *values)[0][0]
+            except psycopg.Error as error:
+                if _is_refusal(error):
+                    raise
+                connection.close()
+                failure = error
+            else:
+                connection.counted += is_done
+                if not is_done and connection.rows(self._counted, connection.writer) != [(connection.counted,)]:
+                    self._pool.renew()  # a dump was restored: `writers` would refuse all commits of these connections
+                return is_done
+        if self._has_happened(connection, failure):
+            return True
+        if _is_lost(failure):
+            return False  # the caller tries again, on a new connection
+        raise failure
+
+    def _has_happened(self, lost: Connection, error: Exception) -> bool:
+        """Find out whether a commit has happened whose answer was lost. If not, it cannot happen any more.
+
+        Raises: OutcomeUnknown.
+        """
+        until_s = time.monotonic() + UNKNOWN_MAX_S
+        while time.monotonic() < until_s:
+            try:
+                with self._pool.writing() as connection:
+                    number = connection.rows(self._give_up, lost.counted, NEVER, lost.writer)
+            except (psycopg.Error, SlowDown):
+                time.sleep(0.1)
+                continue
+            if number in ([(NEVER,)], [(lost.counted + 1,)]):
+                return number != [(NEVER,)]
+            break
+        self._failed(error)
+        raise OutcomeUnknown from error
+
+    def _read(self, query: bytes, *values: Any) -> list[Any]:
+        """Run a statement that reads, once more if the connection was lost. Raises: MetadataUnavailable."""
+        try:
+            try:
+                with self._pool.connection() as connection:
+                    found = connection.rows(query, *values)
+            except psycopg.Error as error:
+                if not _is_lost(error):
+                    raise
+                self._pool.renew()
+                with self._pool.connection() as connection:
+                    found = connection.rows(query, *values)
+        except psycopg.Error as error:
+            raise self._failed(error) from error
+        self._trouble = ""
+        return found
+
+    def _failed(self, error: Exception) -> MetadataUnavailable:
+        self._trouble = f"PostgreSQL: {str(error).strip()}"
+        if isinstance(error, psycopg.errors.UndefinedTable):
+            return MetadataMissing(self._trouble)
+        if isinstance(error, psycopg.errors.InsufficientPrivilege) or _LOGIN_DENIED.search(self._trouble):
+            return MetadataDenied(self._trouble)
+        return MetadataUnavailable(self._trouble)
+
+    def _named(self, text: str) -> bytes:
+        """Return a statement with the schema's name in it."""
+        tokens = Literal(f"{Identifier(self._schema).as_string(None)}.tokens")
+        return SQL(text).format(schema=Identifier(self._schema), tokens=tokens).as_bytes(None)
+
+    def _lock(self, scope: bytes, key: bytes) -> int:
+        """Return the number of a key's lock. Two keys may share one."""
+        name = b"\0".join((self._schema.encode(), scope.hex().encode(), key))
+        return int.from_bytes(hashlib.blake2b(name, digest_size=8).digest(), "big", signed=True)
+
+
+def _check_url(url: str) -> None:
+    """Raises: ConfigError, without any part of the URL, because each may be a piece of the password."""
+    if not url.startswith(("postgresql://", "postgres://")):
+        raise ConfigError("metadata.postgres.url: expected a URL such as postgresql://user:password@host/database")
+    try:
+        parts = conninfo_to_dict(url)
+    except psycopg.ProgrammingError as error:
+        reason = re.sub(r'(?s)".*"', '"…"', str(error).strip())
+        raise ConfigError(f"metadata.postgres.url: {reason}. {_ENCODING_ADVICE}") from None
+    # libpq would quote a wrong host or port when it connects. Only a socket, which begins with / or @, may contain an @.
+    hosts, ports = str(parts.get("host", "")), str(parts.get("port", ""))
+    if re.search(r"(^|,)[^,/@]+@", hosts) or re.search(r"[^\d, ]", ports):
+        raise ConfigError(f"metadata.postgres.url: the host or the port is not valid. {_ENCODING_ADVICE}")
+
+
+def _is_refusal(error: psycopg.Error) -> bool:
+    """Return whether the error proves that the statement was rolled back.
+
+    A PANIC does not, whatever its code: the commit may be in the log already, and recovery replays it.
+    """
+    return error.diag.severity_nonlocalized == "ERROR" and (error.sqlstate or "").startswith(_REFUSALS)
+
+
+def _is_lost(error: psycopg.Error) -> bool:
+    """Return whether the connection failed, so that another one may do better."""
+    return error.sqlstate is None or error.sqlstate.startswith(("08", "57P"))
+
+
+@in_threads()
+class PostgresStore(ServerStore):
+    backup_advice = "Use pg_dump or the backups of your PostgreSQL: first the metadata, then the objects."
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        settings = config.metadata.postgres
+        keyspace = PostgresKeyspace(
+            settings.url, settings.schema, settings.connections_max, requires_persistence=settings.require_persistence
+        )
+        return cls(keyspace, inline_max_bytes=INLINE_MAX_BYTES)
+
+
+__all__ = ["PostgresKeyspace", "PostgresStore"]

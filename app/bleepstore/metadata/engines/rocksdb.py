@@ -1,0 +1,182 @@
+"""The RocksDB engine: a database in a folder of this machine, which one process uses.
+
+<length of the scope, 1 byte> <scope> <key>  ->  <number of the commit, 8 bytes> <value>
+0xff "newest"                                ->  the number of the last commit
+
+rocksdict holds the GIL during a write, and releases it in `flush_wal`. So a write never waits: the log is synced after it
+(I8). Between the two, RocksDB shows what a power cut would undo, so a read of those keys waits for the sync (I9).
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import time
+from collections.abc import Mapping, Sequence
+from threading import Event
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
+
+from rocksdict import AccessType, DBRecoveryMode, Options, Rdict, ReadOptions, WriteBatch, WriteOptions
+
+from bleepstore.domain.errors import SlowDown
+from bleepstore.metadata.base import MetadataUnavailable
+from bleepstore.metadata.engines.group_commit import Commit, FileStore, GroupedKeyspace
+from bleepstore.metadata.kv.keyspace import Entry
+from bleepstore.metadata.threads import in_threads
+from bleepstore.util import file_modes
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+INLINE_MAX_BYTES: Final = 131_072
+TOKEN_BYTES: Final = 8
+WAIT_MAX_S: Final = 10.0  # of a read for a sync, and of a write for RocksDB to catch up with its compactions
+STALL_NAP_S: Final = 0.001
+_NEWEST: Final = b"\xffnewest"
+
+
+class _Unsynced(NamedTuple):
+    """The keys of the write that is being synced. `ended` is also set if that fails."""
+
+    keys: frozenset[bytes]
+    ended: Event
+
+
+class RocksKeyspace(GroupedKeyspace):
+    name = "rocksdb"
+    value_max_bytes = 1 << 20
+
+    def __init__(self, path: str) -> None:
+        super().__init__(path)
+        self._path = path
+        self._database: Any = None
+        self._unsynced: _Unsynced | None = None
+        self._at_once = WriteOptions()
+        self._at_once.no_slowdown = True
+
+    def open(self) -> None:
+        file_modes.make_directories(self._path)
+        options = Options(raw_mode=True)
+        options.create_if_missing(True)
+        # A crash can cut off the last commit, which nobody was told of. By default RocksDB would also drop all commits
+        # behind a damaged one, without an error.
+        options.set_wal_recovery_mode(DBRecoveryMode.tolerate_corrupted_tail_records())
+        try:
+            self._database = Rdict(self._path, options=options, access_type=AccessType.read_write())
+        except Exception as error:  # rocksdict raises plain exceptions with RocksDB's messages
+            if "While lock file" in str(error) and os.strerror(errno.EAGAIN) in str(error):
+                raise MetadataUnavailable(
+                    f"another process uses the metadata in {self._path}. Stop the server first."
+                ) from None
+            raise MetadataUnavailable(f"the RocksDB database {self._path} cannot be opened: {error}") from None
+        self._unsynced = None
+        newest = self._database.get(_NEWEST)
+        self.start(0 if newest is None else int.from_bytes(newest, "big"))
+
+    def close(self) -> None:
+        self.stop()
+        if self._database is not None:
+            self._database.close()
+            self._database = None
+
+    def get(self, scope: bytes, key: bytes) -> Entry | None:
+        place = _place(scope, key)
+        try:
+            found = self._database.get(place)
+        except Exception as error:
+            raise self._unreadable(error) from None
+        if (unsynced := self._unsynced) and place in unsynced.keys:
+            self._wait_for(unsynced)
+        return None if found is None else _entry(found)
+
+    def scan(self, scope: bytes, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
+        found: list[tuple[bytes, Entry]] = []
+        if limit < 1 or end <= start:
+            return found
+        first, bound = _place(scope, start), _place(scope, end)
+        options = ReadOptions()
+        options.set_iterate_upper_bound(bound)
+        behind = len(_place(scope, b""))
+        iterator = self._database.iter(options)
+        iterator.seek(first)
+        while iterator.valid() and len(found) < limit:
+            found.append((iterator.key()[behind:], _entry(iterator.value())))
+            iterator.next()
+        try:
+            iterator.status()  # an error ends the iteration as the last key does
+        except Exception as error:
+            raise self._unreadable(error) from None
+        if (unsynced := self._unsynced) and any(first <= key < bound for key in unsynced.keys):
+            self._wait_for(unsynced)
+        return found
+
+    def write(self, commits: Sequence[Commit]) -> None:
+        changes: dict[bytes, bytes | None] = {_NEWEST: commits[-1].number.to_bytes(TOKEN_BYTES, "big")}
+        for number, scope, writes in commits:
+            token = number.to_bytes(TOKEN_BYTES, "big")
+            for key, value in writes.items():
+                changes[_place(scope, key)] = None if value is None else token + value
+        unsynced = self._unsynced = _Unsynced(frozenset(changes), Event())
+        try:
+            try:
+                self._apply(changes)
+            except Exception:
+                self._unsynced = None  # readers see nothing of a write that has failed
+                raise
+            self._database.flush_wal(sync=True)
+            self._unsynced = None
+        finally:
+            unsynced.ended.set()
+
+    def _apply(self, changes: Mapping[bytes, bytes | None]) -> None:
+        """Write without a sync. Raises: SlowDown if RocksDB holds writes back for WAIT_MAX_S."""
+        until_s = time.monotonic() + WAIT_MAX_S
+        while True:
+            batch = WriteBatch(raw_mode=True)  # a write uses it up
+            for key, value in changes.items():
+                if value is None:
+                    batch.delete(key)
+                else:
+                    batch.put(key, value)
+            try:
+                self._database.write(batch, self._at_once)
+                return
+            except Exception as error:
+                if "Write stall" not in str(error):
+                    raise
+            if time.monotonic() > until_s:
+                raise SlowDown(
+                    "The disk of the metadata cannot keep up with the writes. Please reduce your request rate."
+                )
+            time.sleep(STALL_NAP_S)
+
+    def _wait_for(self, unsynced: _Unsynced) -> None:
+        """Call it after the read, which may have seen these keys. Raises: MetadataUnavailable."""
+        unsynced.ended.wait(WAIT_MAX_S)
+        if self._unsynced is unsynced:
+            raise MetadataUnavailable(f"the RocksDB database {self._path} has not synced its last commit to the disk.")
+
+    def _unreadable(self, error: Exception) -> MetadataUnavailable:
+        return MetadataUnavailable(f"the RocksDB database {self._path} cannot be read: {error}")
+
+
+def _place(scope: bytes, key: bytes) -> bytes:
+    return bytes((len(scope),)) + scope + key
+
+
+def _entry(found: bytes) -> Entry:
+    return Entry(found[TOKEN_BYTES:], int.from_bytes(found[:TOKEN_BYTES], "big"))
+
+
+@in_threads()
+class RocksStore(FileStore):
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        return cls.from_path(config.metadata.rocksdb.path)
+
+    @classmethod
+    def from_path(cls, path: object) -> Self:
+        return cls(RocksKeyspace(str(path)), inline_max_bytes=INLINE_MAX_BYTES)
+
+
+__all__ = ["RocksKeyspace", "RocksStore"]

@@ -1,0 +1,195 @@
+"""The Raft engine: the SQL statements of the embedded one, run by a cluster of rqlite nodes.
+
+rqlite has no values of bytes. They are sent and read as hexadecimal digits: `_BYTES` are the parameters, and `_TOLD` the
+columns of queries. rqlite takes a text parameter of the form x'ab' for bytes, so such texts are sent as digits too.
+"""
+
+from __future__ import annotations
+
+import re
+import secrets
+from collections.abc import Sequence
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, Self
+
+from bleepstore.config.kinds import ConfigError
+from bleepstore.domain.errors import InternalError
+from bleepstore.domain.types import Health
+from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.engines.rqlite_client import Query, Refusal, RqliteClient
+from bleepstore.metadata.engines.rqlite_keys import recover_keys
+from bleepstore.metadata.sql.constraint_errors import refusal_in
+from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sql.properties import KEEP_NOTE
+from bleepstore.metadata.sql.remote import SCHEMA, Done, Refused, RemoteSqlStore, Statement
+from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
+from bleepstore.metadata.threads import in_threads
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+INLINE_MAX_BYTES: Final = 16_384  # each node's log and every answer carries them twice as long
+VERSION_NOTE: Final = "schema_version"
+
+# Where and how clients' reads are done, by `cluster.read_consistency`. The others are answered by the nearest node.
+_LEADER_LEVELS: Final = {"leader": "weak", "linearizable": "linearizable", "strong": "strong"}
+_NEWEST: Final = "SELECT max(number) FROM operations"
+
+_NAMES: Final = re.compile(r":([a-z_]+)")
+_BYTES: Final = re.compile(r":(inline|payload)\b")
+_TOLD: Final = re.compile(r"(?<=[ (])(?:data\.)?bytes(?=\s+FROM)")
+_LIKE_BYTES: Final = re.compile(r"\s*[xX]'")
+_RETURNING: Final = re.compile(r"\sRETURNING [\w, ]+\s*$")
+
+
+@in_threads()
+class RqliteStore(RemoteSqlStore):
+    name = "raft"
+    shared = True
+    is_remote = True
+    backup_advice = "Use rqlite's own backups."
+
+    def __init__(self, client: RqliteClient, consistency: str = "linearizable") -> None:
+        """`consistency` is what `cluster.read_consistency` can be."""
+        super().__init__()
+        self._consistency = consistency
+        self.inline_max_bytes = INLINE_MAX_BYTES
+        self._client = client
+        self._trouble = ""
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        settings = config.metadata.raft
+        if not settings.urls:
+            raise ConfigError("metadata.raft.urls: is needed, such as http://rqlite-0:4001")
+        client = RqliteClient(settings.urls, settings.username, settings.password)
+        return cls(client, config.cluster.read_consistency)
+
+    def migrate(self) -> None:
+        """Raises: MetadataUnavailable, also if a newer version has written the data."""
+        tables = self._client.query("SELECT count(*) FROM sqlite_master WHERE name = 'notes'", {})
+        version = 0
+        if tables[0][0]:
+            found = self.query("SELECT body FROM notes WHERE name = :name", {"name": VERSION_NOTE})
+            version = int(found[0][0]) if found else 0
+        if version > SCHEMA_VERSION:
+            raise MetadataUnavailable(
+                f"The metadata in rqlite have schema {version}, and this version knows up to {SCHEMA_VERSION}. Use a newer one."
+            )
+        try:
+            if version < SCHEMA_VERSION:
+                self._upgrade(version)
+            recover_keys(self._client)
+        except (Refusal, OutcomeUnknown) as error:
+            raise MetadataUnavailable(f"rqlite cannot prepare the tables: {error}") from None
+
+    def _upgrade(self, version: int) -> None:
+        migrations = [statement for migration in MIGRATIONS[version:] for statement in migration]
+        if version == 0:
+            migrations += SCHEMA
+        note = (
+            "INSERT INTO notes (name, body) VALUES (:name, :body) ON CONFLICT (name) DO UPDATE SET body = excluded.body"
+        )
+        self._client.execute(
+            [
+                *((sql, {}) for sql in migrations),
+                (note, {"name": VERSION_NOTE, "body": str(SCHEMA_VERSION)}),
+                (KEEP_NOTE, {"name": STORE_NOTE, "body": secrets.token_hex(STORE_ID_BYTES)}),
+            ]
+        )
+
+    def open(self) -> None:
+        """Do nothing: connections are made when they are needed."""
+
+    def close(self) -> None:
+        self._watched.stop()
+        self._client.close()
+
+    def check(self) -> Health:
+        self._trouble = "" if self._client.is_ready() else "no rqlite node knows a leader"
+        return Health(not self._trouble, self._trouble)
+
+    def trouble(self) -> str:
+        return self._trouble
+
+    def query(self, sql: str, named: Params) -> list[Any]:
+        return _rows(sql, self._client.query(*_bound(_told(sql), named)))
+
+    def read(self, sql: str, named: Params) -> list[Any]:
+        level = _LEADER_LEVELS.get(self._consistency)
+        if level is not None:
+            return _rows(sql, self._client.query(*_bound(_told(sql), named), level))
+        # A node reads the number first, so the rows are at least as new as that.
+        found = self._client.query_nearby(
+            [(_NEWEST, {}), _bound(_told(sql), named)], is_fresh=self._consistency == "bounded"
+        )
+        if found is None or (self._consistency == "session" and (found[0][0][0] or 0) < self.newest):
+            return self.query(sql, named)
+        return _rows(sql, found[1])
+
+    def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:
+        *steps, last = statements
+        queries = [*(_bound(_silent(sql), named) for sql, named in steps), _bound(*last)]
+        try:
+            results = self._client.execute(queries)
+        except Refusal as refusal:
+            message = str(refusal)
+            if "operations.op_id" in message:
+                raise Done from None
+            if refusal.is_in_doubt:
+                raise OutcomeUnknown from refusal
+            name = refusal_in(message)
+            if name is None:
+                raise InternalError(f"rqlite refused: {message}") from None
+            raise Refused(name) from None
+        row: Sequence[Any] = results[-1]["values"][0]
+        return row
+
+    def verify(self) -> Sequence[str]:
+        from bleepstore.metadata.sql import verify as verifying
+
+        return verifying.problems_of_rows(self.query)
+
+
+def _rows(sql: str, found: list[Any]) -> list[Any]:
+    if _told(sql) != sql:  # bytes are always the last column
+        for row in found:
+            row[-1] = None if row[-1] is None else bytes.fromhex(row[-1])
+    return [tuple(row) for row in found]
+
+
+@cache
+def _names(sql: str) -> frozenset[str]:
+    return frozenset(_NAMES.findall(sql))
+
+
+def _bound(sql: str, named: Params) -> Query:
+    """Return a statement and the parameters that it uses, in a form that rqlite does not alter."""
+    used, sql = _names(sql), _received(sql)
+    sent = {name: value for name, value in named.items() if name in used}
+    for name, value in sent.items():
+        if isinstance(value, bytes):
+            sent[name] = value.hex()
+        elif isinstance(value, str) and _LIKE_BYTES.match(value):
+            sent[name] = value.encode().hex()
+            sql = re.sub(rf":{name}\b", r"CAST(unhex(\g<0>) AS TEXT)", sql)
+    return sql, sent
+
+
+@cache
+def _silent(sql: str) -> str:
+    """Return a statement without RETURNING. With it, rqlite may commit the transaction although the statement failed."""
+    return _RETURNING.sub("", sql)
+
+
+@cache
+def _received(sql: str) -> str:
+    return _BYTES.sub(r"unhex(:\1)", sql)
+
+
+@cache
+def _told(sql: str) -> str:
+    return _TOLD.sub(r"hex(\g<0>)", sql)
+
+
+__all__ = ["RqliteStore"]

@@ -1,0 +1,67 @@
+"""Recover the keys that rqlite holds as bytes, because an earlier release sent them as texts of the form x'ab'.
+
+No listing shows such a key, and no text equals it. Its case and the white space around it were never stored, so it becomes
+x'ab' in lower case. If another object has that key, it gets a suffix. Nothing is deleted or overwritten.
+"""
+
+from __future__ import annotations
+
+import secrets
+from logging import getLogger
+from typing import Any, Final
+
+from bleepstore.metadata.engines.rqlite_client import Query, RqliteClient
+from bleepstore.metadata.sql.schema import HIDDEN, LISTED
+
+PAGE_MAX: Final = 100
+_STEM_MAX_BYTES: Final = 1_000  # leaves room for the suffix in a key
+
+_log = getLogger("bleepstore.metadata")
+
+# Bytes sort after all texts, so each of the three indexes takes one seek for each bucket.
+_FIND: Final = " UNION ".join(
+    f"SELECT buckets.id, buckets.name, lower(hex(key)) FROM buckets CROSS JOIN {table} "  # noqa: S608 - constants
+    f"WHERE bucket_id = buckets.id AND key >= x'' AND {index}"
+    for table, index in (("versions", LISTED), ("versions", HIDDEN), ("uploads", "state = 'open'"))
+)
+_OLD: Final = "unhex(:old)"
+_NEW: Final = "CAST(unhex(:new) AS TEXT)"
+
+
+def _versions(key: str) -> str:
+    return " UNION ALL ".join(
+        f"SELECT sequence FROM versions WHERE bucket_id = :bucket_id AND key = {key} AND {index}"  # noqa: S608 - constants
+        for index in (LISTED, HIDDEN)
+    )
+
+
+_RENAME_VERSIONS: Final = f"""
+UPDATE versions SET key = {_NEW} WHERE sequence IN ({_versions(_OLD)}) AND NOT EXISTS ({_versions(_NEW)})
+"""  # noqa: S608 - constants
+_RENAME_OTHERS: Final = tuple(
+    f"UPDATE OR REPLACE {table} SET key = {_NEW} WHERE bucket_id = :bucket_id AND key = {_OLD}"  # noqa: S608 - constants
+    for table in ("uploads", "reminders")
+)
+
+
+def recover_keys(client: RqliteClient) -> None:
+    """Turn all such keys into texts, one commit for each, and log them. Several servers may do so at once.
+
+    Each key is tried once: one that an older server writes again meanwhile is left for the next start.
+    Raises: what `RqliteClient.execute` raises.
+    """
+    tried: set[tuple[Any, ...]] = set()
+    while found := sorted(set(map(tuple, client.query(f"{_FIND} LIMIT {PAGE_MAX}", {}))) - tried):
+        tried.update(found)
+        for bucket_id, bucket, digits in found:
+            key = f"x'{digits}'"
+            spare = f"{key[:_STEM_MAX_BYTES]}.recovered-{secrets.token_hex(4)}"
+            renames = [(_RENAME_VERSIONS, key), (_RENAME_VERSIONS, spare), *((sql, key) for sql in _RENAME_OTHERS)]
+            statements: list[Query] = [
+                (sql, {"bucket_id": bucket_id, "old": digits, "new": new.encode().hex()}) for sql, new in renames
+            ]
+            is_taken = client.execute(statements)[1].get("rows_affected")
+            _log.warning("rqlite.key_recovered", extra={"bucket": bucket, "key": spare if is_taken else key})
+
+
+__all__ = ["recover_keys"]

@@ -1,0 +1,140 @@
+"""Compares garbage with the live rows of a key-value store, before the sweep condemns it.
+
+Condemning trusts the holds, which count the rows that refer to a content. No index leads from a content to these rows,
+so they have to be read in order. A *sample* is up to SAMPLE_ROWS_MAX versions and as many parts of one bucket. It is
+used for all garbage of the next SAMPLE_S seconds. It has all rows of a small bucket; in a larger one, each sample
+continues where the last one ended. A sample only says where to look: the rows are read again before a hold is changed.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
+
+from bleepstore.metadata.base import BlobCondemned
+from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.key_rows import content_of
+from bleepstore.metadata.kv.rows import Hold, load_hold, load_part, load_upload, load_version
+from bleepstore.metadata.kv.shared_blobs import Contents
+
+SAMPLE_ROWS_MAX = 1_000
+SAMPLE_S = 30.0
+SAMPLED_ROWS_MAX = 10_000  # no further sample is taken while those in use have read this many rows
+MANIFESTS_MAX = 100  # versions of an upload's key that are compared with its unlisted parts
+
+
+class Sample(NamedTuple):
+    """`rows` are the keys of the rows that refer to each content. `read` includes rows that refer to none."""
+
+    until_s: float
+    read: int
+    rows: dict[bytes, list[bytes]]
+
+
+class Sparing(Contents):
+    # Several threads may sweep. They replace these mappings instead of changing them; a lost update costs one sample.
+    _samples: dict[int, Sample] = {}
+    _positions: dict[tuple[int, bytes], bytes] = {}
+
+    def _spare_content(self, content: bytes, bucket_id: int) -> bool:
+        """Correct the holds that count too few rows for a content or its parts. Return whether there were any.
+
+        `bucket_id` is the bucket of the garbage. The other buckets that may refer to the content are looked at too.
+        """
+        samples = {holder: self._sample(holder) for holder in {bucket_id, *self._content(content).holders}}
+        suspects = [(holder, content) for holder, rows in samples.items() if content in rows]
+        if content.startswith(layout.UPLOAD):
+            # A part's blob is in danger if another row shares it.
+            parts = layout.PART + layout.ended(content[1:].decode())
+            suspects += [
+                (holder, blob)
+                for holder, rows in samples.items()
+                for blob, keys in rows.items()
+                if len(keys) > 1 and any(key.startswith(parts) for key in keys)
+            ]
+        corrected = [self._retried(partial(self._correct_hold, at, each, samples[at][each])) for at, each in suspects]
+        return any(corrected)
+
+    def _correct_hold(self, bucket_id: int, content: bytes, keys: Sequence[bytes]) -> bool:
+        """Raise a hold to the number of these rows that still refer to its content. Return whether it was lower.
+
+        Every commit that adds or removes a reference writes the hold, so this one conflicts with it.
+        """
+        tx = self._in(layout.bucket_scope(bucket_id))
+        hold = load_hold(tx.get(layout.HOLD + content))
+        if hold.count >= len(keys):
+            return False
+        count = sum(_content_in(key, self._value(tx.scope, key)) == content for key in keys)
+        if hold.count >= count:
+            return False
+        with suppress(BlobCondemned):  # by a sweep that did not finish; the corrected hold still keeps the bytes
+            self._register(content, bucket_id)
+        if hold.garbage is not None:
+            self._drop_garbage(tx, hold.garbage)
+        self._put_hold(tx, content, Hold(count))
+        tx.commit()
+        return True
+
+    def _uses_unlisted(self, upload_id: str, home: int, listed: frozenset[int]) -> bool:
+        """Return whether a version has a part of an upload that is not `listed`.
+
+        Appends add versions under the upload's key, so its newest versions are read however large the bucket is.
+        """
+        scope, content = layout.bucket_scope(home), layout.upload_content(upload_id)
+        values = [
+            self._value(layout.bucket_scope(holder), key)
+            for holder in self._content(content).holders
+            for key in self._sample(holder).get(content, ())[:MANIFESTS_MAX]
+        ]
+        upload = self._value(scope, layout.UPLOAD + upload_id.encode())
+        if upload is not None:
+            start = layout.VERSION + layout.ended(load_upload(upload, "").upload.key)
+            values += [
+                entry.value for _, entry in self._keyspace.scan(scope, start, layout.behind(start), MANIFESTS_MAX)
+            ]
+        manifests = {load_version(value, "", is_current=False).content.manifest for value in values if value}
+        return any(
+            not listed.issuperset(range(run.first_number, run.first_number + run.count))
+            for manifest in manifests
+            if manifest is not None and manifest.upload_id == upload_id
+            for run in manifest.runs
+        )
+
+    def _sample(self, bucket_id: int) -> dict[bytes, list[bytes]]:
+        """Return the rows of a bucket's sample, or none if too many rows were read lately."""
+        now_s = time.monotonic()
+        sample = self._samples.get(bucket_id)
+        if sample is None or sample.until_s <= now_s:
+            in_use = {id_: each for id_, each in self._samples.items() if each.until_s > now_s}
+            if sum(each.read for each in in_use.values()) >= SAMPLED_ROWS_MAX:
+                return {}
+            page = [*self._next_rows(bucket_id, layout.VERSION), *self._next_rows(bucket_id, layout.PART)]
+            rows = defaultdict[bytes, list[bytes]](list)
+            for key, value in page:
+                if (content := _content_in(key, value)) is not None:
+                    rows[content].append(key)
+            sample = Sample(now_s + SAMPLE_S, max(len(page), 1), dict(rows))
+            self._samples = in_use | {bucket_id: sample}
+        return sample.rows
+
+    def _next_rows(self, bucket_id: int, tag: bytes) -> list[tuple[bytes, bytes]]:
+        positions = dict(self._positions)
+        start = positions.pop((bucket_id, tag), tag)
+        page = self._keyspace.scan(layout.bucket_scope(bucket_id), start, layout.behind(tag), SAMPLE_ROWS_MAX)
+        if len(page) == SAMPLE_ROWS_MAX:
+            positions[bucket_id, tag] = page[-1][0] + b"\x00"
+        self._positions = positions
+        return [(key, entry.value) for key, entry in page]
+
+
+def _content_in(key: bytes, value: bytes | None) -> bytes | None:
+    """Return the content to which the row of a version or part refers, or None if it has none or is gone."""
+    if value is None:
+        return None
+    if key.startswith(layout.PART):
+        return layout.blob_content(load_part(value).blob)
+    return content_of(load_version(value, "", is_current=False).content)

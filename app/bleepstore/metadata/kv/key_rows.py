@@ -1,0 +1,201 @@
+"""All rows of one object key within a transaction (layout.py: c, m, v, i, q, d)."""
+
+from __future__ import annotations
+
+from bleepstore.domain.errors import NoSuchKey, NoSuchVersion, PreconditionFailed
+from bleepstore.domain.names import is_same_version_id, version_id_after
+from bleepstore.domain.types import NULL_VERSION, Condition, Content, Removal, Version
+from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.keyspace import Conflict, Transaction
+from bleepstore.metadata.kv.rows import BucketRow, dump, dump_version, load, load_version
+from bleepstore.metadata.kv.usage_delta import Tally
+
+NEWER_CHECKED_MAX = 50  # of the rows that `has_newer` counts, so that the commit stays within BATCH_MAX
+
+
+def heads(key: str) -> tuple[bytes, bytes, bytes]:
+    """Return the places where the newest row of a key may be, and the one that says which row is its "null" version."""
+    end = layout.ended(key)
+    return layout.CURRENT + end, layout.MARKER + end, layout.BY_ID + end + NULL_VERSION.encode()
+
+
+class History:
+    """The rows of one key. `head` is the newest one, which may be a delete marker.
+
+    The commit checks the head, like everything else that was read. Every change of which row is newest also writes the
+    head, so two such changes of one key always conflict. `tally` counts the changes for quotas.
+    """
+
+    def __init__(self, tx: Transaction, row: BucketRow, key: str) -> None:
+        self.tx = tx
+        self.row = row
+        self.key = key
+        self.tally = Tally(key)
+        self._end = layout.ended(key)
+        current, marker, _ = heads(key)
+        value = tx.get(current) or tx.get(marker)
+        self.head = load_version(value, row.bucket.name, is_current=True) if value else None
+
+    @property
+    def object(self) -> Version | None:
+        return self.head if self.head and not self.head.is_delete_marker else None
+
+    def named(self, version_id: str) -> Version | None:
+        value = self.tx.get(self._by_id(version_id))
+        if value is None:
+            return None
+        sequence: int = load(value)
+        if self.head and self.head.sequence == sequence:
+            return self.head
+        value = self.tx.get(self._by_sequence(sequence))
+        return load_version(value, self.row.bucket.name, is_current=False) if value else None
+
+    def same(self, version_id: str) -> Version | None:
+        """Return the row that an earlier attempt of the same request added.
+
+        `next_id` may have put a later time into its id.
+        """
+        if self.head and is_same_version_id(self.head.version_id, version_id):
+            return self.head
+        return self.named(version_id)
+
+    def next_id(self, version_id: str) -> str:
+        """Return the id for a new newest row. The ids of a key sort in the same order as its rows, except "null"."""
+        newest = self.head
+        if newest and newest.version_id == NULL_VERSION:
+            newest = self._next(newest.sequence)
+        return version_id_after(newest.version_id if newest else None, version_id)
+
+    def has(self, sequence: int) -> bool:
+        return self.tx.get(self._by_sequence(sequence)) is not None
+
+    def has_newer(self, sequence: int, count: int) -> bool:
+        """Return whether the key has at least `count` rows that are newer than this one.
+
+        The commit checks only NEWER_CHECKED_MAX of them. If another one is deleted meanwhile, the result is the same as
+        if that had happened just after the commit.
+        """
+        rows = self.tx.scan(layout.VERSION + self._end, self._by_sequence(sequence), count)
+        return len(rows) == count and all(self.tx.get(place) is not None for place, _ in rows[:NEWER_CHECKED_MAX])
+
+    def has_older(self, sequence: int) -> bool:
+        return self._next(sequence) is not None
+
+    def add(self, version: Version, inline: bytes | None) -> None:
+        """Add a row, which becomes the newest one."""
+        sequence = layout.number(version.sequence)
+        self.tx.put(self._by_sequence(version.sequence), dump_version(version))
+        self.tx.put(self._by_id(version.version_id), dump(version.sequence))
+        self.tx.put(layout.BY_SEQUENCE + sequence, self.key.encode())
+        if inline is not None:
+            self.tx.put(layout.INLINE + sequence, inline)
+        self.tally.count_version(version, 1)
+        self._set_head(version)
+
+    def put(self, version: Version) -> None:
+        """Change a row in place."""
+        self.tx.put(self._by_sequence(version.sequence), dump_version(version))
+        if version.is_current:
+            self._set_head(version)
+
+    def take_over(self, other: History, version: Version) -> None:
+        """Take the only row of another key. It keeps its sequence, to which its inline bytes belong."""
+        other.drop(version, keeps_bytes=True)
+        self.add(version._replace(key=self.key), None)
+
+    def drop(self, version: Version, *, keeps_bytes: bool = False) -> None:
+        """Delete a row. If it was the newest, the next older one becomes current."""
+        sequence = layout.number(version.sequence)
+        self.tx.delete(self._by_sequence(version.sequence))
+        self.tx.delete(self._by_id(version.version_id))
+        self.tx.delete(layout.BY_SEQUENCE + sequence)
+        if version.content.is_inline and not keeps_bytes:
+            self.tx.delete(layout.INLINE + sequence)
+        self.tally.count_version(version, -1)
+        if self.head and version.sequence == self.head.sequence:
+            self._set_head(self._next(version.sequence))
+
+    def _next(self, sequence: int) -> Version | None:
+        """Return the next older row. No row can come in between while the head is unchanged.
+
+        The commit checks that the returned row is unchanged.
+        """
+        start = self._by_sequence(sequence) + b"\x00"
+        rows = self.tx.scan(start, layout.behind(layout.VERSION + self._end), 1)
+        if not rows:
+            return None
+        value = self.tx.get(rows[0][0])
+        if value is None:
+            raise Conflict
+        return load_version(value, self.row.bucket.name, is_current=True)
+
+    def _set_head(self, version: Version | None) -> None:
+        place = None if version is None else layout.MARKER if version.is_delete_marker else layout.CURRENT
+        for tag in (layout.CURRENT, layout.MARKER):
+            if version is not None and tag == place:
+                self.tx.put(tag + self._end, dump_version(version))
+            elif self.tx.get(tag + self._end) is not None:
+                self.tx.delete(tag + self._end)
+        if self.head is not None:
+            self.tally.count_current(self.head, -1)
+        if version is not None:
+            self.tally.count_current(version, 1)
+        self.head = version
+
+    def _by_sequence(self, sequence: int) -> bytes:
+        return layout.VERSION + self._end + layout.newest_first(sequence)
+
+    def _by_id(self, version_id: str) -> bytes:
+        return layout.BY_ID + self._end + version_id.encode()
+
+
+def content_of(content: Content) -> bytes | None:
+    """Return the shared content to which a version refers, or None for inline bytes and delete markers."""
+    if content.blob is not None:
+        return layout.blob_content(content.blob)
+    return layout.upload_content(content.manifest.upload_id) if content.manifest else None
+
+
+def check_condition(condition: Condition | None, head: Version | None) -> None:
+    """Check a request's condition against the key's newest row.
+
+    Raises: PreconditionFailed, NoSuchKey (the condition needs an object, and there is no current one).
+    """
+    if condition is None:
+        return
+    if head is None or head.is_delete_marker:
+        if condition.needs_object:
+            raise NoSuchKey
+    elif not condition.holds_for(head):
+        raise PreconditionFailed
+
+
+def check_condition_on_named(condition: Condition | None, version: Version | None) -> None:
+    """Check a request's condition against the version that the request names.
+
+    Raises: NoSuchVersion; PreconditionFailed, also for a delete marker, which has nothing to compare with.
+    """
+    if condition is None:
+        return
+    if version is None:
+        if condition.needs_object:
+            raise NoSuchVersion
+    elif condition.needs_object if version.is_delete_marker else not condition.holds_for(version):
+        raise PreconditionFailed
+
+
+def check_premise(removal: Removal, history: History, row: Version | None) -> None:
+    """Check `Removal.premise` against the row that the removal is about. Raises: PreconditionFailed."""
+    premise = removal.premise
+    if premise is None:
+        return
+    if row is None or row.sequence != premise.sequence or not set(premise.tags) <= set(row.tags):
+        raise PreconditionFailed
+    if premise.generation != history.row.bucket.generation or (premise.is_alone and history.has_older(row.sequence)):
+        raise PreconditionFailed
+    if premise.newer_min:
+        stands = history.has(removal.newest or 0) and history.has_newer(row.sequence, premise.newer_min)
+    else:
+        stands = row.is_current
+    if not stands:
+        raise PreconditionFailed

@@ -1,0 +1,109 @@
+"""Versions by age, and reminders, in a key-value store (metadata/base_aging.py).
+
+Versions are read in the order of their sequences. Where several processes share the data, that order differs from the
+order of writing by up to SEQUENCES_S (plumbing.py) and the length of two commits. Rules look only at versions that are
+at least one day old, so they miss none. In tests a day may have one second.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import islice
+
+from bleepstore.domain.config.lifecycle import DOCUMENT
+from bleepstore.domain.types import Bucket, Version
+from bleepstore.metadata.features.lifecycle import Aging as AgingBase, Reminder, Written
+from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.keyspace import BATCH_MAX, Transaction
+from bleepstore.metadata.kv.rows import BucketRow, load, load_bucket, load_version
+
+
+class Aging(Plumbing, AgingBase):
+    ages = True
+    checks_premises = True
+
+    def configured(self, kind: str, after: str, limit: int) -> Sequence[str]:
+        names = (bucket.name for bucket in self._all_buckets() if kind in bucket.documents and bucket.name > after)
+        return sorted(names)[:limit]
+
+    def reminded(self, after: str, limit: int) -> Sequence[str]:
+        tag = layout.REMINDER
+        names = (
+            bucket.name
+            for bucket in self._all_buckets()
+            if bucket.name > after and self._keyspace.scan(layout.bucket_scope(bucket.id), tag, layout.behind(tag), 1)
+        )
+        return sorted(names)[:limit]
+
+    def _all_buckets(self) -> Iterator[Bucket]:
+        for id_ in self._scope_ids():
+            value = self._value(layout.bucket_scope(id_), layout.BUCKET)
+            row = load_bucket(value) if value else None
+            if row is not None and not row.is_deleted:
+                yield row.bucket
+
+    def written_after(self, bucket: Bucket, sequence: int, limit: int) -> Written:
+        versions = list(islice(self._versions_in(bucket.id, sequence, False), limit))
+        return Written(versions, versions[-1].sequence if versions else sequence)
+
+    def _versions_in(self, bucket_id: int, after_sequence: int, inline: bool) -> Iterator[Version]:
+        scope = layout.bucket_scope(bucket_id)
+        value = self._value(scope, layout.BUCKET)
+        bucket = load_bucket(value) if value else None
+        if bucket is None or bucket.is_deleted:
+            return
+        start = layout.BY_SEQUENCE + layout.number(after_sequence + 1)
+        for place, entry in self._walk(scope, start, layout.behind(layout.BY_SEQUENCE)):
+            key = layout.ended(entry.value.decode())
+            row = self._value(scope, layout.VERSION + key + layout.newest_first(int.from_bytes(place[1:], "big")))
+            if row is None:
+                continue  # deleted since the index was read
+            version = load_version(row, bucket.bucket.name, is_current=False)
+            head = self._value(scope, layout.CURRENT + key) or self._value(scope, layout.MARKER + key)
+            is_current = bool(head) and load(head or b"")["s"] == version.sequence
+            body = self._value(scope, layout.INLINE + place[1:]) if inline and version.content.is_inline else None
+            yield load_version(row, bucket.bucket.name, is_current=is_current, inline=body)
+
+    # -- reminders -----------------------------------------------------------------------------------------------
+
+    def remind(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
+        def change(tx: Transaction, place: bytes, reminder: Reminder) -> None:
+            tx.put(place, reminder.key.encode())
+
+        self._change_reminders(bucket, reminders, change)
+
+    def forget_reminders(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
+        self._change_reminders(bucket, reminders, lambda tx, place, _: tx.delete(place))
+
+    def _change_reminders(
+        self,
+        bucket: Bucket,
+        reminders: Sequence[Reminder],
+        change: Callable[[Transaction, bytes, Reminder], None],
+    ) -> None:
+        step = BATCH_MAX - 1  # one key is the bucket's record
+
+        def attempt(some: Sequence[Reminder]) -> None:
+            tx = self._in(layout.bucket_scope(bucket.id))
+            value = tx.get(layout.BUCKET)
+            if value is None or load_bucket(value).is_deleted:
+                return
+            for each in some:
+                change(tx, layout.reminder(each.due_ms, each.key), each)
+            tx.commit()
+
+        for first in range(0, len(reminders), step):
+            some = reminders[first : first + step]
+            self._retried(lambda some=some: attempt(some))  # type: ignore[misc]
+
+    def reminders(self, bucket: Bucket, before_ms: int, limit: int) -> Sequence[Reminder]:
+        end = layout.REMINDER + layout.number(max(before_ms, 0))
+        rows = self._keyspace.scan(layout.bucket_scope(bucket.id), layout.REMINDER, end, limit)
+        return [Reminder(int.from_bytes(key[1:9], "big"), entry.value.decode()) for key, entry in rows]
+
+
+def remind_of(tx: Transaction, row: BucketRow, key: str) -> None:
+    """Add a reminder that is due at once, if the bucket has lifecycle rules."""
+    if DOCUMENT in row.bucket.documents:
+        tx.put(layout.reminder(0, key), key.encode())

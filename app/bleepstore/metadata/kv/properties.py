@@ -1,0 +1,52 @@
+"""Notes that the store keeps about itself, in a key-value engine."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+
+from bleepstore.domain.types import BlobRef
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.rows import load_hold
+
+_PAGE = 1_000
+
+
+class Notes(Plumbing, MetadataStore):
+    keeps_notes = True
+
+    def note(self, name: str) -> str | None:
+        value = self._value(layout.CATALOGUE, layout.NOTE + name.encode())
+        return None if value is None else value.decode()
+
+    def put_note(self, name: str, text: str, expected: str | None) -> bool:
+        place = layout.NOTE + name.encode()
+
+        def attempt() -> bool:
+            tx = self._in(layout.CATALOGUE)
+            value = tx.get(place)
+            if (None if value is None else value.decode()) != expected:
+                return False
+            tx.put(place, text.encode())
+            tx.commit()
+            return True
+
+        return self._retried(attempt)
+
+    def some_blobs(self, backend: str | None, limit: int) -> Sequence[BlobRef]:
+        wanted = (blob for blob in self._blobs() if (blob.partition(":")[0] if ":" in blob else None) == backend)
+        return list(islice(wanted, limit))
+
+    def _blobs(self) -> Iterator[BlobRef]:
+        """Yield them from the holds. Most stores have many more versions, whose bytes are inline."""
+        held = layout.HOLD + layout.blob_content("")
+        for bucket_id in self._scope_ids():
+            for key, entry in self._under(layout.bucket_scope(bucket_id), held, _PAGE):
+                if load_hold(entry.value).count:
+                    yield BlobRef(key[len(held) :].decode())
+        behind = ("", 0)
+        while parts := self.scan_parts(behind, _PAGE):
+            yield from (part.blob for _, part in parts)
+            behind = (parts[-1][0], parts[-1][1].number)

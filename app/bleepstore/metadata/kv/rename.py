@@ -1,0 +1,129 @@
+"""Renames in a key-value store: one commit in the bucket's scope."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from bleepstore.domain.errors import ConditionalRequestConflict, IdempotencyParameterMismatch, NoSuchKey, ObjectLocked
+from bleepstore.domain.renames import TOKEN_WINDOW_MS, Rename, inherited_lock
+from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Version, Versioning
+from bleepstore.metadata.kv import layout
+from bleepstore.metadata.kv.annotations import KeyedAnnotations
+from bleepstore.metadata.kv.key_rows import History, check_condition
+from bleepstore.metadata.kv.keyspace import Transaction
+from bleepstore.metadata.kv.lifecycle import remind_of
+from bleepstore.metadata.kv.objects import Objects
+from bleepstore.metadata.kv.rows import dump, load
+
+FORGOTTEN_MAX = 20  # old tokens that one rename deletes
+
+
+class Renames(Objects, KeyedAnnotations):
+    renames_max = 1  # an engine may take no more than BATCH_MAX keys in one commit
+
+    def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
+        (rename,) = renames
+        source = self.look_up(rename.bucket, rename.source).version
+        published = self._retried(lambda: self._rename(rename, op_id))
+        if source is not None and published.sequence not in (0, source.sequence):
+            self._copy_annotations(source, source._replace(key=rename.key, sequence=published.sequence))
+        return [published]
+
+    def _rename(self, rename: Rename, op_id: str) -> Published:
+        tx, row = self._change_in(rename.bucket)
+        known = _known(tx, rename)
+        if known is not None:
+            return known
+        source, target = History(tx, row, rename.source), History(tx, row, rename.key)
+        is_enabled = row.bucket.versioning is Versioning.ENABLED
+        replaced = target.same(rename.version_id) if is_enabled else target.named(NULL_VERSION)
+        if replaced is not None and is_enabled:
+            return Published(replaced.version_id, replaced.sequence, replaced.modified_ms, row.bucket.versioning)
+        version = self._checked(rename, source, target)
+        if replaced is not None and replaced.lock is not None and replaced.lock.protects(rename.created_ms):
+            raise ObjectLocked
+        counts = Counter[bytes]()
+        self._drop(target, replaced, counts)
+        if row.bucket.versioning is Versioning.UNVERSIONED:
+            target.take_over(source, version)
+            version_id = NULL_VERSION
+        else:
+            version = self._add_copy(rename, target, version)
+            self._refer(version.content, row.bucket.id, counts)
+            version_id = self._leave(rename, source, counts)
+        remind_of(tx, row, rename.key)
+        self._count(tx, row.bucket, counts, rename.created_ms)
+        self._charge(tx, row, source.tally, target.tally)
+        self._log(tx, row, op_id, "publish", rename.key, version.version_id)
+        self._log(tx, row, op_id, "remove", rename.source, version_id)
+        published = Published(version.version_id, version.sequence, version.modified_ms, row.bucket.versioning)
+        _remember(tx, rename, published)
+        tx.commit()
+        return published
+
+    def _checked(self, rename: Rename, source: History, target: History) -> Version:
+        """Return the object to rename. Raises: ConditionalRequestConflict, NoSuchKey, PreconditionFailed."""
+        version = source.object
+        if rename.seen is not None and rename.seen != (version.sequence if version else 0):
+            raise ConditionalRequestConflict
+        if version is None:
+            raise NoSuchKey(Key=rename.source)
+        check_condition(rename.source_condition, version)
+        check_condition(rename.condition, target.head)
+        return version
+
+    def _add_copy(self, rename: Rename, target: History, old: Version) -> Version:
+        """Add a version with the same content and everything else that the source has."""
+        new = NewVersion(
+            rename.bucket, rename.key, rename.version_id, old.owner_id, rename.created_ms, old.size_bytes, old.etag,
+            old.content, old.attributes, old.tags, old.acl, old.checksum, None,
+            inherited_lock(old.lock, rename.retention), old.encryption, old.writer,
+        )  # fmt: skip
+        is_enabled = target.row.bucket.versioning is Versioning.ENABLED
+        version = self._version(new, target, target.next_id(rename.version_id) if is_enabled else NULL_VERSION)
+        body = target.tx.get(layout.INLINE + layout.number(old.sequence)) if old.content.is_inline else None
+        target.add(version, body)
+        return version
+
+    def _leave(self, rename: Rename, source: History, counts: Counter[bytes]) -> str:
+        """Delete the source as DeleteObject does. Return the id of the delete marker."""
+        removal = Removal(rename.bucket, rename.source, None, rename.marker_id, rename.owner_id, rename.created_ms)
+        marker = self._marker(removal, source)
+        if marker.version_id == NULL_VERSION:
+            replaced = source.named(NULL_VERSION)
+            if replaced is not None and replaced.lock is not None and replaced.lock.protects(rename.created_ms):
+                raise ObjectLocked
+            self._drop(source, replaced, counts)
+        source.add(marker, None)
+        return marker.version_id
+
+
+def _places(rename: Rename) -> list[bytes]:
+    """Return where the rename's token is, if it is known: in this hour or in the one before."""
+    if rename.token is None:
+        return []
+    hour = rename.created_ms // TOKEN_WINDOW_MS
+    return [layout.TOKEN + layout.number(each) + rename.token.text.encode() for each in (hour, hour - 1)]
+
+
+def _known(tx: Transaction, rename: Rename) -> Published | None:
+    """Return the result of a rename that was done before. Raises: IdempotencyParameterMismatch."""
+    for place in _places(rename):
+        value = tx.get(place)
+        if value is not None and rename.token is not None:
+            request, version_id, modified_ms, versioning = load(value)
+            if request != rename.token.request:
+                raise IdempotencyParameterMismatch
+            return Published(version_id, 0, modified_ms, Versioning(versioning))
+    return None
+
+
+def _remember(tx: Transaction, rename: Rename, published: Published) -> None:
+    if rename.token is None:
+        return
+    place, before = _places(rename)
+    answer = [rename.token.request, published.version_id, published.modified_ms, published.versioning.value]
+    tx.put(place, dump(answer))
+    for old, _ in tx.scan(layout.TOKEN, before[: len(layout.TOKEN) + 8], FORGOTTEN_MAX):
+        tx.delete(old)

@@ -1,0 +1,98 @@
+"""Replace the blob of a row by a copy in another place. The old blob becomes garbage, as if it had been overwritten."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+from bleepstore.domain.types import BlobRef, Part, Version
+from bleepstore.metadata.sql.execution import Request
+from bleepstore.metadata.sql.generations import slot_of_key
+from bleepstore.metadata.sql.mutation import Mutation, Step, plan
+from bleepstore.metadata.sql.params import Named
+
+# If the row refers to another blob than expected, there is nothing to do. The only refusal is for a copy that the sweep
+# has condemned, or may have deleted already.
+_DECIDE: Final = """CASE
+    WHEN found.blob = :new THEN 'repeated'
+    WHEN found.blob IS DISTINCT FROM :old THEN 'nothing_to_do'
+    WHEN EXISTS (SELECT 1 FROM condemned WHERE blob = :new) THEN 'blob_condemned'
+    WHEN NOT :is_sure AND NOT EXISTS (SELECT 1 FROM versions WHERE blob = :new)
+        AND NOT EXISTS (SELECT 1 FROM parts WHERE blob = :new) THEN 'blob_condemned'
+END"""
+
+# The sweep will check whether other rows still refer to the old blob (garbage.py).
+_OLD_IS_GARBAGE: Final = Step(
+    "INSERT INTO garbage (id, kind, ref, created_ms) SELECT sequence * 2, 'blob', :old, :now_ms FROM plan"
+)
+
+MOVE_BLOB: Final = Mutation(
+    "",
+    plan(
+        "SELECT version.blob AS blob FROM (SELECT 1) AS one LEFT JOIN versions AS version"
+        " ON version.sequence = :sequence AND version.key = :key",  # a renamed row has another slot in the caches
+        refusal=_DECIDE,
+    ),
+    (_OLD_IS_GARBAGE, Step("UPDATE versions SET blob = :new WHERE sequence = :sequence")),
+)
+
+# The upload's revision stays, because nothing changes that Complete compares with the client's list.
+MOVE_PART: Final = Mutation(
+    "",
+    plan(
+        """
+        SELECT part.blob AS blob FROM (SELECT 1) AS one LEFT JOIN parts AS part
+        ON part.upload_id = :upload_id AND part.number = :number AND EXISTS
+            (SELECT 1 FROM uploads WHERE upload_id = :upload_id AND (state = 'completed' OR state = 'open'
+                AND EXISTS (SELECT 1 FROM buckets WHERE id = uploads.bucket_id)))
+        """,
+        refusal=_DECIDE,
+    ),
+    (_OLD_IS_GARBAGE, Step("UPDATE parts SET blob = :new WHERE upload_id = :upload_id AND number = :number")),
+)
+
+
+REMEMBER_BACKEND: Final = Mutation("", None, (Step("INSERT OR IGNORE INTO backends (name) VALUES (:name)"),))
+READ_BACKENDS: Final = "SELECT name FROM backends ORDER BY name"
+
+
+class Move(Request):
+    """Checks in the write turn, when nobody else can sweep, whether the copy is still certain to exist."""
+
+    __slots__ = ("_named_before", "_sure_until_s")
+
+    def __init__(self, mutation: Mutation, named: Named, sure_until_s: float) -> None:
+        super().__init__(mutation, None)
+        self._named_before = named
+        self._sure_until_s = sure_until_s
+
+    def _named(self) -> Named:
+        return {**self._named_before, "is_sure": int(time.monotonic() < self._sure_until_s)}
+
+
+class MoveVersion(Move):
+    """Moves the blob of a version. It changes the key's slot, because caches hold the old reference."""
+
+    __slots__ = ("_version",)
+
+    def __init__(self, version: Version, new: BlobRef, now_ms: int, sure_until_s: float) -> None:
+        named: Named = {
+            "sequence": version.sequence,
+            "key": version.key,
+            "old": version.content.blob,
+            "new": new,
+            "now_ms": now_ms,
+        }
+        super().__init__(MOVE_BLOB, named, sure_until_s)
+        self._version = version
+
+    def slot(self) -> int:
+        return slot_of_key(self._version.bucket, self._version.key)
+
+
+class MovePart(Move):
+    __slots__ = ()
+
+    def __init__(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, sure_until_s: float) -> None:
+        named: Named = {"upload_id": upload_id, "number": part.number, "old": part.blob, "new": new, "now_ms": now_ms}
+        super().__init__(MOVE_PART, named, sure_until_s)

@@ -1,0 +1,226 @@
+"""Mutations that rename an object. Each rename is two of them, in one savepoint: what the key gains, what the source loses.
+
+In a bucket that never had versioning, the row gets another key and keeps its sequence, to which its inline bytes belong.
+In other buckets the key gets a new version, and the source is deleted by the mutation that deletes all objects.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Final
+
+from bleepstore.domain import object_lock
+from bleepstore.domain.errors import IdempotencyParameterMismatch
+from bleepstore.domain.renames import TOKEN_WINDOW_MS, Rename
+from bleepstore.domain.types import Published, Removal, Versioning
+from bleepstore.metadata.sql import params
+from bleepstore.metadata.sql.execution import Batch, Request
+from bleepstore.metadata.sql.lifecycle import REMIND_OF_CHANGE
+from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Outcome, Step, plan
+from bleepstore.metadata.sql.objects import (
+    CONDITION,
+    DROP_DOOMED,
+    FOUND,
+    MODIFIED_MS,
+    NEWEST,
+    REMOVE,
+    protected,
+    same,
+    unless_holds,
+)
+from bleepstore.metadata.sql.quota_steps import COUNT_REMOVED, COUNT_RENAMED, counts_new
+from bleepstore.metadata.sql.rows import newest_of
+from bleepstore.metadata.sql.schema import ROOT_ID
+from bleepstore.metadata.sql.usage import COUNT_COPIED, COUNT_LEAVING
+from bleepstore.metadata.sql.version_ids import after_newest
+
+_FOUND: Final = f"""
+SELECT {FOUND}, {same(":version_id")} AS same_id, source.sequence AS source, source.etag AS source_etag,
+    source.size_bytes AS source_size, source.modified_ms AS source_ms,
+    nullif(coalesce(source.writer, source.owner_id), '{ROOT_ID}') AS source_writer
+FROM {BUCKET} {NEWEST} LEFT JOIN versions AS source
+    ON source.sequence = {newest_of("bucket.id", ":source")} AND NOT source.is_marker
+"""  # noqa: S608 - constants
+_REFUSAL: Final = f"""
+    WHEN :seen <> COALESCE(source, 0) THEN 'stale_revision'
+    WHEN source IS NULL THEN 'no_such_key'
+    WHEN :source_none_match THEN 'precondition_failed'
+    {unless_holds("source_etag", "source_size", "source_ms", "source_")}
+    {CONDITION}
+    WHEN null_row IS NOT NULL AND {protected("null_row")} THEN 'object_locked'
+"""
+
+# Notes remember the tokens of clients. Their names begin with the hour, so that old ones are found without an index.
+_TOKENS: Final = "rename "
+_KNOWN: Final = (
+    "WHEN :token IS NOT NULL AND EXISTS (SELECT 1 FROM notes WHERE name IN (:token, :token_before)) THEN 'repeated'"
+)
+_FORGOTTEN_MAX: Final = 20  # old tokens that one rename deletes
+_REMEMBER: Final = (
+    Step(
+        "INSERT INTO notes (name, body) SELECT :token, json_array(:request, version_id, modified_ms, versioning) FROM plan"
+    ),
+    Step(
+        f"""
+        DELETE FROM notes WHERE name IN (SELECT name FROM notes
+            WHERE name >= '{_TOKENS}' AND name < :oldest_token ORDER BY name LIMIT {_FORGOTTEN_MAX})
+        """  # noqa: S608 - constants
+    ),
+)
+_RENAMED_BEFORE: Final = f"""
+SELECT (SELECT body FROM notes WHERE name IN (:token, :token_before)),
+    version.version_id, version.modified_ms, bucket.versioning
+FROM buckets AS bucket {NEWEST} LEFT JOIN versions AS version ON version.sequence = {same(":version_id")}
+WHERE bucket.name = :bucket
+"""  # noqa: S608 - constants
+
+_IN_PLACE_PLAN: Final = plan(
+    _FOUND,
+    refusal=f"""CASE
+        WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+        {_KNOWN}
+        WHEN found.versioning <> '' THEN 'nothing_to_do'
+        {_REFUSAL}
+    END""",
+    bucket_id="found.bucket_id",
+    versioning="found.versioning",
+    version_id="'null'",
+    modified_ms="source_ms",
+    target="source",
+    doomed="null_row",
+    is_counted="CASE WHEN newest_writer IS NOT NULL THEN 1 END",
+)
+_IN_PLACE: Final = (
+    *COUNT_REMOVED,
+    *COUNT_LEAVING,
+    *DROP_DOOMED,
+    Step("UPDATE versions SET key = :key WHERE sequence = (SELECT target FROM plan)"),
+    REMIND_OF_CHANGE,
+)
+# The row has left already. This gives the change log and the caches their entry of the source.
+_LEAVE: Final = Mutation(
+    "remove",
+    plan(
+        f"SELECT bucket.id AS bucket_id FROM {BUCKET}",  # noqa: S608 - constants
+        refusal="NULL",
+        bucket_id="found.bucket_id",
+        version_id="'null'",
+    ),
+)
+
+_AS_VERSION_PLAN: Final = plan(
+    _FOUND,
+    refusal=f"""CASE
+        WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
+        {_KNOWN}
+        WHEN found.versioning = 'Enabled' AND same_id IS NOT NULL THEN 'repeated'
+        {_REFUSAL}
+    END""",
+    bucket_id="found.bucket_id",
+    versioning="found.versioning",
+    version_id=f"CASE found.versioning WHEN 'Enabled' THEN {after_newest(':version_id')} ELSE 'null' END",
+    modified_ms=MODIFIED_MS,
+    target="source",
+    doomed="null_row",
+    superseded="CASE WHEN newest IS DISTINCT FROM null_row THEN newest END",
+    is_counted=counts_new("source_writer"),
+)
+_KEPT: Final = (
+    "owner_id, writer, size_bytes, etag, is_inline, blob, upload_id, runs, attributes, tags, acl, "
+    "checksum_algorithm, checksum_value, checksum_type, encryption"
+)
+_ANNOTATION: Final = "name, size_bytes, etag, checksum_algorithm, checksum_value, seal, payload"
+COPY_ANNOTATIONS: Final = Step(
+    f"""
+    INSERT INTO annotations (sequence, modified_ms, {_ANNOTATION})
+    SELECT plan.sequence, annotations.modified_ms, {_ANNOTATION} FROM plan JOIN annotations ON annotations.sequence = plan.target
+    """  # noqa: S608 - constants
+)
+# The same as `inherited_lock` in domain/renames.py.
+LOCK: Final = """
+CASE WHEN :retention IS NULL OR source.lock ->> 0 IS NOT NULL THEN source.lock
+ELSE json_set(:retention, '$[2]', json(source.lock -> 2)) END
+"""
+_AS_VERSION: Final = (
+    *COUNT_RENAMED,
+    *COUNT_LEAVING,
+    COUNT_COPIED,
+    *DROP_DOOMED,
+    Step(
+        f"""
+        INSERT INTO versions (sequence, bucket_id, key, version_id, is_current, is_marker, modified_ms, lock, {_KEPT})
+        SELECT plan.sequence, plan.bucket_id, :key, plan.version_id, 1, 0, plan.modified_ms, {LOCK}, {_KEPT}
+        FROM plan JOIN versions AS source ON source.sequence = plan.target
+        """  # noqa: S608 - constants
+    ),
+    Step(
+        """
+        INSERT INTO inline_data (sequence, bytes)
+        SELECT plan.sequence, bytes FROM plan JOIN inline_data ON inline_data.sequence = plan.target
+        """
+    ),
+    COPY_ANNOTATIONS,
+    REMIND_OF_CHANGE,
+)
+
+
+def _mutations(plan: str, steps: tuple[Step, ...], *, grows: bool) -> tuple[Mutation, Mutation]:
+    """Return the mutation for renames without a token, and the one for those with one."""
+    return (
+        Mutation("publish", plan, steps, recall=_RENAMED_BEFORE, grows=grows),
+        Mutation("publish", plan, (*steps, *_REMEMBER), recall=_RENAMED_BEFORE, grows=grows),
+    )
+
+
+_RENAME_IN_PLACE: Final = _mutations(_IN_PLACE_PLAN, _IN_PLACE, grows=False)
+_RENAME_AS_VERSION: Final = _mutations(_AS_VERSION_PLAN, _AS_VERSION, grows=True)
+
+
+def in_place(rename: Rename, op_id: str) -> Batch:
+    """Return the request for a bucket without versions. In another one it has nothing to do."""
+    gain = Request(_RENAME_IN_PLACE[rename.token is not None], _of_rename(rename), op_id)
+    return Batch((gain, Request(_LEAVE, {"bucket": rename.bucket, "key": rename.source}, op_id)))
+
+
+def as_version(rename: Rename, op_id: str) -> Batch:
+    """Return the request for any other bucket."""
+    gain = Request(_RENAME_AS_VERSION[rename.token is not None], _of_rename(rename), op_id)
+    removal = Removal(rename.bucket, rename.source, None, rename.marker_id, rename.owner_id, rename.created_ms)
+    return Batch((gain, Request(REMOVE, params.of_removal(removal, None), op_id)))
+
+
+def renamed_before(rename: Rename, outcome: Outcome) -> Published:
+    """Return the result of a rename that was done before. Raises: IdempotencyParameterMismatch."""
+    body, version_id, modified_ms, versioning = outcome.rows[0]
+    if body is not None:
+        request, version_id, modified_ms, versioning = json.loads(body)
+        if rename.token is None or request != rename.token.request:
+            raise IdempotencyParameterMismatch
+    return Published(version_id, 0, modified_ms, Versioning(versioning))
+
+
+def _of_rename(rename: Rename) -> params.Named:
+    token, hour = rename.token, rename.created_ms // TOKEN_WINDOW_MS
+    of_source = params.of_condition(rename.source_condition)
+    return {
+        "bucket": rename.bucket,
+        "source": rename.source,
+        "key": rename.key,
+        "version_id": rename.version_id,
+        "now_ms": rename.created_ms,
+        "retention": object_lock.dump(rename.retention),
+        "seen": rename.seen,
+        "token": None if token is None else _name(hour, rename.bucket, token.text),
+        "token_before": None if token is None else _name(hour - 1, rename.bucket, token.text),
+        "oldest_token": _name(hour - 1),
+        "request": None if token is None else token.request,
+        # What is replaced always becomes garbage. If the renamed object shares its bytes, the sweep finds that out.
+        "blob": None,
+        "upload_id": None,
+        **params.of_condition(rename.condition),
+        **{f"source_{name}": value for name, value in of_source.items()},
+    }
+
+
+def _name(hour: int, *names: str) -> str:
+    return " ".join((f"{_TOKENS}{hour:010d}", *names))

@@ -1,0 +1,114 @@
+"""A cache of point reads: buckets, and current versions with the bytes of small objects.
+
+Versions are bounded in bytes, and the least recently used one is dropped first. Each entry keeps the slots on which it
+depends, with their values from before the read (slots.py). It is used only while the slots still have these values.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import Final, NamedTuple
+
+from bleepstore.domain.types import Bucket, Lookup
+from bleepstore.metadata.sql.generations import Slots, slot_of_bucket, slot_of_key
+
+ENTRY_BYTES: Final = 2_048  # approximate size of an entry without the object's bytes
+BUCKETS_MAX: Final = 1_024
+SHARE_MAX: Final = 16  # an entry may take at most a sixteenth of the cache
+
+
+class _Entry(NamedTuple):
+    lookup: Lookup
+    is_whole: bool
+    key_slot: int
+    key_generation: int
+    bucket_slot: int
+    bucket_generation: int
+
+
+class Stamp(NamedTuple):
+    """The slots on which a read depends, with their values from before it."""
+
+    key_slot: int
+    key_generation: int
+    bucket_slot: int
+    bucket_generation: int
+
+
+class PointCache:
+    """The cache of one process. Only one thread may use it."""
+
+    def __init__(self, slots: Slots, max_bytes: int) -> None:
+        self._values = slots.values
+        self._max_bytes = max_bytes
+        self._entries: OrderedDict[tuple[str, str], _Entry] = OrderedDict()
+        self._buckets: OrderedDict[str, tuple[Bucket, int, int]] = OrderedDict()
+        self.size_bytes = 0
+
+    def get(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
+        """Return what a read would find now, or None if only the database can tell."""
+        found = self._entries.get((bucket, key))
+        if found is None:
+            return None
+        lookup, is_whole, key_slot, key_generation, bucket_slot, bucket_generation = found
+        values = self._values
+        if values[key_slot] != key_generation or values[bucket_slot] != bucket_generation:
+            self._drop(bucket, key)
+            return None
+        if inline and not is_whole:
+            return None
+        self._entries.move_to_end((bucket, key))
+        return lookup
+
+    def stamp(self, bucket: str, key: str) -> Stamp:
+        """Return the current values of the slots. Call this before a read, and pass the result to `keep`."""
+        key_slot, bucket_slot = slot_of_key(bucket, key), slot_of_bucket(bucket)
+        return Stamp(key_slot, self._values[key_slot], bucket_slot, self._values[bucket_slot])
+
+    def keep(self, bucket: str, key: str, lookup: Lookup, stamp: Stamp, *, inline: bool) -> None:
+        """Cache what was read after `stamp` was taken, unless a commit was under way at that time."""
+        if lookup.version is None or (stamp.key_generation | stamp.bucket_generation) & 1:
+            return
+        size_bytes = _size_of(lookup)
+        if size_bytes * SHARE_MAX > self._max_bytes:
+            return
+        self._drop(bucket, key)
+        is_whole = inline or not lookup.version.content.is_inline
+        self._entries[bucket, key] = _Entry(lookup, is_whole, *stamp)
+        self.size_bytes += size_bytes
+        while self.size_bytes > self._max_bytes:
+            _, oldest = self._entries.popitem(last=False)
+            self.size_bytes -= _size_of(oldest.lookup)
+
+    def get_bucket(self, name: str) -> Bucket | None:
+        found = self._buckets.get(name)
+        if found is None:
+            return None
+        bucket, slot, generation = found
+        if self._values[slot] == generation:
+            return bucket
+        del self._buckets[name]
+        return None
+
+    def stamp_bucket(self, name: str) -> tuple[int, int]:
+        slot = slot_of_bucket(name)
+        return slot, self._values[slot]
+
+    def keep_bucket(self, bucket: Bucket, stamp: tuple[int, int]) -> None:
+        slot, generation = stamp
+        if generation & 1:
+            return
+        self._buckets[bucket.name] = (bucket, slot, generation)
+        if len(self._buckets) > BUCKETS_MAX:
+            self._buckets.popitem(last=False)
+
+    def _drop(self, bucket: str, key: str) -> None:
+        dropped = self._entries.pop((bucket, key), None)
+        if dropped is not None:
+            self.size_bytes -= _size_of(dropped.lookup)
+
+
+def _size_of(lookup: Lookup) -> int:
+    version = lookup.version
+    inline = None if version is None else version.content.inline
+    return ENTRY_BYTES + (0 if inline is None else len(inline))

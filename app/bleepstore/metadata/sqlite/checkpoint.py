@@ -1,0 +1,182 @@
+"""Keep the WAL short. The writer does this in its write turn, after it has answered the requests.
+
+    over wal_checkpoint_bytes   PASSIVE in two steps, each time that so many bytes were added
+    over wal_restart_bytes      RESTART as the second step, at most once a second, and waiting at most 50 ms for readers
+    over wal_limit_bytes        interrupt long reads, try TRUNCATE, and refuse writes until it succeeds
+
+The first step does nearly all of the work. It runs in the background, without the write turn (beside.py). The second
+step runs in the write turn and copies what was written meanwhile, so that the file can restart from its beginning. A
+thread that made checkpoints at any time would never find the moment for that. If the WAL grows by another half of
+wal_checkpoint_bytes during the first step, the writer waits for that step.
+
+Checkpoints of two processes do not run at the same time. The second step needs the write turn, and a first step that
+finds another process at work leaves the work to it.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from typing import Final
+
+import apsw
+
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.types import Health
+from bleepstore.metadata.sqlite.checkpoint_thread import Beside
+from bleepstore.metadata.sqlite.space import Bounds
+
+RESTART_WAIT_MS: Final = 50
+RESTART_EVERY_S: Final = 1.0
+READ_MAX_S: Final = 1.0
+FAILURES_MAX: Final = 3
+_FRAME_HEADER_BYTES: Final = 24
+
+
+class WalKeeper:
+    """Decides when a checkpoint is due, and makes it.
+
+    `interrupt(older_than_s)` ends this process's long reads. Without `beside`, both steps run in the write turn.
+    `note_complete` is called in the write turn when the database file contains everything that the log contains.
+    """
+
+    def __init__(
+        self,
+        path: str,
+        bounds: Bounds,
+        interrupt: Callable[[float], int],
+        clock_s: Callable[[], float] = time.monotonic,
+        beside: Beside | None = None,
+        note_complete: Callable[[apsw.Connection], object] | None = None,
+    ) -> None:
+        self._wal = f"{path}-wal"
+        self._bounds = bounds
+        self._interrupt = interrupt
+        self._clock_s = clock_s
+        self._beside = beside
+        self._note_complete = note_complete
+        self._frame_bytes = 0
+        self._used_bytes = 0
+        self._checkpointed_bytes = 0
+        self._restarted_s = -RESTART_EVERY_S
+        self.is_over_limit = False
+        self._failures = 0  # failed checkpoints since the last successful one
+        self._steps_s: list[float] = []  # durations of the steps that the last `checkpoint` completed
+        self._was_busy = False
+
+    def watch(self, connection: apsw.Connection) -> None:
+        """Read from each commit of the connection how full the WAL is, including the frames of other processes."""
+        self._frame_bytes = int(connection.execute("PRAGMA page_size").get) + _FRAME_HEADER_BYTES
+        connection.set_wal_hook(self._note)
+
+    def is_due(self) -> bool:
+        if self._used_bytes < self._checkpointed_bytes:
+            self._checkpointed_bytes = 0  # the WAL has restarted from its beginning
+        due_bytes = self._bounds.wal_checkpoint_bytes
+        if self._beside is not None and self._beside.is_begun:
+            if self._beside.is_done():
+                return True
+            due_bytes += due_bytes // 2
+        return self.is_over_limit or self._used_bytes - self._checkpointed_bytes >= due_bytes
+
+    def file_bytes(self) -> int:
+        try:
+            return os.stat(self._wal).st_size
+        except FileNotFoundError:
+            return 0
+
+    def health(self) -> Health:
+        if self.is_over_limit:
+            return Health(
+                False,
+                f"the write-ahead log is {self.file_bytes() >> 20} MiB long, because a long read keeps it from being emptied",
+            )
+        if self._failures > FAILURES_MAX:
+            return Health(False, "checkpoints of the write-ahead log fail")
+        return Health(True)
+
+    def look(self) -> None:
+        """Compare the size of the WAL with its limit. Call it before each group of writes.
+
+        A stat of the file is made only if the last commit was near the limit, or there was none. From Linux 6.13 on, a
+        write after a stat stores a new time, and the next sync must write the inode too, which takes a third longer.
+        """
+        limit_bytes = self._bounds.wal_limit_bytes
+        is_near = self.is_over_limit or not 0 < self._used_bytes <= limit_bytes // 2
+        self.is_over_limit = is_near and self.file_bytes() > limit_bytes
+
+    def checkpoint(self, connection: apsw.Connection) -> None:
+        """Do the step that is due. Call it in the write turn, outside a transaction.
+
+        An error is counted and not raised, and the step is tried again later.
+        """
+        self._steps_s, self._was_busy = [], False
+        if self._beside is not None and not self._beside.is_begun and not self.is_over_limit:
+            self._beside.begin()
+            return
+        began_s = self._clock_s()
+        try:
+            if self.is_over_limit:
+                self._empty(connection)
+            else:
+                self._finish(connection)
+            self._failures = 0
+            self._steps_s.append(self._clock_s() - began_s)
+        except apsw.BusyError:
+            self._was_busy = True  # by readers, another process's checkpoint or another program: try again next time
+        except (apsw.Error, ServiceUnavailable, OSError):
+            self._failures += 1
+        self._checkpointed_bytes = self._used_bytes
+
+    def told(self) -> tuple[list[float], bool]:
+        """Return the seconds that each step completed by the last `checkpoint` took, and whether SQLite was busy."""
+        return self._steps_s, self._was_busy
+
+    def wait(self) -> None:
+        """Wait for a first step under way, in the write turn. The second step is then up to the caller."""
+        if self._beside is not None and self._beside.is_begun:
+            self._beside.wait()
+
+    def close(self) -> None:
+        """Wait for a first step under way. Call it before the write connection is closed."""
+        if self._beside is not None:
+            self._beside.close()
+
+    def _finish(self, connection: apsw.Connection) -> None:
+        if self._beside is not None:
+            self._beside.end()
+            self._steps_s.append(self._beside.seconds)
+        if self._used_bytes > self._bounds.wal_restart_bytes and self._may_restart():
+            self._wait_for_readers(connection, apsw.SQLITE_CHECKPOINT_RESTART)
+        else:
+            self._copy(connection, apsw.SQLITE_CHECKPOINT_PASSIVE)
+
+    def _empty(self, connection: apsw.Connection) -> None:
+        self._interrupt(READ_MAX_S)
+        self.wait()
+        self._wait_for_readers(connection, apsw.SQLITE_CHECKPOINT_TRUNCATE)
+        self.look()
+
+    def _note(self, connection: apsw.Connection, database: str, pages: int) -> int:
+        self._used_bytes = pages * self._frame_bytes
+        return apsw.SQLITE_OK
+
+    def _may_restart(self) -> bool:
+        now_s = self._clock_s()
+        if now_s - self._restarted_s < RESTART_EVERY_S:
+            return False
+        self._restarted_s = now_s
+        return True
+
+    def _wait_for_readers(self, connection: apsw.Connection, mode: int) -> None:
+        connection.set_busy_timeout(RESTART_WAIT_MS)
+        try:
+            self._copy(connection, mode)
+        finally:
+            connection.set_busy_timeout(0)
+
+    def _copy(self, connection: apsw.Connection, mode: int) -> None:
+        frames, copied = connection.wal_checkpoint(mode=mode)
+        if 0 <= frames == copied and self._note_complete is not None:
+            self._note_complete(connection)

@@ -1,0 +1,170 @@
+"""Connections to the database file, and a pool of read connections.
+
+Only SQLite may open the database file, its -wal and its -shm. Closing any other descriptor of them would drop all POSIX
+locks that this process holds on the file. File sizes therefore come from os.stat.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, Final
+
+import apsw
+
+from bleepstore import runtime
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.sql.schema import SCHEMA_VERSION
+from bleepstore.metadata.sqlite import checksums
+
+PAGE_SIZE_BYTES: Final = 4_096  # of new database files
+POINT_CACHE_KIB: Final = 8_192
+OTHER_CACHE_KIB: Final = 2_048
+IDLE_READERS_MAX: Final = 4
+STATEMENTS_MAX: Final = 256  # prepared statements that a connection keeps: enough for all that we use
+OPEN_WAIT_MS: Final = 5_000
+BUSY_TRIES_MAX: Final = 200
+BUSY_NAP_S: Final = 0.01
+
+
+class SchemaMismatch(ServiceUnavailable):
+    """The file has another schema: it was not migrated, or was migrated by a newer version of this program."""
+
+
+class SchemaOutdated(SchemaMismatch):
+    """The file has an older schema, which the server's start converts."""
+
+
+def open_writer(path: str, synchronous: str, vfs: str | None = None) -> apsw.Connection:
+    """Return a write connection, which never waits for a lock (the turnstile does) and never checkpoints by itself.
+
+    `synchronous` is "full" or "normal". `vfs` names a file layer other than the default one.
+    Raises: SchemaMismatch, apsw.Error.
+    """
+    connection = _open(path, OTHER_CACHE_KIB, vfs)
+    connection.execute("PRAGMA wal_autocheckpoint = 0")
+    connection.execute("PRAGMA synchronous = NORMAL" if synchronous == "normal" else "PRAGMA synchronous = FULL")
+    return connection
+
+
+def sync_log(connection: apsw.Connection) -> None:
+    """Sync all commits so far, on a write connection that does not sync each one. Call it outside a transaction."""
+    connection.execute("PRAGMA synchronous = FULL")
+    try:
+        # A commit that writes a page syncs the log up to that page. SQLite writes no page if nothing changes, so this
+        # changes a column that nobody reads after the mutation that has set it.
+        connection.execute("BEGIN IMMEDIATE")
+        connection.execute("UPDATE plan SET modified_ms = ifnull(modified_ms, 0) + 1")
+        connection.execute("COMMIT")
+    finally:
+        if connection.in_transaction:
+            connection.execute("ROLLBACK")
+        connection.execute("PRAGMA synchronous = NORMAL")
+
+
+def open_reader(path: str, cache_kib: int) -> apsw.Connection:
+    """Return a connection that only reads and never waits for a lock. Raises: SchemaMismatch, apsw.Error."""
+    # It is opened read-write so that it can recover the WAL after a crash. query_only keeps it from writing.
+    connection = _open(path, cache_kib)
+    connection.execute("PRAGMA wal_autocheckpoint = 0")
+    connection.execute("PRAGMA query_only = ON")
+    return connection
+
+
+def _open(path: str, cache_kib: int, vfs: str | None = None) -> apsw.Connection:
+    checksums.load()
+    connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs, statementcachesize=STATEMENTS_MAX)
+    # After a crash the first of several workers recovers the WAL, and the others wait for it here.
+    connection.set_busy_timeout(OPEN_WAIT_MS)
+    # Without this setting, a SQLite build with STAT4 plans a statement again for every bound value on which the use of
+    # a partial index might depend. A point read then takes 22 µs instead of 5, and a publish's plan statement 141 µs
+    # instead of 9.
+    connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
+    # The file is not mapped into memory: a page that a failing disk cannot read would cause SIGBUS instead of an error.
+    for pragma in ("mmap_size = 0", "temp_store = MEMORY", "foreign_keys = OFF", "trusted_schema = OFF"):
+        connection.execute(f"PRAGMA {pragma}")
+    connection.execute(f"PRAGMA cache_size = -{cache_kib}")
+    check_schema(path, schema_version(connection))
+    checksums.require(path, connection)
+    connection.set_busy_timeout(0)
+    return connection
+
+
+def schema_version(connection: apsw.Connection) -> int:
+    return int(connection.execute("PRAGMA user_version").get)
+
+
+def check_schema(path: str, version: int) -> None:
+    """Raises: SchemaMismatch."""
+    if version > SCHEMA_VERSION:
+        raise SchemaMismatch(
+            f"{path} was written by a newer BleepStore (schema {version}; this one knows {SCHEMA_VERSION}). "
+            "Run that version, or restore a backup from before the upgrade."
+        )
+    if version < SCHEMA_VERSION:
+        raise SchemaOutdated(
+            f"{path} has schema {version}, this BleepStore works with {SCHEMA_VERSION}. Start the server once: it converts the file."
+        )
+
+
+def patiently(read: Callable[[], Any]) -> Any:
+    """Return the result of `read`, and repeat it while another process recovers the WAL. Blocks up to two seconds."""
+    for attempt in range(BUSY_TRIES_MAX):
+        try:
+            return read()
+        except apsw.BusyError:
+            if attempt == BUSY_TRIES_MAX - 1:
+                raise
+        runtime.sleep(BUSY_NAP_S)
+    return None
+
+
+class Readers:
+    """A pool of read connections, each used by one thread at a time. Every read fetches all of its rows (I8).
+
+    An open cursor would hold an old snapshot. After a finished statement, the next one sees every later commit.
+    """
+
+    def __init__(self, path: str, cache_kib: int) -> None:
+        self._path = path
+        self._cache_kib = cache_kib
+        self._idle: list[apsw.Connection] = []
+        self._long: dict[apsw.Connection, float] = {}
+
+    def borrow(self) -> apsw.Connection:
+        """Return a connection for short reads. The caller must always give it back, even after an error."""
+        try:
+            return self._idle.pop()  # atomic; takes the connection given back last, whose cache is warm
+        except IndexError:
+            return open_reader(self._path, self._cache_kib)
+
+    def give_back(self, connection: apsw.Connection) -> None:
+        if len(self._idle) < IDLE_READERS_MAX:
+            self._idle.append(connection)
+        else:
+            connection.close()
+
+    @contextmanager
+    def long(self) -> Iterator[apsw.Connection]:
+        """Provide a connection for a long read, which `interrupt` can end."""
+        connection = self.borrow()
+        self._long[connection] = time.monotonic()
+        try:
+            yield connection
+        finally:
+            del self._long[connection]
+            self.give_back(connection)
+
+    def interrupt(self, older_than_s: float) -> int:
+        """End the long reads that began more than `older_than_s` ago. Return their number. Callable from any thread."""
+        now, count = time.monotonic(), 0
+        for connection, began in list(self._long.items()):
+            if now - began > older_than_s:
+                connection.interrupt()
+                count += 1
+        return count
+
+    def close(self) -> None:
+        while self._idle:
+            self._idle.pop().close()

@@ -1,0 +1,43 @@
+"""Move everything from the write-ahead log into the database file at a clean shutdown.
+
+Nothing depends on this, because a start replays the log. But people copy only the database file, which should be
+complete.
+"""
+
+from __future__ import annotations
+
+import threading
+
+import apsw
+
+from bleepstore.metadata.sqlite import wal_check
+from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, open_reader
+from bleepstore.metadata.sqlite.state import State
+
+
+def settle(path: str, max_s: float) -> None:
+    """Copy the log into the database file and remove it, within `max_s`. Nobody else may have the database open.
+
+    After an error the log stays. Raises: ForeignLog if the log belongs to another file; SchemaMismatch; apsw.Error;
+    OSError.
+    """
+    state = State(path)
+    try:
+        wal_check.require_own_log(path, state)
+        connection = open_reader(path, OTHER_CACHE_KIB)
+        connection.execute("PRAGMA query_only = OFF")
+        timer = threading.Timer(max_s, connection.interrupt)
+        timer.daemon = True
+        timer.start()
+        try:
+            connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
+            wal_check.note_complete(state, connection)
+        except BaseException:
+            # Closing the connection would start another checkpoint, which nobody could interrupt.
+            connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+            raise
+        finally:
+            timer.cancel()
+            connection.close()
+    finally:
+        state.close()

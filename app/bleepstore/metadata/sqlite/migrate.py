@@ -1,0 +1,138 @@
+"""Create and migrate the database file, with the caller's exclusive data lock held.
+
+The process may be killed at any point: the next start repeats the work.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from collections.abc import Sequence
+from contextlib import suppress
+
+import apsw
+
+from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE
+from bleepstore.metadata.sql.properties import KEEP_NOTE
+from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
+from bleepstore.metadata.sqlite import checksums, rewrite_checksums, wal_check
+from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, check_schema, schema_version
+from bleepstore.metadata.sqlite.open_files import OURS, SQLITES
+from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.util import file_modes
+
+
+def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None:
+    """Create the file if there is none, and migrate it to the newest schema. Each migration is one transaction.
+
+    Raises: SchemaMismatch if a newer program wrote the file; ForeignLog; apsw.Error.
+    """
+    directory = os.path.dirname(path) or "."
+    file_modes.make_directories(directory)
+    for end in (*SQLITES, *OURS, ".ballast"):
+        file_modes.restrict(path + end)
+    state = State(path)
+    try:
+        wal_check.require_own_log(path, state)
+        rewrite_checksums.reseal_where_explained(path, state)
+        _note_check(path, state)
+        # SQLite gives -wal and -shm the permissions of the database file, so that file is created first. SQLite treats
+        # an empty file as a new database.
+        if not os.path.exists(path):
+            os.close(file_modes.open_file(path, os.O_RDWR))
+        _migrate(path, migrations, state)
+    finally:
+        state.close()
+    for each in (directory, os.path.dirname(os.path.abspath(directory))):
+        _sync_directory(each)
+
+
+def _migrate(path: str, migrations: Sequence[Sequence[str]], state: State) -> None:
+    can_check = checksums.load()
+    connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE)
+    try:
+        connection.set_busy_timeout(5_000)
+        if schema_version(connection) == 0:
+            # These settings take effect only before the first page is written, and the space for checksums must be
+            # requested first.
+            if can_check:
+                connection.reserve_bytes(reserve=checksums.RESERVED_BYTES)
+            connection.execute(f"PRAGMA page_size = {PAGE_SIZE_BYTES}")
+            connection.execute("PRAGMA auto_vacuum = INCREMENTAL")
+        if schema_version(connection) > len(migrations):
+            check_schema(path, schema_version(connection))
+        connection.execute("PRAGMA journal_mode = WAL").fetchall()
+        connection.execute("PRAGMA synchronous = FULL")
+        checksums.require(path, connection)
+        # Until the last checkpoint is complete, the file matches neither its old record nor the new one.
+        state.write(Record.CONTENT, None)
+        state.sync()
+        _apply(connection, migrations)
+        if len(migrations) >= SCHEMA_VERSION:
+            connection.execute(KEEP_NOTE, {"name": STORE_NOTE, "body": secrets.token_hex(STORE_ID_BYTES)})
+            _begin_epoch(connection, state)
+    finally:
+        connection.close()
+
+
+def _begin_epoch(connection: apsw.Connection, state: State) -> None:
+    """Give the file a new epoch and record its content, for the comparisons of content.py.
+
+    If the disk is full or another program is reading the database, the server runs without these comparisons.
+    """
+    with suppress(apsw.FullError, apsw.BusyError):
+        wal_check.begin_epoch(connection)
+        connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
+        wal_check.note_complete(state, connection)
+        state.sync()
+
+
+def _note_check(path: str, state: State) -> None:
+    """Request a check of the rows before the next search for orphans, unless the last server shut down cleanly."""
+    is_new = not os.path.exists(path)
+    was_ended = state.read(Record.CONTENT) is not None and not _size(f"{os.path.realpath(path)}-wal")
+    if is_new:
+        state.write(Record.CHECK, None)
+    elif not was_ended or wal_check.difference(path, state) is not None:
+        state.write(Record.CHECK, {"check": "due"})
+
+
+def _size(path: str) -> int:
+    try:
+        return os.stat(path).st_size
+    except FileNotFoundError:
+        return 0
+
+
+def end_leases(path: str) -> None:
+    """Delete all leases. At a start nobody else uses the data, so their holders are gone."""
+    connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)
+    try:
+        connection.set_busy_timeout(5_000)
+        with suppress(apsw.Error):  # a full disk must not keep a server from starting
+            connection.execute("DELETE FROM leases")
+    finally:
+        connection.close()
+
+
+def _sync_directory(path: str) -> None:
+    """Sync a directory, so that its new entries survive a power cut (I2). SQLite syncs only the files."""
+    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        os.fsync(directory)
+    finally:
+        os.close(directory)
+
+
+def _apply(connection: apsw.Connection, migrations: Sequence[Sequence[str]]) -> None:
+    for number in range(schema_version(connection) + 1, len(migrations) + 1):
+        connection.execute("BEGIN IMMEDIATE")
+        try:
+            for statement in migrations[number - 1]:
+                connection.execute(statement)
+            connection.execute(f"PRAGMA user_version = {number}")
+            connection.execute("COMMIT")
+        except BaseException:
+            if connection.in_transaction:
+                connection.execute("ROLLBACK")
+            raise

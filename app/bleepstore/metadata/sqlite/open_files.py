@@ -1,0 +1,160 @@
+"""Checks whether the files that this process has open are still the ones in the file system.
+
+If a file is deleted or replaced, the process goes on writing into the old one, and the next start finds none of that.
+So the names are checked before each transaction, and again before its requests are answered.
+
+On newer kernels, a stat of the log would make each sync of it slower (checkpoint.py). So the check looks at the
+directory, whose time changes when a name in it changes, and at the database file, which only checkpoints write. Only
+after a change does it compare the files themselves.
+
+All processes that use a database hold a shared lock on its state file, and the first of them records which files it has
+opened. So a later process notices if its files are different, for example because somebody has deleted `-shm`.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import time
+from collections.abc import Callable
+from typing import Final
+
+from bleepstore import runtime
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.sqlite import wal_check
+from bleepstore.metadata.sqlite.state import Record, State
+
+SQLITES: Final = ("", "-wal", "-shm")
+OURS: Final = (".slots", ".next", ".turn", ".state")
+# Two changes of a directory within one tick of the file system's clock look like one. So for this time after a change,
+# every check compares the files themselves.
+TICK_MAX_S: Final = 2.0
+ENTER_MAX_S: Final = 5.0
+ENTER_NAP_S: Final = 0.005
+
+
+class Replaced(ServiceUnavailable):
+    """Files of the open database were deleted or replaced. `detail` names them, for the operator."""
+
+    def __init__(self, detail: str) -> None:
+        super().__init__(
+            "Files of the metadata database were deleted or replaced while the server was running. It refuses all writes."
+        )
+        self.detail = detail
+
+
+class OpenFiles:
+    """Checks the files of one process.
+
+    Call `enter`, open the database, and call `note`. From then on, call `look` in the writer's thread. At the end call
+    `leave`, close the database, and call `close`.
+    """
+
+    def __init__(self, path: str, clock_s: Callable[[], float] = time.monotonic) -> None:
+        """Raises: OSError."""
+        self._path = path
+        self._clock_s = clock_s
+        real = os.path.realpath(path)  # SQLite puts its files beside the target of a symbolic link
+        self._names = {end: real + end for end in SQLITES} | {end: path + end for end in OURS}
+        self._database = real
+        self._directories = sorted({os.path.dirname(os.path.abspath(path)), os.path.dirname(real)})
+        self.state = State(path)
+        self._is_first = False
+        self._expected: dict[str, str] = {}
+        self._seen: object = None  # the state of the directories at the last successful comparison
+        self._changed_s = 0.0  # when they were seen to have changed; 0 after TICK_MAX_S
+        self._content: tuple[int, int] | None = None  # time and size of the database file when it was last checked
+
+    def enter(self) -> None:
+        """Take the lock, before the database is opened.
+
+        Raises: ForeignLog if nobody else has the database open and its log belongs to another file; ServiceUnavailable.
+        """
+        until_s = self._clock_s() + ENTER_MAX_S
+        while not self._try_lock(fcntl.LOCK_EX):
+            if self._try_lock(fcntl.LOCK_SH):
+                return
+            if self._clock_s() > until_s:
+                raise ServiceUnavailable(f"Another process is opening {self._path} and does not finish.")
+            runtime.sleep(ENTER_NAP_S)
+        self._is_first = True
+        wal_check.require_own_log(self._path, self.state)
+
+    def note(self) -> None:
+        """Record which files are open, or read what the first process recorded. Call it after opening the database."""
+        noted = None if self._is_first else self.state.read(Record.FILES)
+        self._expected = noted or {end: _identity(name) for end, name in self._names.items()}
+        if self._is_first:
+            self.state.write(Record.FILES, self._expected)
+            fcntl.flock(self.state.fd, fcntl.LOCK_SH)
+
+    def look(self) -> None:
+        """Check that the files are still in place. Raises: Replaced."""
+        try:
+            seen = [(found.st_dev, found.st_ino, found.st_mtime_ns) for found in map(os.stat, self._directories)]
+            database = os.stat(self._database)
+        except OSError as error:
+            self._compare_names()
+            raise Replaced(f"{error.filename} cannot be checked: {error.strerror}") from None
+        now_s = self._clock_s()
+        if seen != self._seen:
+            self._changed_s = now_s
+        if seen != self._seen or self._changed_s:
+            self._compare_names()
+            self._seen = seen
+            if now_s - self._changed_s > TICK_MAX_S:
+                self._changed_s = 0.0
+        if (database.st_mtime_ns, database.st_size) != self._content:
+            # While a checkpoint changes the file, this costs each transaction 0.2 ms. With fewer checks, acknowledged
+            # writes could be lost.
+            difference = wal_check.difference(self._path, self.state)
+            if difference is not None:
+                raise Replaced(f"{self._path} was overwritten: {difference}. {_ADVICE}")
+            self._content = (database.st_mtime_ns, database.st_size)
+
+    def lost_log(self) -> bool:
+        """Return whether only SQLite's log files were deleted, and there are no new ones. Then the log can be saved."""
+        missing = {end for end, name in self._names.items() if _identity(name) == ""}
+        others = [
+            end for end in self._names if end not in missing and _identity(self._names[end]) != self._expected[end]
+        ]
+        return bool(missing) and missing <= {"-wal", "-shm"} and not others
+
+    def leave(self) -> None:
+        """Give up the lock, before the database is closed.
+
+        The last process to close the database removes the log, so the next one must not rely on what was recorded.
+        """
+        fcntl.flock(self.state.fd, fcntl.LOCK_UN)
+
+    def close(self) -> None:
+        """Close the state file, after the database was closed."""
+        self.state.close()
+
+    def _try_lock(self, operation: int) -> bool:
+        try:
+            fcntl.flock(self.state.fd, operation | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+        return True
+
+    def _compare_names(self) -> None:
+        for end, name in self._names.items():
+            found = _identity(name)
+            if found != self._expected[end]:
+                self._seen = None
+                raise Replaced(
+                    f"{name} was {'replaced' if found else 'deleted'} while the server was running. {_ADVICE}"
+                )
+
+
+_ADVICE: Final = "The server refuses all writes. Put the right files in place, and restart the server."
+
+
+def _identity(path: str) -> str:
+    """Return the device and inode of a file, or "" if there is none."""
+    try:
+        found = os.stat(path)
+    except OSError:
+        return ""
+    return f"{found.st_dev}:{found.st_ino}"

@@ -1,0 +1,249 @@
+"""Point reads of a bucket, or of a version with its bucket, and scans.
+
+A point read is usually one statement, on a connection that never waits for a lock.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any, Final, TypeVar
+
+import apsw
+
+from bleepstore import runtime
+from bleepstore.domain.errors import InternalError, NoSuchBucket, S3Error, ServiceUnavailable, SlowDown
+from bleepstore.domain.types import Bucket, Lookup, Version
+from bleepstore.metadata.sql import rows
+from bleepstore.metadata.sql.buckets import READ_BUCKET
+from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sql.rows import VERSION_COLUMNS, VERSION_WIDTH, newest_of
+from bleepstore.metadata.sqlite import checksums
+from bleepstore.metadata.sqlite.cache import PointCache
+from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, POINT_CACHE_KIB, Readers, patiently
+from bleepstore.metadata.sqlite.short_scans import ShortScans
+
+R = TypeVar("R")
+
+BUCKETS_KEPT_MAX: Final = 1_024
+
+_CURRENT: Final = newest_of("bucket.id", "?2")
+_NAMED: Final = f"""
+COALESCE(
+    (SELECT sequence FROM versions WHERE bucket_id = bucket.id AND key = ?2 AND version_id = ?3 AND NOT is_current),
+    (SELECT sequence FROM versions WHERE sequence = {_CURRENT} AND version_id = ?3))
+"""  # noqa: S608 - constants
+
+
+def _look_up_sql(sequence: str, *, inline: bool) -> str:
+    extra = ", data.bytes" if inline else ""
+    join = "LEFT JOIN inline_data AS data ON data.sequence = version.sequence" if inline else ""
+    return (
+        f"SELECT bucket.id, bucket.generation, {VERSION_COLUMNS}{extra} FROM buckets AS bucket "  # noqa: S608 - constants
+        f"LEFT JOIN versions AS version ON version.sequence = {sequence} {join} WHERE bucket.name = ?1"
+    )
+
+
+_LOOK_UP: Final = {
+    (is_named, inline): _look_up_sql(_NAMED if is_named else _CURRENT, inline=inline)
+    for is_named in (False, True)
+    for inline in (False, True)
+}
+_BUCKET_STAMP: Final = "SELECT id, generation FROM buckets WHERE name = ?1"
+
+
+class Reader:
+    """Runs point reads and short scans in the calling thread, and other scans in the scan pool.
+
+    A point read that has to wait continues in the disk pool.
+    """
+
+    def __init__(self, path: str) -> None:
+        self.points = Readers(path, POINT_CACHE_KIB)
+        self.scans = Readers(path, OTHER_CACHE_KIB)
+        self._short_scans = ShortScans(self.points)
+        self._buckets: dict[tuple[int, int], Bucket] = {}
+        self._cache: PointCache | None = None
+
+    def open(self, cache: PointCache | None = None) -> None:
+        """Open a connection for point reads now, so that none has to be opened on the hub later."""
+        self.points.give_back(self.points.borrow())
+        self._cache = cache
+
+    def close(self) -> None:
+        self.points.close()
+        self.scans.close()
+
+    # -- points --------------------------------------------------------------------------------------------------
+
+    def look_up(self, bucket: str, key: str, version_id: str | None, inline: bool) -> Lookup:
+        """Raises: NoSuchBucket."""
+        cache = self._cache
+        if cache is None or version_id is not None:
+            return self._point(_look_up, self, bucket, key, version_id, inline)
+        found = cache.get(bucket, key, inline=inline)
+        if found is None:
+            stamp = cache.stamp(bucket, key)
+            found = self._point(_look_up, self, bucket, key, version_id, inline)
+            cache.keep(bucket, key, found, stamp, inline=inline)
+        return found
+
+    def known(self, bucket: str, key: str, inline: bool) -> Lookup | None:
+        return None if self._cache is None else self._cache.get(bucket, key, inline=inline)
+
+    def bucket(self, name: str) -> Bucket:
+        """Raises: NoSuchBucket."""
+        cache = self._cache
+        if cache is None:
+            return self._point(_bucket, self, name)
+        found = cache.get_bucket(name)
+        if found is None:
+            stamp = cache.stamp_bucket(name)
+            found = self._point(_bucket, self, name)
+            cache.keep_bucket(found, stamp)
+        return found
+
+    def rows(self, sql: str, params: Params) -> list[Any]:
+        """Return all rows of a statement that reads only a few."""
+        return self._point(_fetch, sql, params)
+
+    def kept(self, id_: int, generation: int) -> Bucket | None:
+        return self._buckets.get((id_, generation))
+
+    def keep(self, bucket: Bucket) -> None:
+        kept = self._buckets
+        if len(kept) >= BUCKETS_KEPT_MAX:
+            kept.pop(next(iter(kept)), None)
+        kept[bucket.id, bucket.generation] = bucket
+
+    def _point(self, function: Callable[..., R], *args: Any) -> R:
+        connection = self.points.borrow()
+        try:
+            return function(connection, *args)
+        except apsw.BusyError:
+            pass
+        except (apsw.Error, UnicodeDecodeError) as error:
+            raise _failure(error) from error
+        finally:
+            self.points.give_back(connection)
+        # Another process is recovering the WAL, which takes a moment: wait for it in a thread and not on the hub.
+        result: R = runtime.offload(self._wait, function, args)
+        return result
+
+    def _wait(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
+        with self.scans.long() as connection:
+            try:
+                result: R = patiently(lambda: function(connection, *args))
+            except (apsw.Error, UnicodeDecodeError) as error:
+                raise _failure(error) from error
+            return result
+
+    # -- scans ---------------------------------------------------------------------------------------------------
+
+    def scan_rows(self, sql: str, params: Params) -> Sequence[Any]:
+        """Return all rows of one statement, run in the scan pool. The caller should convert them in its own thread.
+
+        Python code in a second thread would compete with the hub for the GIL, and each would often wait for the other.
+        """
+        rows: Sequence[Any] = self.scan(_all_rows, sql, params)
+        return rows
+
+    def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
+        """Do as `scan_rows` for the statement of a listing. A short one runs in the calling thread."""
+        try:
+            found = self._short_scans.rows(sql, params)
+        except (apsw.Error, UnicodeDecodeError) as error:
+            raise _failure(error) from error
+        return self.scan_rows(sql, params) if found is None else found
+
+    def scan(self, function: Callable[..., R], *args: Any) -> R:
+        """Return `function(read, *args)`, run in the scan pool. `read(sql, params)` returns all rows of a statement."""
+        result: R = runtime.offload_scan(self._scan, function, args)
+        return result
+
+    def _scan(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
+        with self.scans.long() as connection:
+
+            def read(sql: str, params: Params) -> Sequence[Any]:
+                found: Sequence[Any] = patiently(lambda: connection.execute(sql, params).fetchall())
+                return found
+
+            try:
+                return function(read, *args)
+            except (apsw.Error, UnicodeDecodeError) as error:
+                raise _failure(error) from error
+
+
+def _all_rows(read: Callable[[str, Params], Sequence[Any]], sql: str, params: Params) -> Sequence[Any]:
+    return read(sql, params)
+
+
+def _failure(error: apsw.Error | UnicodeDecodeError) -> S3Error:
+    """Return the S3 error for a failed read. Clients get an error, and never an answer that might be wrong."""
+    if isinstance(error, apsw.InterruptError):
+        return SlowDown("The listing took too long while much was written. Please reduce your request rate.")
+    if isinstance(error, apsw.CorruptError | apsw.NotADBError | UnicodeDecodeError) or checksums.is_mismatch(error):
+        return InternalError(f"The metadata database is damaged: {error}")
+    return ServiceUnavailable(f"The metadata database cannot be read: {error}")
+
+
+def _fetch(connection: apsw.Connection, sql: str, params: Params) -> list[Any]:
+    return connection.execute(sql, params).fetchall()
+
+
+def _look_up(
+    connection: apsw.Connection, reader: Reader, bucket: str, key: str, version_id: str | None, inline: bool
+) -> Lookup:
+    row = _look_up_row(connection, bucket, key, version_id, inline)
+    kept = reader.kept(row[0], row[1])
+    if kept is None:
+        # This process has not read the bucket since its last change. If the generation read now is the same as in the
+        # row, the bucket has not changed since the row's snapshot.
+        kept = _read_bucket(connection, bucket)
+        if (kept.id, kept.generation) != (row[0], row[1]):
+            row, kept = _look_up_both(connection, bucket, key, version_id, inline)
+        reader.keep(kept)
+    version: Version | None = None
+    if row[2] is not None:
+        bytes_ = row[2 + VERSION_WIDTH] if inline else None
+        version = rows.version(bucket, key, row[2 : 2 + VERSION_WIDTH], bytes_)
+    return Lookup(kept, version)
+
+
+def _look_up_both(
+    connection: apsw.Connection, bucket: str, key: str, version_id: str | None, inline: bool
+) -> tuple[tuple[Any, ...], Bucket]:
+    """Return the row and the bucket from one snapshot, for a bucket that has changed between two reads."""
+    connection.execute("BEGIN")
+    try:
+        return _look_up_row(connection, bucket, key, version_id, inline), _read_bucket(connection, bucket)
+    finally:
+        connection.execute("COMMIT")
+
+
+def _look_up_row(
+    connection: apsw.Connection, bucket: str, key: str, version_id: str | None, inline: bool
+) -> tuple[Any, ...]:
+    params = (bucket, key) if version_id is None else (bucket, key, version_id)
+    row: tuple[Any, ...] | None = connection.execute(_LOOK_UP[version_id is not None, inline], params).get
+    if row is None:
+        raise NoSuchBucket(BucketName=bucket)
+    return row
+
+
+def _bucket(connection: apsw.Connection, reader: Reader, name: str) -> Bucket:
+    stamp: tuple[int, int] | None = connection.execute(_BUCKET_STAMP, (name,)).get
+    if stamp is None:
+        raise NoSuchBucket(BucketName=name)
+    kept = reader.kept(*stamp)
+    if kept is None:
+        kept = _read_bucket(connection, name)
+        reader.keep(kept)
+    return kept
+
+
+def _read_bucket(connection: apsw.Connection, name: str) -> Bucket:
+    found = connection.execute(READ_BUCKET, {"bucket": name}).fetchall()
+    if not found:
+        raise NoSuchBucket(BucketName=name)
+    documents = {str(kind): str(body) for kind, body, *_ in found if kind is not None}
+    return rows.bucket(found[0][2:], documents)

@@ -1,0 +1,68 @@
+"""Short scans. They run in the calling thread, because going to the scan pool and back takes longer than they do.
+
+How long a scan is shows only while it runs. One that exceeds the bounds is ended, and belongs in the scan pool. So do
+others like it for a while, without an attempt here.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import Any, Final
+
+import apsw
+
+from bleepstore.metadata.sql.mutation import Params
+from bleepstore.metadata.sqlite.connections import Readers
+
+STEPS_MAX: Final = 4_000  # of SQLite's virtual machine: about 70 µs, or 100 entries
+STEPS_BETWEEN_LOOKS: Final = 500
+PAGES_MAX: Final = 24  # read from the file, where each may have to wait for the disk
+LONG_FOR_S: Final = 1.0
+LONG_ONES_MAX: Final = 1_024
+
+
+class ShortScans:
+    """Runs listings on the connections for point reads."""
+
+    def __init__(self, readers: Readers, clock_s: Callable[[], float] = time.monotonic) -> None:
+        self._readers = readers
+        self._clock_s = clock_s
+        self._long: dict[tuple[str, object, object], float] = {}  # statement, bucket and prefix -> when it was ended
+
+    def rows(self, sql: str, params: Params) -> list[Any] | None:
+        """Return all rows of a statement, or None if it has to run in the scan pool. Raises: apsw.Error."""
+        like = sql, params["bucket_id"], params["end"]
+        ended_s = self._long.get(like)
+        if ended_s is not None and self._clock_s() - ended_s < LONG_FOR_S:
+            return None
+        connection = self._readers.borrow()
+        try:
+            connection.set_progress_handler(_bounds(connection), STEPS_BETWEEN_LOOKS)
+            return connection.execute(sql, params).fetchall()
+        except apsw.InterruptError:
+            if len(self._long) >= LONG_ONES_MAX:
+                self._long.clear()
+            self._long[like] = self._clock_s()
+            return None
+        except apsw.BusyError:  # another process is recovering the log
+            return None
+        finally:
+            connection.set_progress_handler(None)
+            self._readers.give_back(connection)
+
+
+def _bounds(connection: apsw.Connection) -> Callable[[], bool]:
+    """Return a progress handler that ends a statement beyond the bounds."""
+    looks, pages = 0, _pages_read(connection)
+
+    def is_over() -> bool:
+        nonlocal looks
+        looks += 1
+        return looks * STEPS_BETWEEN_LOOKS >= STEPS_MAX or _pages_read(connection) - pages > PAGES_MAX
+
+    return is_over
+
+
+def _pages_read(connection: apsw.Connection) -> int:
+    return connection.status(apsw.SQLITE_DBSTATUS_CACHE_MISS)[0]

@@ -1,0 +1,224 @@
+"""The short way: fewer statements for most writes, which are to objects without versions and have no conditions.
+
+It handles two cases, provided that the key has no row at all, or only a current object with the id "null" and no lock:
+
+    publish    inline bytes or one blob, into a bucket whose versioning is not enabled
+    remove     from a bucket that never had versioning
+
+Then there is nothing to decide: the old row is deleted, and a publish inserts the new one. All other requests use the
+mutation of the same name in objects.py, whose plan statement is authoritative. In the cases above, the short way has
+the same effect with fewer and shorter statements, whose values are bound by position. The transaction has already
+begun, so what is read here stays true until the commit.
+
+Requests have no savepoints here. Whatever can be refused is refused before anything is changed. If a statement fails
+after that, the writer executes the whole group again with the mutations of objects.py.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import apsw
+
+from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Removed, Versioning
+from bleepstore.metadata.sql.constraint_errors import s3_error
+from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN, ROOT_ID
+from bleepstore.metadata.sql.usage import COUNT_PLAIN, COUNT_USER
+from bleepstore.metadata.sqlite.simple_write_quotas import Account, limit_bucket, user_account
+
+Bound = tuple[Any, ...]
+
+_BUCKET: Final = """
+SELECT id, versioning, (SELECT body FROM bucket_documents WHERE bucket_id = id AND kind = 'quota') FROM buckets WHERE name = ?1
+"""
+# Whether the key has other rows than a current object, and the columns of the current object.
+_ROW: Final = f"""
+SELECT EXISTS (SELECT 1 FROM versions WHERE bucket_id = ?1 AND key = ?2 AND {HIDDEN}),
+row.sequence, row.version_id, row.modified_ms, row.is_inline, row.blob, row.upload_id, row.size_bytes, row.lock,
+{COUNTED_WRITER}
+FROM (SELECT 1) LEFT JOIN versions AS row
+ON row.bucket_id = ?1 AND row.key = ?2 AND row.is_current AND NOT row.is_marker
+"""  # noqa: S608 - constants
+_CONDEMNED: Final = "SELECT 1 FROM condemned WHERE blob = ?1"
+_DROP_BYTES: Final = "DELETE FROM inline_data WHERE sequence = ?1"
+_DROP_ROW: Final = "DELETE FROM versions WHERE sequence = ?1"
+_GARBAGE: Final = "INSERT INTO garbage (id, kind, ref, created_ms) VALUES (?1, ?2, ?3, ?4)"
+_INSERT: Final = """
+INSERT INTO versions (sequence, bucket_id, modified_ms, key, owner_id, size_bytes, etag, is_inline, blob, attributes, tags,
+acl, encryption, writer, checksum_algorithm, checksum_value, checksum_type, version_id, is_current, is_marker)
+VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, 'null', 1, 0)
+"""
+_INSERT_BYTES: Final = "INSERT INTO inline_data (sequence, bytes) VALUES (?1, ?2)"
+_LOG: Final = "INSERT INTO changes (sequence, op_id, kind, bucket, key, version_id, committed_ms) VALUES (?1, ?2, ?3, ?4, ?5, 'null', ?6)"
+_COUNT: Final = "UPDATE plan SET sequence = ?1"
+
+
+class _Bucket(Account):
+    """A bucket that the transaction uses."""
+
+    __slots__ = ("id", "is_limited", "versioning")
+
+    def __init__(self, id_: int, versioning: Versioning, *, is_limited: bool) -> None:
+        super().__init__()
+        self.id = id_
+        self.versioning = versioning
+        self.is_limited = is_limited
+
+
+class Lane:
+    """The short way in one transaction. It counts sequence numbers; `settle` writes the last one to the plan row."""
+
+    def __init__(self, connection: apsw.Connection, sequence: int, now_ms: int, *, is_logging: bool) -> None:
+        self._execute = connection.cursor().execute
+        self._sequence = self._settled = sequence
+        self._now_ms = now_ms
+        self._is_logging = is_logging
+        self._buckets: dict[str, _Bucket] = {}
+        self._users: dict[str, Account] = {}
+
+    def settle(self) -> None:
+        """Write the last sequence number and the usage. Needed before COMMIT, and before others read the plan row."""
+        if self._sequence != self._settled:
+            self._execute(_COUNT, (self._sequence,))
+            self._settled = self._sequence
+            for bucket in self._buckets.values():
+                if bucket.objects or bucket.size_bytes:
+                    self._execute(COUNT_PLAIN, (bucket.id, bucket.objects, bucket.size_bytes))
+            for user_id, user in self._users.items():
+                if user.objects or user.size_bytes:
+                    self._execute(COUNT_USER, (user_id, user.objects, user.size_bytes))
+            self._forget()
+
+    def resume(self, sequence: int | None, *, is_logging: bool) -> None:
+        """Continue after a mutation of another module, which used `sequence`, if any, and may have changed a bucket."""
+        if sequence is not None:
+            self._sequence = self._settled = sequence
+        self._is_logging = is_logging
+        self._forget()
+
+    def publish(self, new: NewVersion, columns: Bound, op_id: str) -> Published | Exception | None:
+        """Publish a version. Return its result or refusal, or None if the short way does not apply. Then nothing
+        changes.
+
+        `columns` are those of `params.columns_of(new)`. After an exception the transaction must not be committed.
+        """
+        bucket = self._bucket(new.bucket)
+        if bucket is None:
+            return s3_error("no_such_bucket")
+        bucket_id, versioning = bucket.id, bucket.versioning
+        if versioning is Versioning.ENABLED:
+            return None
+        execute, key, content = self._execute, new.key, new.content
+        has_hidden, doomed, version_id, modified_ms, is_inline, blob, upload_id, gone_bytes, lock, gone_writer = (
+            execute(_ROW, (bucket_id, key)).get
+        )
+        if has_hidden or lock is not None or (doomed is not None and version_id != NULL_VERSION):
+            return None
+        if content.blob is not None and execute(_CONDEMNED, (content.blob,)).get is not None:
+            return s3_error("blob_condemned")
+        objects, size_bytes = (1, new.size_bytes) if doomed is None else (0, new.size_bytes - gone_bytes)
+        if bucket.is_limited and not bucket.admits(size_bytes, objects):
+            return s3_error("bucket_quota")
+        writer = new.writer or new.owner_id
+        if (writer != ROOT_ID or gone_writer is not None) and not self._count_users(
+            writer, new.size_bytes, gone_writer, gone_bytes
+        ):
+            return s3_error("user_quota")
+        bucket.objects += objects
+        bucket.size_bytes += size_bytes
+        sequence = self._sequence + 1
+        now_ms = new.created_ms
+        if doomed is None:
+            modified_ms = now_ms
+        else:
+            # The modification time of a key never goes back, even if the clock does.
+            modified_ms = max(now_ms, modified_ms)
+            ref = blob or upload_id
+            if ref is not None and ref != content.blob:
+                execute(_GARBAGE, (sequence * 2, "manifest" if blob is None else "blob", ref, now_ms))
+            self._drop(doomed, is_inline)
+        execute(_INSERT, (sequence, bucket_id, modified_ms, *columns))
+        if content.inline is not None:
+            execute(_INSERT_BYTES, (sequence, content.inline))
+        if self._is_logging:
+            execute(_LOG, (sequence, op_id, "publish", new.bucket, key, self._now_ms))
+        self._sequence = sequence
+        return Published(NULL_VERSION, sequence, modified_ms, versioning)
+
+    def remove(self, removal: Removal, op_id: str) -> Removed | Exception | None:
+        """Remove an object. Results and exceptions are as for `publish`."""
+        bucket = self._bucket(removal.bucket)
+        if bucket is None:
+            return s3_error("no_such_bucket")
+        bucket_id = bucket.id
+        if bucket.versioning is not Versioning.UNVERSIONED:
+            return None
+        execute, key = self._execute, removal.key
+        has_hidden, doomed, version_id, _, is_inline, blob, upload_id, gone_bytes, lock, gone_writer = execute(
+            _ROW, (bucket_id, key)
+        ).get
+        if has_hidden or lock is not None or (doomed is not None and version_id != NULL_VERSION):
+            return None
+        if removal.newest is not None and removal.newest != doomed:
+            return s3_error("precondition_failed")
+        if doomed is None:
+            return _NOTHING_REMOVED
+        sequence = self._sequence + 1
+        ref = blob or upload_id
+        if ref is not None:
+            execute(_GARBAGE, (sequence * 2, "manifest" if blob is None else "blob", ref, removal.created_ms))
+        self._drop(doomed, is_inline)
+        bucket.objects -= 1
+        bucket.size_bytes -= gone_bytes
+        if gone_writer is not None:
+            self._user(gone_writer).add(-gone_bytes, -1)
+        if self._is_logging:
+            execute(_LOG, (sequence, op_id, "remove", removal.bucket, key, self._now_ms))
+        self._sequence = sequence
+        return _NULL_REMOVED
+
+    def _bucket(self, name: str) -> _Bucket | None:
+        bucket = self._buckets.get(name)
+        if bucket is None:
+            found = self._execute(_BUCKET, (name,)).get
+            if found is not None:
+                id_, versioning, quota = found
+                bucket = self._buckets[name] = _Bucket(id_, Versioning(versioning), is_limited=quota is not None)
+                if quota is not None:
+                    limit_bucket(self._execute, bucket, id_, quota)
+        return bucket
+
+    def _count_users(self, writer: str, size_bytes: int, gone_writer: str | None, gone_bytes: int) -> bool:
+        """Count a new object for its writer, and the one that it replaces for that one's. Return False if it is refused."""
+        if writer == gone_writer:
+            size_bytes, objects = size_bytes - gone_bytes, 0
+        else:
+            objects = 1
+        if writer != ROOT_ID:
+            user = self._user(writer)
+            if not user.admits(size_bytes, objects):
+                return False
+            user.add(size_bytes, objects)
+        if gone_writer is not None and gone_writer != writer:
+            self._user(gone_writer).add(-gone_bytes, -1)
+        return True
+
+    def _user(self, user_id: str) -> Account:
+        user = self._users.get(user_id)
+        if user is None:
+            user = self._users[user_id] = user_account(self._execute, user_id)
+        return user
+
+    def _forget(self) -> None:
+        self._buckets.clear()
+        self._users.clear()
+
+    def _drop(self, sequence: int, is_inline: int) -> None:
+        if is_inline:
+            # Inline bytes are deleted with their last reference: readers have a snapshot (I4).
+            self._execute(_DROP_BYTES, (sequence,))
+        self._execute(_DROP_ROW, (sequence,))
+
+
+_NOTHING_REMOVED: Final = Removed(Versioning.UNVERSIONED)
+_NULL_REMOVED: Final = Removed(Versioning.UNVERSIONED, NULL_VERSION)

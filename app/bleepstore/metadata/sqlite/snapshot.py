@@ -1,0 +1,292 @@
+"""Copy the database file while writers are running, and restore such a copy.
+
+The copy is made page by page in one read transaction, so it shows the database at one moment. Unchanged pages have the
+same places in every copy. Writers continue meanwhile, but SQLite cannot restart its write-ahead log before the read
+transaction ends, and the writer refuses requests when the log becomes too long. So if the log grows faster than the
+copy, the copy takes the write turn now and then, for at most TURN_MAX_S. This slows writers down for a while, but
+refuses none.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Final
+from urllib.parse import quote
+
+import apsw
+
+from bleepstore.domain.encryption import CRC, FRAME_BYTES, TAG_BYTES
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.domain.types import BlobRef
+from bleepstore.metadata.base import EditNotes
+from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
+from bleepstore.metadata.sql import move as moving
+from bleepstore.metadata.sql.properties import named_blobs
+from bleepstore.metadata.sql.verify import problems
+from bleepstore.metadata.sqlite import checksums
+from bleepstore.metadata.sqlite.connections import open_reader, patiently
+from bleepstore.metadata.sqlite.migrate import migrate
+from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.util import file_modes
+
+STEP_PAGES: Final = 1_024
+STEP_INSTRUCTIONS: Final = 1_000_000  # of SQLite's virtual machine: a few milliseconds
+TRIES_MAX: Final = 3
+TURN_MAX_S: Final = 0.25
+# How much of its room the log may use before writers are slowed down, at the beginning and at the end of the copy.
+FIRST_SHARE: Final = 0.25
+LAST_SHARE: Final = 0.75
+CACHE_KIB: Final = 2_048
+
+# The parts of aborted uploads and condemned blobs are left out, because their bytes may already be deleted.
+_OURS: Final = "{0}.blob >= :first AND {0}.blob < :end AND instr({0}.blob, ':') = :colon"
+_SEALED: Final = f"size_bytes + {TAG_BYTES} * ((size_bytes + {FRAME_BYTES - 1}) / {FRAME_BYTES}), '{CRC}:' ||"
+_BLOBS: Final = f"""
+SELECT blob, size_bytes, etag FROM versions WHERE {_OURS.format("versions")} AND encryption IS NULL
+UNION ALL
+SELECT blob, {_SEALED} (encryption ->> '$[4][1]') FROM versions
+WHERE {_OURS.format("versions")} AND encryption IS NOT NULL
+UNION ALL
+SELECT parts.blob, parts.size_bytes, parts.etag FROM parts JOIN uploads USING (upload_id)
+WHERE {_OURS.format("parts")} AND uploads.state IN ('open', 'completed')
+    AND NOT EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob) AND seal IS NULL
+UNION ALL
+SELECT parts.blob, {_SEALED} (seal ->> 1) FROM parts JOIN uploads USING (upload_id)
+WHERE {_OURS.format("parts")} AND uploads.state IN ('open', 'completed')
+    AND NOT EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob) AND seal IS NOT NULL
+ORDER BY blob
+"""  # noqa: S608 - constants
+_TOTAL: Final = """
+SELECT sum(blobs), sum(size_bytes) FROM (
+    SELECT count(*) AS blobs, ifnull(sum(size_bytes), 0) AS size_bytes FROM versions WHERE blob IS NOT NULL
+    UNION ALL
+    SELECT count(*), ifnull(sum(size_bytes), 0) FROM parts
+)
+"""
+_NAME: Final = """
+SELECT buckets.name || '/' || found.key FROM (
+    SELECT bucket_id, key FROM versions WHERE blob = :blob
+    UNION ALL
+    SELECT uploads.bucket_id, uploads.key FROM parts JOIN uploads USING (upload_id) WHERE parts.blob = :blob
+) AS found JOIN buckets ON buckets.id = found.bucket_id LIMIT 1
+"""
+
+
+class SqliteCopy(MetadataCopy):
+    def __init__(self, path: str, progress: Callable[[float], object]) -> None:
+        """Open the copy at `path`. `progress` is called during every long statement."""
+        self._path = path
+        self.size_bytes = os.stat(path).st_size
+        # Nobody changes the copy any more. Without `immutable`, SQLite would create a log beside it.
+        self._connection = apsw.Connection(
+            f"file:{quote(path)}?immutable=1", flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI
+        )
+
+        def go_on() -> bool:
+            progress(1.0)
+            return False
+
+        self._connection.set_progress_handler(go_on, STEP_INSTRUCTIONS)
+
+    def blobs(self, backend: str | None) -> Iterator[CopiedBlob]:
+        last = None
+        for ref, size_bytes, digest in self._connection.execute(_BLOBS, named_blobs(backend, 0)):
+            if ref != last:
+                yield CopiedBlob(BlobRef(ref), size_bytes, digest)
+            last = ref
+
+    def backends(self) -> Sequence[str]:
+        return [row[0] for row in self._connection.execute(moving.READ_BACKENDS)]
+
+    def total(self) -> tuple[int, int]:
+        blobs, size_bytes = next(iter(self._connection.execute(_TOTAL)))
+        return blobs, size_bytes
+
+    def name_of(self, ref: BlobRef) -> str:
+        found = self._connection.execute(_NAME, {"blob": ref}).fetchall()
+        return str(found[0][0]) if found else "an upload whose bucket is gone"
+
+    def pieces(self, piece_bytes: int) -> Iterator[bytes]:
+        with open(self._path, "rb") as file:
+            while piece := file.read(piece_bytes):
+                yield piece
+
+    def check(self) -> None:
+        """Raises: ServiceUnavailable."""
+        found = self._connection.execute("PRAGMA quick_check(1)").get
+        if found != "ok":
+            raise ServiceUnavailable(f"The metadata are damaged: {found}. `bleepstore fsck` says more.")
+
+    def close(self) -> None:
+        self._connection.close()
+        _remove(self._path)
+
+
+def copy(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], object]) -> SqliteCopy:
+    """Copy the database at `path` to the new file `to`. `progress` is called with the share that is done, up to 1.
+
+    Raises: ServiceUnavailable.
+    """
+    for _ in range(TRIES_MAX):
+        try:
+            if _copy_pages(path, to, wal_limit_bytes, progress):
+                made = SqliteCopy(to, progress)
+                made.check()
+                return made
+        except (apsw.Error, OSError) as error:
+            _remove(to)
+            raise ServiceUnavailable(f"{path} could not be copied to {to}: {error}") from error
+        except BaseException:
+            _remove(to)
+            raise
+        _remove(to)
+    raise ServiceUnavailable(
+        f"{path} is written faster than it can be copied to {os.path.dirname(to)}. "
+        "Try again when there is less to do, or name a faster disk by --scratch."
+    )
+
+
+def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], object]) -> bool:
+    """Copy all pages. Return False if the write-ahead log became too long before the copy was complete."""
+    os.close(file_modes.open_file(to, os.O_WRONLY | os.O_EXCL))
+    source = open_reader(path, CACHE_KIB)
+    target = apsw.Connection(to, flags=apsw.SQLITE_OPEN_READWRITE)
+    turnstile = Turnstile(path)
+    try:
+        for pragma in ("locking_mode = EXCLUSIVE", "journal_mode = OFF", "synchronous = OFF"):
+            target.execute(f"PRAGMA {pragma}").fetchall()
+        if checksums.has_checksums(source):
+            _begin_with_checksums(target, int(source.execute("PRAGMA page_size").get))
+        log = _Log(path, wal_limit_bytes)
+        source.execute("BEGIN")
+        patiently(lambda: source.execute("SELECT sequence FROM plan").fetchall())  # the copy shows this moment
+        with target.backup("main", source, "main") as backup:
+            while not backup.done:
+                backup.step(STEP_PAGES)
+                if log.is_ahead_of(backup):
+                    _catch_up(backup, log, turnstile)
+                progress(1 - backup.remaining / max(backup.page_count, 1))  # not in the write turn: it may write
+                if log.is_too_long():
+                    return False
+        return True
+    finally:
+        source.close(force=True)
+        target.close(force=True)
+        turnstile.close()
+
+
+def _begin_with_checksums(target: apsw.Connection, page_size: int) -> None:
+    """Write a first page that asks for checksums, so that the file layer computes them for all pages of the copy.
+
+    Pages that come from the write-ahead log have no correct checksums yet, and the copy may write the first page last.
+    """
+    target.reserve_bytes(reserve=checksums.RESERVED_BYTES)
+    target.execute(f"PRAGMA page_size = {page_size}").fetchall()
+    target.execute("CREATE TABLE first (page)")
+
+
+def _catch_up(backup: apsw.Backup, log: _Log, turnstile: Turnstile) -> None:
+    """Continue the copy with the write turn held, so that the log does not grow."""
+    turnstile.enter()
+    try:
+        until_s = time.monotonic() + TURN_MAX_S
+        while not backup.done and log.is_ahead_of(backup) and time.monotonic() < until_s:
+            backup.step(STEP_PAGES)
+    finally:
+        turnstile.leave()
+
+
+class _Log:
+    """Measures how much the write-ahead log has grown since a copy began."""
+
+    def __init__(self, path: str, limit_bytes: int) -> None:
+        self._path = f"{path}-wal"
+        self._began_bytes = _size(self._path)
+        self._room_bytes = max(limit_bytes - self._began_bytes, 0) * 3 // 4
+
+    def is_ahead_of(self, backup: apsw.Backup) -> bool:
+        share = 1 - backup.remaining / max(backup.page_count, 1)
+        return self._grown_bytes() > self._room_bytes * (FIRST_SHARE + (LAST_SHARE - FIRST_SHARE) * share)
+
+    def is_too_long(self) -> bool:
+        return self._grown_bytes() > self._room_bytes
+
+    def _grown_bytes(self) -> int:
+        return _size(self._path) - self._began_bytes
+
+
+def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
+    """Restore a copy to `path`, where there must be no database. Afterwards it is complete and durable, or not there.
+
+    Leases are dropped, because their holders are gone. `edit_notes` is as for `MetadataStore.restore`.
+    Raises: SchemaMismatch if a newer version made the copy; ServiceUnavailable.
+    """
+    for each in (path, f"{path}-wal", f"{path}-journal"):
+        if os.path.lexists(each):
+            raise ServiceUnavailable(f"{each} exists already. Move it away, or restore to another directory.")
+    unfinished = f"{path}.restoring"
+    try:
+        file_modes.make_directories(os.path.dirname(path) or ".")
+        # Files that an earlier database left behind are of no use to this one.
+        for each in (*_beside(path), unfinished, *_beside(unfinished)):
+            _remove(each)
+        with open(file_modes.open_file(unfinished, os.O_WRONLY | os.O_EXCL), "wb") as file:
+            file.writelines(pieces)
+        migrate(unfinished)
+        _put_right(unfinished, edit_notes)
+        _sync(unfinished)
+        os.rename(unfinished, path)
+        _sync(os.path.dirname(path) or ".")
+    except (apsw.Error, OSError) as error:
+        raise ServiceUnavailable(f"The metadata could not be restored to {path}: {error}") from error
+    finally:
+        for each in (unfinished, *_beside(unfinished)):
+            _remove(each)
+
+
+def _put_right(path: str, edit_notes: EditNotes) -> None:
+    checksums.load()
+    connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)
+    try:
+        found = problems(lambda sql, named: connection.execute(sql, named).fetchall())
+        if found:
+            raise ServiceUnavailable(f"The metadata in the backup are damaged: {found[0]}")
+        notes = {str(name): str(body) for name, body in connection.execute("SELECT name, body FROM notes").fetchall()}
+        with connection:
+            connection.execute("DELETE FROM leases")
+            connection.execute("DELETE FROM notes")
+            connection.executemany("INSERT INTO notes (name, body) VALUES (?, ?)", edit_notes(notes).items())
+        connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
+    finally:
+        connection.close()
+    if _size(f"{path}-wal"):
+        raise ServiceUnavailable(f"{path}-wal could not be emptied.")
+
+
+def _beside(path: str) -> list[str]:
+    """Return the paths of the files that exist beside a database while it is in use."""
+    return [f"{path}{end}" for end in ("-wal", "-shm", "-journal", ".slots", ".next", ".turn", ".state", ".ballast")]
+
+
+def _size(path: str) -> int:
+    try:
+        return os.stat(path).st_size
+    except FileNotFoundError:
+        return 0
+
+
+def _sync(path: str) -> None:
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _remove(path: str) -> None:
+    try:
+        os.unlink(path)
+    except FileNotFoundError:
+        pass

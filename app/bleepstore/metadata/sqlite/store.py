@@ -1,0 +1,303 @@
+"""The metadata engine on embedded SQLite: one database file, and a writer thread per process. Processes take turns."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, Self
+
+import apsw
+
+from bleepstore import runtime
+from bleepstore.domain.errors import S3Error, ServiceUnavailable
+from bleepstore.domain.types import (
+    Health,
+    Lookup,
+)
+from bleepstore.metadata.base import EditNotes
+from bleepstore.metadata.sql import properties as notes, verify as verifying
+from bleepstore.metadata.sql.execution import Request
+from bleepstore.metadata.sql.generations import Slots
+from bleepstore.metadata.sql.mutation import Mutation, Step
+from bleepstore.metadata.sql.store import SqlStore
+from bleepstore.metadata.sqlite.cache import PointCache
+from bleepstore.metadata.sqlite.checkpoint import WalKeeper
+from bleepstore.metadata.sqlite.checkpoint_thread import Beside
+from bleepstore.metadata.sqlite.connections import open_writer
+from bleepstore.metadata.sqlite.create import UNUSABLE, make, unusable
+from bleepstore.metadata.sqlite.final_checkpoint import settle
+from bleepstore.metadata.sqlite.migrate import end_leases
+from bleepstore.metadata.sqlite.open_files import OpenFiles
+from bleepstore.metadata.sqlite.readers import Reader
+from bleepstore.metadata.sqlite.space import DiskSpace, ballast_of
+from bleepstore.metadata.sqlite.state import Record
+from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_several
+from bleepstore.metadata.sqlite.wal_check import note_complete
+from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.writer import Watch, Writer
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.metadata.sqlite.snapshot import SqliteCopy
+
+INLINE_MAX_BYTES: Final = 131_072  # above this a file is cheaper than a row
+CHECK_WAIT_MAX_S: Final = 0.9
+
+
+class SqliteStore(SqlStore):
+    name = "sqlite"
+
+    def __init__(
+        self,
+        path: str,
+        *,
+        synchronous: str = "full",
+        reserve_bytes: int | str = "auto",
+        now_ms: Callable[[], int] = runtime.now_ms,
+        wait_max_s: float = runtime.QUEUE_WAIT_MAX_S,
+        cache_max_bytes: int = 0,
+    ) -> None:
+        """Keep the settings. Nothing is opened before `open`.
+
+        `reserve_bytes` is a number or "auto" (space.py). `wait_max_s` is how long a write may wait until it begins.
+        `cache_max_bytes` bounds the memory for small objects; 0 means no cache. With a cache, only one thread may call
+        `look_up` and `bucket`.
+        """
+        self.path = path
+        self.shared = is_safe_for_several(apsw.sqlite_lib_version())
+        self.inline_max_bytes = INLINE_MAX_BYTES
+        self._synchronous = synchronous
+        self._reserve_bytes = reserve_bytes
+        self._now_ms = now_ms
+        self._wait_max_s = wait_max_s
+        self._cache_max_bytes = cache_max_bytes
+        self.watch: Watch | None = None  # receives the writer's measurements; set it before `open`
+        self._files: OpenFiles | None = None
+        self._slots: Slots | None = None
+        self._reader: Reader | None = None
+        self._writer: Writer | None = None
+        self._turnstile: Turnstile | None = None
+        self._beside: Beside | None = None
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        """Raises: ConfigError if the SQLite library is too old, or unsafe for the configured number of workers."""
+        workers = config.server.workers
+        check_library(apsw.sqlite_lib_version(), workers if isinstance(workers, int) else 1)
+        sqlite, storage = config.metadata.sqlite, config.storage
+        return cls(
+            sqlite.path,
+            synchronous=sqlite.synchronous,
+            reserve_bytes=storage.reserve_bytes,
+            cache_max_bytes=storage.cache_max_bytes,
+        )
+
+    @classmethod
+    def from_path(cls, path: str | os.PathLike[str], *, cache_max_bytes: int = 0) -> Self:
+        return cls(os.fspath(path), cache_max_bytes=cache_max_bytes)
+
+    # -- life ----------------------------------------------------------------------------------------------------
+
+    def migrate(self) -> None:
+        """Create the database file, or migrate it to the current schema. The caller holds the exclusive data lock.
+
+        Raises: SchemaMismatch, ServiceUnavailable.
+        """
+        make(self.path, ballast_of(self.path))
+        end_leases(self.path)
+
+    def settle(self, max_s: float) -> None:
+        if os.path.exists(self.path):
+            try:
+                settle(self.path, max_s)
+            except apsw.Error as error:
+                raise ServiceUnavailable(f"{self.path}: {error}") from error
+
+    def open(self) -> None:
+        files = _enter(self.path)
+        try:
+            self._open(files)
+            files.note()
+        except BaseException as error:
+            files.close()
+            if isinstance(error, UNUSABLE):
+                raise unusable(self.path, error) from error
+            raise
+        self._files = files
+
+    def _open(self, files: OpenFiles) -> None:
+        reader = Reader(self.path)
+        space = DiskSpace(self.path, self._reserve_bytes)
+        slots = _open_slots(self.path, space)
+        turnstile = Turnstile(self.path)
+        cache = PointCache(slots, self._cache_max_bytes) if self._cache_max_bytes else None
+        connect = partial(open_writer, self.path, self._synchronous)
+        # With an older SQLite, no connection may checkpoint while another one writes, not even in the same process
+        # (library.py).
+        beside = self._beside = Beside(connect) if self.shared else None
+        keeper = WalKeeper(
+            self.path,
+            space.bounds,
+            reader.scans.interrupt,
+            beside=beside,
+            note_complete=partial(note_complete, files.state),
+        )
+        writer = Writer(
+            connect,
+            turnstile,
+            space,
+            keeper,
+            slots,
+            self._now_ms,
+            self._wait_max_s,
+            self.watch,
+            files=files,
+            is_lazy=self._synchronous == "normal",
+        )
+        try:
+            reader.open(cache)
+            writer.start()
+        except BaseException:
+            reader.close()
+            slots.close()
+            turnstile.close()
+            raise
+        self._reader, self._writer, self._turnstile, self._slots = reader, writer, turnstile, slots
+
+    def close(self) -> None:
+        files, self._files = self._files, None
+        if files is not None:
+            files.leave()
+        if self._writer is not None:
+            self._writer.stop()
+        if self._reader is not None:
+            self._reader.close()
+        if self._turnstile is not None:
+            self._turnstile.close()
+        if self._slots is not None:
+            self._slots.close()
+        if files is not None:
+            files.close()
+        self._reader = self._writer = self._turnstile = self._slots = None
+
+    @contextmanager
+    def standing_aside(self) -> Iterator[None]:
+        with ExitStack() as gates:
+            for each in (self._turnstile, self._beside):
+                if each is not None:
+                    gates.enter_context(each.gate)
+            yield
+
+    def check(self) -> Health:
+        """Send the writer a request that changes no content, and report whether writes work now."""
+        writer = self._opened_writer
+        # After a failure, only a write that changes a page shows whether the problem is over.
+        mutation = _PROBE if writer.health().ok else _TOUCH
+        return writer.probe(Request(mutation, {}), CHECK_WAIT_MAX_S)
+
+    def trouble(self) -> str:
+        health = None if self._writer is None else self._writer.health()
+        return "" if health is None or health.ok else health.detail
+
+    def queue_depth(self) -> int:
+        """Return about how many writes wait for this process's writer."""
+        return 0 if self._writer is None else self._writer.depth()
+
+    # -- the two ways in -----------------------------------------------------------------------------------------
+
+    @property
+    def _opened_writer(self) -> Writer:
+        if self._writer is None:
+            raise ServiceUnavailable("The metadata engine is not open.")
+        return self._writer
+
+    @property
+    def _opened(self) -> Reader:
+        if self._reader is None:
+            raise ServiceUnavailable("The metadata engine is not open.")
+        return self._reader
+
+    def submit(self, request: Request) -> Any:
+        return self._opened_writer.submit(request)
+
+    def submit_all(self, requests: Sequence[Request]) -> Sequence[Any]:
+        outcomes = [ticket.error or ticket.result for ticket in self._opened_writer.submit_all(requests)]
+        for outcome in outcomes:
+            if isinstance(outcome, BaseException) and not isinstance(outcome, S3Error):
+                raise outcome
+        return outcomes
+
+    def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
+        return None if self._reader is None else self._reader.known(bucket, key, inline)
+
+    def progress(self) -> int:
+        found = int(self._read(notes.READ_PROGRESS, {})[0][0])
+        if self._synchronous == "normal":
+            self.write(notes.SYNC, {})  # callers record the number elsewhere, so a power cut must not undo it
+        return found
+
+    # -- the files -----------------------------------------------------------------------------------------------
+
+    def verify(self) -> Sequence[str]:
+        return self._opened.scan(verifying.problems)
+
+    def recheck(self) -> Sequence[str]:
+        files = self._files
+        if files is None or not files.state.read(Record.CHECK):
+            return ()
+        found = self._opened.scan(verifying.recheck)
+        if not found:
+            files.state.write(Record.CHECK, None)
+        return found
+
+    def file_bytes(self) -> Mapping[str, int]:
+        paths = {"database": self.path, "wal": f"{self.path}-wal"}
+        return {name: os.stat(path).st_size if os.path.exists(path) else 0 for name, path in paths.items()}
+
+    def copy(self, path: str, progress: Callable[[float], object]) -> SqliteCopy:
+        """See `MetadataStore.copy`. The engine need not be open."""
+        from bleepstore.metadata.sqlite import snapshot as copying  # only backups need it
+
+        bounds = DiskSpace(self.path, self._reserve_bytes).bounds
+        return copying.copy(self.path, path, bounds.wal_limit_bytes, progress)
+
+    def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
+        from bleepstore.metadata.sqlite import snapshot as copying
+
+        copying.restore(self.path, pieces, edit_notes)
+
+
+def _enter(path: str) -> OpenFiles:
+    """Register this process as a user of the database, before it is opened. Raises: ServiceUnavailable."""
+    try:
+        files = OpenFiles(path)
+    except OSError as error:
+        raise ServiceUnavailable(f"{path}.state cannot be opened: {error}") from error
+    try:
+        files.enter()
+    except BaseException:
+        files.close()
+        raise
+    return files
+
+
+def _open_slots(path: str, space: DiskSpace) -> Slots:
+    """Open the slots file. On a full disk, drop the ballast for it, because deletes must work there too.
+
+    Raises: ServiceUnavailable.
+    """
+    try:
+        try:
+            return Slots(path)
+        except OSError:
+            if not space.drop_ballast():
+                raise
+            return Slots(path)
+    except OSError as error:
+        raise ServiceUnavailable(f"{path}.slots cannot be made: {error}") from error
+
+
+_PROBE: Final = Mutation("", None)
+_TOUCH: Final = Mutation("", None, (Step("UPDATE plan SET refusal = NULL"),))
