@@ -28,7 +28,7 @@ RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils 
  && find . -name '*.pyi' -delete \
  && find . -name '*.so*' -exec strip --strip-unneeded {} + \
  && /opt/bleepstore/bin/python -m compileall -q --invalidation-mode unchecked-hash . \
- && /opt/bleepstore/bin/python -c "import apsw, argon2, cryptography.hazmat.primitives.ciphers.aead, joserfc.jwt, lxml.etree, bleepstore.server.worker, bleepstore.storage.aws, bleepstore.storage.gcp, bleepstore.storage.azure, boto3, requests, bleepstore.metadata.engines.postgres, bleepstore.metadata.engines.cosmos; boto3.client('kms', region_name='eu-west-1')"
+ && /opt/bleepstore/bin/python -c "import apsw, argon2, cryptography.hazmat.primitives.ciphers.aead, joserfc.jwt, lxml.etree, bleepstore.server.worker, bleepstore.storage.aws.backend, bleepstore.storage.gcp.backend, bleepstore.storage.azure.backend, boto3, requests, bleepstore.metadata.engines.postgres, bleepstore.metadata.engines.cosmos; boto3.client('kms', region_name='eu-west-1')"
 
 FROM ${PYTHON_IMAGE}
 ARG VERSION=dev

@@ -194,7 +194,7 @@ def _custodian(config: Config, metadata: MetadataStore) -> Custodian:
 def _guard(config: Config, custodian: Custodian) -> Callable[[str, ObjectStorage], ObjectStorage]:
     from bleepstore.config.locations import places
     from bleepstore.storage.base import MAIN
-    from bleepstore.storage.guarded import Guarded
+    from bleepstore.storage.guard import Guarded
 
     locations = places(config)
 

@@ -12,12 +12,12 @@ from bleepstore.core.backup_target import Entry, FileMissing, Target, TargetErro
 from bleepstore.core.backup_work import AT_ONCE
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.aws import S3Upstream
-from bleepstore.storage.aws_parts import abandoned, abort
-from bleepstore.storage.remote_body import RemoteBody
-from bleepstore.storage.remote_calls import Calls, Kind, Trouble
-from bleepstore.storage.remote_memory import CAPACITY_BYTES, PartMemory
-from bleepstore.storage.remote_writer import RemoteWriter
+from bleepstore.storage.aws.backend import S3Upstream
+from bleepstore.storage.aws.multipart import abandoned, abort
+from bleepstore.storage.remote.download import RemoteBody
+from bleepstore.storage.remote.part_memory import CAPACITY_BYTES, PartMemory
+from bleepstore.storage.remote.retry import Calls, Kind, Trouble
+from bleepstore.storage.remote.writer import RemoteWriter
 
 PAGES_MAX: Final = 1_000_000
 ABANDONED_AFTER_S: Final = 86_400

@@ -13,7 +13,7 @@ from bleepstore.cli.progress import size
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.backup_presence import Presence
 from bleepstore.core.backup_target import BackupError, Target, TargetError
-from bleepstore.storage import local_files, own_directory
+from bleepstore.storage.local import files as local_files, temp_dir
 from bleepstore.util import file_modes
 
 if TYPE_CHECKING:
@@ -72,7 +72,7 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
     """
     place = os.path.join(parent, SCRATCH)
     file_modes.make_directories(place)
-    own_directory.remove_dead(place)
+    temp_dir.remove_dead(place)
     status = os.statvfs(place)
     free_bytes = status.f_bavail * status.f_frsize
     least_bytes = needed_bytes + local_files.default_reserve_bytes(status.f_blocks * status.f_frsize)
@@ -81,7 +81,7 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
             f"{parent} has {size(free_bytes)} free, but a temporary copy of the metadata needs {size(least_bytes)} there. "
             "Choose another directory with --scratch."
         )
-    own = own_directory.HeldDirectory(place)
+    own = temp_dir.HeldDirectory(place)
     try:
         yield own.path
     finally:

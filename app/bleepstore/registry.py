@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from bleepstore.config.backends import Backend
     from bleepstore.metadata.base import MetadataStore
     from bleepstore.storage.base import ObjectStorage
-    from bleepstore.storage.remote_calls import Watch
+    from bleepstore.storage.remote.retry import Watch
 
     WatchFor = Callable[[str], Watch]
     Guard = Callable[[str, ObjectStorage], ObjectStorage]
@@ -52,12 +52,12 @@ METADATA_STORES = {
 }
 
 OBJECT_STORAGES = {
-    "local": Entry("bleepstore.storage.local:LocalStorage"),
-    "memory": Entry("bleepstore.storage.memory:MemoryStorage"),
-    "sqlite": Entry("bleepstore.storage.sqlite:SqliteStorage"),
-    "aws": Entry("bleepstore.storage.aws:AwsStorage", extra="aws"),
-    "gcp": Entry("bleepstore.storage.gcp:GcpStorage", extra="gcp"),
-    "azure": Entry("bleepstore.storage.azure:AzureStorage", extra="azure"),
+    "local": Entry("bleepstore.storage.local.backend:LocalStorage"),
+    "memory": Entry("bleepstore.storage.memory.backend:MemoryStorage"),
+    "sqlite": Entry("bleepstore.storage.sqlite.backend:SqliteStorage"),
+    "aws": Entry("bleepstore.storage.aws.backend:AwsStorage", extra="aws"),
+    "gcp": Entry("bleepstore.storage.gcp.backend:GcpStorage", extra="gcp"),
+    "azure": Entry("bleepstore.storage.azure.backend:AzureStorage", extra="azure"),
 }
 
 
@@ -87,7 +87,7 @@ def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Gu
     main = made(MAIN, object_storage(config.storage.backend, config))
     if not config.storage.backends:
         return main
-    from bleepstore.storage.places import Places
+    from bleepstore.storage.multi import Places
 
     return Places(main, {each.name: made(each.name, _named(each, config)) for each in config.storage.backends})
 
@@ -110,7 +110,7 @@ def _watched(storage: ObjectStorage, name: str, watch_for: WatchFor | None) -> O
     if hasattr(storage, "watch"):
         storage.watch = watch_for(name)
         return storage
-    from bleepstore.storage.measured import Measured
+    from bleepstore.storage.metrics import Measured
 
     return Measured(storage, watch_for(name))
 

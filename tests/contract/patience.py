@@ -10,7 +10,8 @@ import pytest
 from bleepstore import runtime
 from bleepstore.metadata.engines import group_commit
 from bleepstore.metadata.sqlite import connections, store as sqlite
-from bleepstore.storage import credentials, remote_calls, remote_memory, remote_probe, sqlite_file
+from bleepstore.storage.remote import credentials, part_memory, probe as remote_probe, retry
+from bleepstore.storage.sqlite import database as sqlite_file
 from tests.waiting import NEVER_S
 
 
@@ -26,10 +27,10 @@ def lift_common_timeouts(patch: pytest.MonkeyPatch) -> None:
         sqlite.SqliteStore.__init__,
         runtime.SerialThread.submit,
         runtime.SerialThread.submit_all,
-        remote_memory.PartMemory.__init__,
+        part_memory.PartMemory.__init__,
     ):
         set_default(patch, function, "wait_max_s", NEVER_S)
-    for function in (remote_calls.Calls.run, remote_calls.Attempts.__init__):
+    for function in (retry.Calls.run, retry.Attempts.__init__):
         set_default(patch, function, "deadline_s", NEVER_S)
 
 

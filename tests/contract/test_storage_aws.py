@@ -12,8 +12,8 @@ import pytest
 
 from bleepstore.config import Config, load_config
 from bleepstore.registry import object_storage
-from bleepstore.storage import aws
-from bleepstore.storage.aws import AwsStorage
+from bleepstore.storage.aws import backend as aws
+from bleepstore.storage.aws.backend import AwsStorage
 from tests.components import require_python
 from tests.contract.patience import lift
 from tests.contract.remote_contract import SILENCE_S, RemoteContract

@@ -12,9 +12,9 @@ import pytest
 from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
 from bleepstore.domain.types import Health
-from bleepstore.storage import remote_calls
-from bleepstore.storage.aws import ABANDONED_AFTER_S, AwsStorage
-from bleepstore.storage.remote_memory import PART_BYTES
+from bleepstore.storage.aws.backend import ABANDONED_AFTER_S, AwsStorage
+from bleepstore.storage.remote import retry
+from bleepstore.storage.remote.part_memory import PART_BYTES
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put, read_all
 from tests.contract.test_storage_aws import BUCKET, client_of, config_of, make_storage, patient_client  # noqa: F401 - the last is an autouse fixture
 from tests.servers import RunningServer
@@ -231,7 +231,7 @@ def test_credentials_that_nobody_gave_are_asked_for(
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
     for name in ("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"):
         monkeypatch.setenv(name, str(tmp_path / "none"))
-    monkeypatch.setattr(remote_calls, "FIRST_PAUSE_S", 0.01)
+    monkeypatch.setattr(retry, "FIRST_PAUSE_S", 0.01)
     storage = opened(server.endpoint, tmp_path, access_key_id="", secret_access_key="")
     assert storage.check().detail.startswith("NoCredentialsError: check storage.aws.access_key_id")
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", server.access_key)

@@ -14,7 +14,7 @@ from bleepstore.config import Config, Storage
 from bleepstore.config.storage import Azure
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import ObjectStorage
-from bleepstore.storage.remote import RemoteStorage
+from bleepstore.storage.remote.backend import RemoteStorage
 from tests import emulators
 from tests.components import require_python
 from tests.contract.patience import lift
@@ -33,7 +33,7 @@ def sdk() -> ModuleType:
 @pytest.fixture(autouse=True)
 def patient_client(monkeypatch: pytest.MonkeyPatch) -> None:
     sdk()
-    from bleepstore.storage import azure, azure_identity
+    from bleepstore.storage.azure import backend as azure, identity as azure_identity
 
     for module in (azure, azure_identity):
         lift(monkeypatch, module, "CONNECT_TIMEOUT_S", "READ_TIMEOUT_S")
@@ -86,7 +86,7 @@ class TestAzureThroughFaults(RemoteContract):
         return made
 
     def make_impatient(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        monkeypatch.setattr("bleepstore.storage.azure.READ_TIMEOUT_S", 2 * SILENCE_S)  # the emulator is slow
+        monkeypatch.setattr("bleepstore.storage.azure.backend.READ_TIMEOUT_S", 2 * SILENCE_S)  # the emulator is slow
 
     def test_the_service_may_take_long_over_a_list_of_blocks(
         self, persistent: RemoteStorage, proxy: FaultProxy

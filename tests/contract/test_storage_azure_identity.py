@@ -12,8 +12,8 @@ from bleepstore import registry
 from bleepstore.config import Config, Storage
 from bleepstore.config.storage import Azure
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.storage import remote_calls
 from bleepstore.storage.base import ObjectStorage
+from bleepstore.storage.remote import retry
 from tests import emulators
 from tests.contract.storage_contract import SHORT, put, read_all
 from tests.contract.test_storage_azure import patient_client  # noqa: F401 - an autouse fixture
@@ -85,7 +85,7 @@ def _reasons(caplog: pytest.LogCaptureFixture) -> list[str]:
 def test_a_certificate_that_nobody_vouches_for_is_refused(
     storage: ObjectStorage, tokens: AzureTokens, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(remote_calls, "FIRST_PAUSE_S", 0.01)
+    monkeypatch.setattr(retry, "FIRST_PAUSE_S", 0.01)
     storage.close()
     monkeypatch.delenv("REQUESTS_CA_BUNDLE")
     storage.open()

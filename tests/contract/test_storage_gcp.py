@@ -13,11 +13,11 @@ from bleepstore import registry
 from bleepstore.config import Config, Storage
 from bleepstore.config.storage import Gcp
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
-from bleepstore.storage import remote_calls
 from bleepstore.storage.base import ObjectStorage
-from bleepstore.storage.remote import RemoteStorage
-from bleepstore.storage.remote_calls import CONNECT_TIMEOUT_S
-from bleepstore.storage.remote_memory import PART_BYTES
+from bleepstore.storage.remote import retry
+from bleepstore.storage.remote.backend import RemoteStorage
+from bleepstore.storage.remote.part_memory import PART_BYTES
+from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S
 from tests import emulators
 from tests.components import require_python
 from tests.contract.remote_contract import BOUND_S, LARGE, MIDDLE, SILENCE_S, WRITES, RemoteContract
@@ -28,7 +28,7 @@ from tests.waiting import NEVER_S, wait_until
 
 pytestmark = pytest.mark.full
 
-TIMEOUTS = "bleepstore.storage.gcp_session._TIMEOUTS_S"
+TIMEOUTS = "bleepstore.storage.gcp.session._TIMEOUTS_S"
 
 
 @pytest.fixture(autouse=True)
@@ -68,7 +68,7 @@ class TestGcpStorage(LastingStorageContract):
 
 
 def test_a_certificate_that_nobody_vouches_for_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(remote_calls, "FIRST_PAUSE_S", 0.01)
+    monkeypatch.setattr(retry, "FIRST_PAUSE_S", 0.01)
     with emulators.fake_gcs(scheme="https") as endpoint:
         settings = Gcp(bucket="blobs", endpoint_url=endpoint)
         storage = registry.object_storage("gcp", Config(storage=Storage(gcp=settings)))

@@ -19,8 +19,8 @@ from bleepstore.config.storage import Gcp
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.kv.keyspace import Batch
-from bleepstore.storage import remote_calls
 from bleepstore.storage.base import ObjectStorage
+from bleepstore.storage.remote import retry
 from tests import emulators
 from tests.components import require
 from tests.contract.storage_contract import SHORT, put, read_all
@@ -133,7 +133,7 @@ def test_without_a_token_it_is_unavailable(
     caplog: pytest.LogCaptureFixture,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(remote_calls, "FIRST_PAUSE_S", 0.01)
+    monkeypatch.setattr(retry, "FIRST_PAUSE_S", 0.01)
     tokens.status = 400
     if outcome == "away":
         tokens.shutdown()

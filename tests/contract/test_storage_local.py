@@ -19,9 +19,9 @@ from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, FileSpan
 from bleepstore.storage.base import BlobMissing, ObjectStorage
 from bleepstore.storage.buffers import BUFFER_BYTES, PLENTY_MAX, Buffers
-from bleepstore.storage.local import LocalStorage
-from bleepstore.storage.local_files import GIB, MIB, default_reserve_bytes
-from bleepstore.storage.local_open import open_cached
+from bleepstore.storage.local.backend import LocalStorage
+from bleepstore.storage.local.cached_open import open_cached
+from bleepstore.storage.local.files import GIB, MIB, default_reserve_bytes
 from tests.components import require, require_root
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, LastingStorageContract, move_away, put, read_all
 from tests.disks import mount_tmpfs, unmount
@@ -30,7 +30,7 @@ from tests.process_tree import open_files
 # A writer that never ends by itself: it says where it is, and waits to be killed.
 WRITER = """
 import signal, sys
-from bleepstore.storage.local import LocalStorage
+from bleepstore.storage.local.backend import LocalStorage
 storage = LocalStorage(sys.argv[1])
 storage.open()
 kept = storage.create()

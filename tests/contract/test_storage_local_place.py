@@ -16,8 +16,8 @@ import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import BlobMissing, PlaceGone
-from bleepstore.storage.local import LocalStorage
-from bleepstore.storage.own_directory import HeldDirectory
+from bleepstore.storage.local.backend import LocalStorage
+from bleepstore.storage.local.temp_dir import HeldDirectory
 from tests.components import require, require_root
 from tests.contract.metadata.scene import race, task
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all

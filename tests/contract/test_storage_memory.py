@@ -13,7 +13,7 @@ import pytest
 from bleepstore.domain.errors import BlobMissing, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import ObjectStorage
-from bleepstore.storage.memory import CHUNK_BYTES, MemoryStorage
+from bleepstore.storage.memory.backend import CHUNK_BYTES, MemoryStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, StorageContract, put, read_all
 from tests.servers import ROOT
 from tests.waiting import eventually
@@ -227,7 +227,7 @@ def test_a_flipped_bit_is_noticed(tmp_path: Path, at: int) -> None:
 KILLED_WHILE_SAVING = """
 import itertools, os, signal, sys
 from bleepstore.storage import memory_snapshot
-from bleepstore.storage.memory import MemoryStorage
+from bleepstore.storage.memory.backend import MemoryStorage
 path, step, fatal_call = sys.argv[1:]
 storage = MemoryStorage(snapshot_path=path, snapshot_interval_s=3600)
 storage.open()

@@ -11,11 +11,11 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Health
 from bleepstore.storage.base import MAIN, BlobInfo, BlobMissing, ObjectStorage, name_in
-from bleepstore.storage.local import LocalStorage
-from bleepstore.storage.measured import Measured
-from bleepstore.storage.memory import MemoryStorage
-from bleepstore.storage.places import OPEN_AGAIN_S, Named, Places, is_name
-from bleepstore.storage.remote_calls import NoWatch
+from bleepstore.storage.local.backend import LocalStorage
+from bleepstore.storage.memory.backend import MemoryStorage
+from bleepstore.storage.metrics import Measured
+from bleepstore.storage.multi import OPEN_AGAIN_S, Named, Places, is_name
+from bleepstore.storage.remote.retry import NoWatch
 from tests.contract.storage_contract import (
     FAR_FUTURE_MS,
     SHORT,

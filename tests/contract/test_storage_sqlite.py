@@ -15,8 +15,8 @@ import pytest
 
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable, SlowDown
 from bleepstore.storage.base import ObjectStorage
-from bleepstore.storage.sqlite import SqliteStorage
-from bleepstore.storage.sqlite_file import CHUNK_BYTES
+from bleepstore.storage.sqlite.backend import SqliteStorage
+from bleepstore.storage.sqlite.database import CHUNK_BYTES
 from tests.contract.storage_contract import (
     FAR_FUTURE_MS,
     LONG,
@@ -155,7 +155,7 @@ def test_space_is_given_back_to_the_file_system(path: str) -> None:
 
 DYING_WRITER = """
 import os, signal, sys
-from bleepstore.storage.sqlite import SqliteStorage
+from bleepstore.storage.sqlite.backend import SqliteStorage
 storage = SqliteStorage(sys.argv[1], reserve_bytes=0)
 storage.open()
 writer = storage.create()
@@ -194,7 +194,7 @@ def test_writers_of_several_processes_take_turns(path: str, count: int) -> None:
     program = """
 import sys
 from bleepstore.storage import sqlite_file
-from bleepstore.storage.sqlite import SqliteStorage
+from bleepstore.storage.sqlite.backend import SqliteStorage
 sqlite_file.BUSY_WAIT_MS = 3_600_000
 storage = SqliteStorage(sys.argv[1], reserve_bytes=0)
 storage.open()

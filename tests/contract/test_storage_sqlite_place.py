@@ -14,9 +14,9 @@ import apsw
 import pytest
 
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
-from bleepstore.storage import sqlite_names
 from bleepstore.storage.base import PlaceGone
-from bleepstore.storage.sqlite import SqliteStorage
+from bleepstore.storage.sqlite import open_files
+from bleepstore.storage.sqlite.backend import SqliteStorage
 from tests.components import require_root
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
 from tests.servers import ROOT
@@ -62,7 +62,7 @@ DELETED_LOG = (
     + """
 import os, signal, sys
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.storage.sqlite import SqliteStorage
+from bleepstore.storage.sqlite.backend import SqliteStorage
 path, is_killed, ends = sys.argv[1], sys.argv[2] == "True", sys.argv[3:]
 storages = [SqliteStorage(path, reserve_bytes=0) for _ in range(2)]
 for storage in storages:
@@ -110,7 +110,7 @@ def test_nothing_is_acknowledged_into_a_file_that_was_removed(storage: SqliteSto
 def test_a_name_that_changes_late_is_noticed_too(
     storage: SqliteStorage, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sqlite_names, "TICK_MAX_S", 0.0)
+    monkeypatch.setattr(open_files, "TICK_MAX_S", 0.0)
     for _ in range(3):
         put(storage, SHORT)
     os.unlink(f"{path}-wal")
@@ -125,7 +125,7 @@ KILLED = (
     PUT
     + """
 import os, signal, sys
-from bleepstore.storage.sqlite import SqliteStorage
+from bleepstore.storage.sqlite.backend import SqliteStorage
 storage = SqliteStorage(sys.argv[1], reserve_bytes=0)
 storage.open()
 print(*[put(storage, os.urandom(100_000)) for _ in range(int(sys.argv[2]))], flush=True)

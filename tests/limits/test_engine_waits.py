@@ -19,7 +19,7 @@ from bleepstore.metadata.engines.rqlite_client import ANSWER_MAX_S
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.write_lock import Turnstile
-from bleepstore.storage.remote_probe import Probe
+from bleepstore.storage.remote.probe import Probe
 from tests.databases import Database, Postgres, Redis, RqliteCluster
 from tests.fault_proxy import ALWAYS, Fault, FaultProxy, hang
 from tests.limits.conftest import Figure

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from bleepstore.storage.base import ObjectStorage
-from bleepstore.storage.local import LocalStorage
-from bleepstore.storage.memory import MemoryStorage
-from bleepstore.storage.sqlite import SqliteStorage
-from bleepstore.storage.sqlite_file import CHUNK_BYTES
+from bleepstore.storage.local.backend import LocalStorage
+from bleepstore.storage.memory.backend import MemoryStorage
+from bleepstore.storage.sqlite.backend import SqliteStorage
+from bleepstore.storage.sqlite.database import CHUNK_BYTES
 from tests.contract import test_storage_aws as aws, test_storage_azure as azure, test_storage_gcp as gcp
 from tests.contract.conftest import no_way_out  # noqa: F401 - an autouse fixture
 from tests.contract.test_storage_places import places_in

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from bleepstore.storage.local import LocalStorage
+from bleepstore.storage.local.backend import LocalStorage
 from tests.reliability import instrumented
 
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from bleepstore.domain.types import BlobRef, Content, NewBucket, NewVersion, Removal
 from bleepstore.metadata.sqlite.store import SqliteStore
-from bleepstore.storage.local import LocalStorage
+from bleepstore.storage.local.backend import LocalStorage
 
 REQUESTS = ("put", "put", "commit", "put", "commit")  # of one round; a commit is a DELETE
 REPLY_FIRST = "reply before the commit"

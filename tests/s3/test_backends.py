@@ -252,8 +252,8 @@ def test_nothing_is_counted_where_metrics_are_off() -> None:
     from bleepstore.config import load_config
     from bleepstore.observe.metrics import registry as metrics
     from bleepstore.registry import object_storages
-    from bleepstore.storage.local import LocalStorage
-    from bleepstore.storage.measured import Measured
+    from bleepstore.storage.local.backend import LocalStorage
+    from bleepstore.storage.metrics import Measured
 
     def kind(word: str) -> type:
         config = load_config({"observability.metrics": word}, {})

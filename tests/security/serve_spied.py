@@ -27,7 +27,7 @@ def _spied(call: Callable[..., Any], name: str, file: int) -> Callable[..., Any]
 
 def main() -> int:
     from bleepstore.metadata.sqlite.store import SqliteStore
-    from bleepstore.storage.local import LocalStorage
+    from bleepstore.storage.local.backend import LocalStorage
 
     file = os.open(os.environ["SPY_FILE"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     for owner, names in ((LocalStorage, _BYTES), (SqliteStore, ("submit",))):

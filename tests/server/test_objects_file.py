@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from bleepstore.storage.sqlite import SqliteStorage
+from bleepstore.storage.sqlite.backend import SqliteStorage
 from tests.contract.storage_contract import read_all
 from tests.servers import RunningServer
 

@@ -12,8 +12,8 @@ from bleepstore.cli import main
 from bleepstore.config import Config, ConfigError, load_config
 from bleepstore.config.backend_checks import config_of
 from bleepstore.registry import object_storages
-from bleepstore.storage.local import LocalStorage
-from bleepstore.storage.places import Places
+from bleepstore.storage.local.backend import LocalStorage
+from bleepstore.storage.multi import Places
 
 COLD = {"backend": "aws", "aws": {"bucket": "our-archive", "secret_access_key": "hush-hush"}}
 WARM = {"backend": "local", "local": {"root_dir": "/srv/warm"}}

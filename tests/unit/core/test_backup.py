@@ -28,9 +28,9 @@ from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import ObjectStorage
-from bleepstore.storage.local import LocalStorage
-from bleepstore.storage.places import Places
-from bleepstore.storage.sqlite import SqliteStorage
+from bleepstore.storage.local.backend import LocalStorage
+from bleepstore.storage.multi import Places
+from bleepstore.storage.sqlite.backend import SqliteStorage
 from tests.components import require_root
 from tests.unit.core.world import World
 

@@ -25,7 +25,7 @@ from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN, PlaceUnavailable
-from bleepstore.storage.local import LocalStorage
+from bleepstore.storage.local.backend import LocalStorage
 
 OWNER = "a" * 64
 numbers = itertools.count(1)

@@ -15,7 +15,7 @@ from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.digests import checksum_of
 from bleepstore.domain.types import BlobRef, Checksum, Content, Manifest, PartRun
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.storage.local import LocalStorage
+from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS
 from tests.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import BUCKET, World, md5

@@ -17,8 +17,8 @@ from bleepstore.domain.errors import BadDigest, EntityTooLarge, IncompleteBody, 
 from bleepstore.domain.payload import BytesPayload, Expected
 from bleepstore.domain.types import Checksum
 from bleepstore.storage.base import BlobWriter
-from bleepstore.storage.local import LocalStorage
-from bleepstore.storage.memory import MemoryStorage
+from bleepstore.storage.local.backend import LocalStorage
+from bleepstore.storage.memory.backend import MemoryStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, read_all
 from tests.faulty import Countdown, faulty
 from tests.unit.core.world import World

@@ -13,8 +13,8 @@ from bleepstore.core.placement import Placement, Rule as PlacementRule
 from bleepstore.core.versions import put_tags
 from bleepstore.domain.config.lifecycle import Filter, Rule
 from bleepstore.domain.types import Versioning
-from bleepstore.storage.memory import MemoryStorage
-from bleepstore.storage.places import Places
+from bleepstore.storage.memory.backend import MemoryStorage
+from bleepstore.storage.multi import Places
 from tests.unit.core.test_lifecycle_runner import DAY_S, expire, keys, remove, rows, rules, run, world  # noqa: F401
 from tests.unit.core.world import BUCKET, World
 

@@ -22,8 +22,8 @@ from bleepstore.domain.types import BlobRef, Body, Content, NewBucket, NewVersio
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import ObjectStorage, name_in
-from bleepstore.storage.memory import MemoryStorage, MemoryWriter
-from bleepstore.storage.places import Places
+from bleepstore.storage.memory.backend import MemoryStorage, MemoryWriter
+from bleepstore.storage.multi import Places
 from tests.contract.storage_contract import put, read_all
 from tests.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import ALL_PARTS, BUCKET, OWNER, World, md5

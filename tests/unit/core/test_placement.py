@@ -7,8 +7,8 @@ import pytest
 from bleepstore.core.placement import DOCUMENT, MAIN, Placement, Rule, document
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Bucket
-from bleepstore.storage.memory import MemoryStorage
-from bleepstore.storage.places import Places
+from bleepstore.storage.memory.backend import MemoryStorage
+from bleepstore.storage.multi import Places
 
 PLACES = Places(MemoryStorage(), {name: MemoryStorage() for name in ("cold", "warm", "new")})
 

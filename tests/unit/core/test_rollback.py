@@ -23,7 +23,7 @@ from bleepstore.metadata.engines.jsonl import LinesKeyspace
 from bleepstore.metadata.kv.keyspace import Keyspace
 from bleepstore.metadata.kv.store import KeyValueStore
 from bleepstore.storage.base import MAIN
-from bleepstore.storage.local import LocalStorage
+from bleepstore.storage.local.backend import LocalStorage
 from tests.unit.core.test_custodian import OWNER, Server, token_in
 
 

@@ -18,7 +18,7 @@ from bleepstore.core.sweep_steps import SweepReport
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Content, NewBucket
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
-from bleepstore.storage.local import LocalStorage
+from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put
 from tests.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import ALL_PARTS, BUCKET, OWNER, World, md5

@@ -20,7 +20,7 @@ from bleepstore.domain.types import Content
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import MAIN
-from bleepstore.storage.local import LocalStorage
+from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import SHORT, put
 from tests.unit.core.test_sweep_loop import Loop
 from tests.unit.core.test_sweep_places import Town

@@ -15,8 +15,8 @@ from bleepstore.core.sweep_steps import SweepReport
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Content, Health
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.storage.memory import MemoryStorage
-from bleepstore.storage.places import Places
+from bleepstore.storage.memory.backend import MemoryStorage
+from bleepstore.storage.multi import Places
 from tests.contract.storage_contract import put
 from tests.unit.core.test_sweep_loop import Loop
 from tests.unit.core.world import World, md5

@@ -12,7 +12,7 @@ from bleepstore.domain import digests
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import BlobRef, Body, Checksum
 from bleepstore.storage.base import CHUNK_MAX_BYTES
-from bleepstore.storage.memory import MemoryStorage
+from bleepstore.storage.memory.backend import MemoryStorage
 
 DATA = bytes(range(256)) * 8192 + b"and an odd end"  # more than two chunks
 REF = BlobRef("some blob")

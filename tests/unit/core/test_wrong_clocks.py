@@ -24,7 +24,7 @@ from bleepstore.domain.errors import ObjectLocked
 from bleepstore.domain.object_lock import COMPLIANCE, Configuration as LockConfiguration, Lock, Retention
 from bleepstore.domain.types import Content, NewBucket, Version, Versioning
 from bleepstore.metadata.engines.memory import MemoryStore
-from bleepstore.storage.memory import MemoryStorage
+from bleepstore.storage.memory.backend import MemoryStorage
 from tests.contract.storage_contract import put
 from tests.unit.core.world import BUCKET, OWNER, START_MS, md5
 

@@ -27,7 +27,7 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import ObjectStorage
-from bleepstore.storage.memory import MemoryStorage
+from bleepstore.storage.memory.backend import MemoryStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, put, read_all
 
 OWNER = "a" * 64

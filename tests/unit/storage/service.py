@@ -6,10 +6,10 @@ import time
 from collections import defaultdict
 from collections.abc import Callable
 
-from bleepstore.storage.remote import RemoteStorage
-from bleepstore.storage.remote_calls import Kind, Trouble
-from bleepstore.storage.remote_memory import PART_BYTES, PartMemory
-from bleepstore.storage.remote_upstream import Download, Entry, Page, Upload, Upstream
+from bleepstore.storage.remote.backend import RemoteStorage
+from bleepstore.storage.remote.part_memory import PART_BYTES, PartMemory
+from bleepstore.storage.remote.retry import Kind, Trouble
+from bleepstore.storage.remote.upstream import Download, Entry, Page, Upload, Upstream
 
 
 class VendorError(Exception):

@@ -9,9 +9,9 @@ import apsw
 import pytest
 
 from bleepstore.storage.base import ObjectStorage
-from bleepstore.storage.guarded import LOOK_EVERY_S, Guarded
-from bleepstore.storage.local import LocalStorage
-from bleepstore.storage.sqlite import SqliteStorage
+from bleepstore.storage.guard import LOOK_EVERY_S, Guarded
+from bleepstore.storage.local.backend import LocalStorage
+from bleepstore.storage.sqlite.backend import SqliteStorage
 from tests.contract.storage_contract import SHORT, put, read_all
 
 

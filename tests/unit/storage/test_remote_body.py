@@ -9,8 +9,8 @@ import pytest
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import CHUNK_MAX_BYTES
-from bleepstore.storage.remote_body import CHUNK_TIMEOUT_S, RemoteBody
-from bleepstore.storage.remote_calls import ATTEMPTS_MAX, Calls, Kind
+from bleepstore.storage.remote.download import CHUNK_TIMEOUT_S, RemoteBody
+from bleepstore.storage.remote.retry import ATTEMPTS_MAX, Calls, Kind
 from tests.contract.storage_contract import put, read_all
 from tests.unit.storage.service import Service, TestedStorage
 

@@ -7,7 +7,7 @@ import logging
 import pytest
 
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable, SlowDown
-from bleepstore.storage.remote_calls import ATTEMPTS_MAX, DEADLINE_S, JOIN_DEADLINE_S, Calls, Kind, Trouble
+from bleepstore.storage.remote.retry import ATTEMPTS_MAX, DEADLINE_S, JOIN_DEADLINE_S, Calls, Kind, Trouble
 from tests.unit.storage.service import VendorError
 
 

@@ -8,8 +8,8 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import MARK_MAX_BYTES
-from bleepstore.storage.remote import RemoteStorage
-from bleepstore.storage.remote_calls import ATTEMPTS_MAX, Kind
+from bleepstore.storage.remote.backend import RemoteStorage
+from bleepstore.storage.remote.retry import ATTEMPTS_MAX, Kind
 from tests.contract.storage_contract import SHORT, put, read_all
 from tests.unit.storage.service import Service, TestedStorage
 

@@ -6,9 +6,9 @@ import threading
 
 import pytest
 
-from bleepstore.storage import remote_probe
-from bleepstore.storage.remote_calls import Kind
-from bleepstore.storage.remote_probe import FRESH_S, SLOW_S, Probe
+from bleepstore.storage.remote import probe as remote_probe
+from bleepstore.storage.remote.probe import FRESH_S, SLOW_S, Probe
+from bleepstore.storage.remote.retry import Kind
 from tests.unit.storage.service import Service, TestedStorage
 from tests.waiting import NEVER_S, PATIENCE_S, eventually
 

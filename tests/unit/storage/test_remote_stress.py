@@ -12,9 +12,9 @@ import pytest
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage import remote_memory, remote_sender, remote_spill, remote_writer
-from bleepstore.storage.remote_calls import ATTEMPTS_MAX, Kind
-from bleepstore.storage.remote_memory import PartMemory
+from bleepstore.storage.remote import part_memory, spill, upload as remote_sender, writer as remote_writer
+from bleepstore.storage.remote.part_memory import PartMemory
+from bleepstore.storage.remote.retry import ATTEMPTS_MAX, Kind
 from tests.contract.storage_contract import read_all
 from tests.process_tree import open_files
 from tests.unit.storage import service as service_module
@@ -29,7 +29,7 @@ PATTERN = random.Random(0).randbytes(1_000_003)
 
 @pytest.fixture(autouse=True)
 def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (remote_memory, remote_sender, remote_spill, remote_writer, service_module):
+    for module in (part_memory, remote_sender, spill, remote_writer, service_module):
         for name, value in (("PART_BYTES", PART_BYTES), ("CAPACITY_BYTES", CAPACITY_BYTES), ("ROOM_BYTES", 5_000)):
             if hasattr(module, name):
                 monkeypatch.setattr(module, name, value)

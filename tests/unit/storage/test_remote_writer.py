@@ -10,10 +10,10 @@ import weakref
 import pytest
 
 from bleepstore.domain.errors import EntityTooLarge, InternalError, ServiceUnavailable, SlowDown
-from bleepstore.storage import remote_memory
-from bleepstore.storage.remote_calls import ATTEMPTS_MAX, Kind
-from bleepstore.storage.remote_memory import CAPACITY_BYTES, FREE_MAX, PART_BYTES, PartMemory, mapped
-from bleepstore.storage.remote_writer import SPILLED_MAX
+from bleepstore.storage.remote import part_memory
+from bleepstore.storage.remote.part_memory import CAPACITY_BYTES, FREE_MAX, PART_BYTES, PartMemory, mapped
+from bleepstore.storage.remote.retry import ATTEMPTS_MAX, Kind
+from bleepstore.storage.remote.writer import SPILLED_MAX
 from tests.contract.storage_contract import put, read_all
 from tests.unit.storage.service import Service, TestedStorage
 from tests.waiting import PATIENCE_S, eventually, wait_until
@@ -79,7 +79,7 @@ def test_memory_that_was_given_back_is_nobodys(monkeypatch: pytest.MonkeyPatch) 
         made.append(weakref.ref(buffer.obj))  # type: ignore[arg-type]  # it is a mapping
         return buffer
 
-    monkeypatch.setattr(remote_memory, "mapped", remembered)
+    monkeypatch.setattr(part_memory, "mapped", remembered)
     service, memory, may_end = Service(), PartMemory(20 * CAPACITY_BYTES), threading.Event()
     service.before_part = lambda number: may_end.wait(PATIENCE_S)
     storage = TestedStorage(service, memory)

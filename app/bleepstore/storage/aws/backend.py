@@ -1,0 +1,224 @@
+"""Keeps blobs as objects in a bucket of AWS S3, or of any service that speaks S3.
+
+Uploads carry a Content-MD5. Of all the checksums of S3 it is the only one that every service verifies, however old;
+services that do not know an x-amz-checksum header ignore it silently. The ETag in the answer is compared as well. It is
+the MD5, unless the service encrypts with keys other than its own, or computes something else. So a different ETag is
+only an error once this service has given the right one.
+
+The client is botocore's, the same that boto3.client returns. Without boto3, and with a description of S3 that contains
+only what is used here (aws_model), it takes half the memory.
+"""
+
+from __future__ import annotations
+
+import base64
+import threading
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Self
+
+import botocore.auth
+import botocore.session
+from botocore.config import Config as ClientConfig
+from botocore.exceptions import BotoCoreError, ClientError
+
+from bleepstore.config.kinds import ConfigError, chosen
+from bleepstore.storage.aws import errors as aws_errors
+from bleepstore.storage.aws.bodies import AwsDownload, Etags, body_of, md5_of, without_needless_wait
+from bleepstore.storage.aws.credentials import FoundCredentials, by_chain
+from bleepstore.storage.aws.model import lean_loader
+from bleepstore.storage.aws.multipart import PartedUpload, abandoned, abort
+from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
+from bleepstore.storage.remote.part_memory import CAPACITY_BYTES, PartMemory
+from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, JOIN_TIMEOUT_S, READ_TIMEOUT_S, Kind, Trouble
+from bleepstore.storage.remote.upstream import CONNECTIONS_MAX, Download, Entry, Page, Upload, Upstream
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.config.storage import Aws
+
+ABANDONED_AFTER_S = 7 * 86_400  # if nothing limits how slow a client may be
+SLOWEST_PART_FACTOR = 2  # a live writer adds at least two parts in the time after which an upload is abandoned
+
+
+class AwsStorage(RemoteStorage):
+    """`clean_up` aborts uploads in parts that have received nothing for `abandoned_after_s`."""
+
+    name = "aws"
+    keeps_mark = True
+
+    def __init__(
+        self,
+        settings: Aws,
+        *,
+        garbage_grace_s: int = GARBAGE_GRACE_S,
+        abandoned_after_s: float = ABANDONED_AFTER_S,
+        memory: PartMemory | None = None,
+    ) -> None:
+        """Raises: ConfigError."""
+        if not settings.bucket:
+            raise ConfigError("storage.aws.bucket: say which bucket holds the objects' bytes")
+        if bool(settings.access_key_id) != bool(settings.secret_access_key):
+            raise ConfigError("storage.aws: give access_key_id and secret_access_key, or neither")
+        super().__init__(
+            lambda: S3Upstream(settings), prefix=settings.prefix, garbage_grace_s=garbage_grace_s, memory=memory
+        )
+        self._bucket = settings.bucket
+        self._abandoned_after_s = abandoned_after_s
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        """Raises: ConfigError."""
+        grace = config.storage.garbage_grace_s
+        rate = config.server.limits.body_min_bytes_per_s
+        slowest_s = SLOWEST_PART_FACTOR * CAPACITY_BYTES / rate if rate else ABANDONED_AFTER_S
+        return cls(
+            config.storage.aws,
+            garbage_grace_s=chosen(grace, GARBAGE_GRACE_S),
+            abandoned_after_s=max(config.storage.orphan_grace_s, slowest_s),
+        )
+
+    def clean_up(self) -> int:
+        """Abort abandoned uploads of this back end, and none of another program. Returns how many.
+
+        A live writer has normally added a part in that time. If it has not, its next request fails.
+        """
+        client, count = self._client(), 0
+        where = {"Bucket": self._bucket, "Prefix": f"{self.prefix}blobs/"}
+        for upload in abandoned(self.calls, client, where, self.is_blob, self._abandoned_after_s):
+            self.calls.run("abort", abort, client, upload)
+            count += 1
+        return count
+
+    def _client(self) -> Any:
+        upstream = self.upstream
+        assert isinstance(upstream, S3Upstream), "the one that __init__ has named"
+        return upstream.client
+
+
+class S3Upstream(Upstream):
+    """One bucket, accessed by a client that all threads share."""
+
+    flights_max = 2
+
+    def __init__(self, settings: Aws) -> None:
+        """Sends no request, not even for credentials. Raises: ConfigError."""
+        self._settings = settings
+        self._bucket = settings.bucket
+        self._etags = Etags()
+        self._found = None if settings.access_key_id else by_chain(settings.region)
+        self.client = self._make_client(READ_TIMEOUT_S)  # botocore's
+        self._patient_client: Any = None
+        self._lock = threading.Lock()
+
+    def _make_client(self, read_timeout_s: float) -> Any:
+        try:
+            client = make_client(self._settings, self._found, read_timeout_s)
+        except (BotoCoreError, ValueError) as error:
+            raise ConfigError(f"storage.aws: {aws_errors.classify(error) or 'this endpoint_url is no URL'}") from None
+        client.meta.events.register("after-call.s3", self._replace_refused_credentials)
+        return client
+
+    def _client_to_join(self) -> Any:
+        """Return a client that lets the service be silent for JOIN_TIMEOUT_S.
+
+        In botocore, time-outs belong to a client and not to a request.
+        """
+        with self._lock:
+            if self._patient_client is None:
+                self._patient_client = self._make_client(JOIN_TIMEOUT_S)
+            return self._patient_client
+
+    def _replace_refused_credentials(self, parsed: Mapping[str, Any], **_: object) -> None:
+        if self._found is not None and parsed.get("Error", {}).get("Code") in aws_errors.OF_CREDENTIALS:
+            self._found.replace()
+
+    def classify(self, error: Exception) -> Trouble | None:
+        trouble = aws_errors.classify(error)
+        if trouble is not None and self._found is not None and trouble.code in aws_errors.OF_CREDENTIALS:
+            return Trouble(Kind.EXPIRED, trouble.code, trouble.advice)
+        return trouble
+
+    def put(self, name: str, content: memoryview) -> None:
+        md5 = md5_of(content)
+        answer = self.client.put_object(
+            Bucket=self._bucket, Key=name, Body=body_of(content), ContentMD5=base64.b64encode(md5).decode()
+        )
+        self._etags.compare(answer, md5.hex())
+
+    replace = put
+
+    def begin(self, name: str) -> Upload:
+        return PartedUpload(self.client, self._client_to_join, {"Bucket": self._bucket, "Key": name}, self._etags)
+
+    def get(self, name: str, start: int, end: int | None) -> Download:
+        wanted = {} if end is None and not start else {"Range": f"bytes={start}-{'' if end is None else end - 1}"}
+        return AwsDownload(self.client.get_object(Bucket=self._bucket, Key=name, **wanted), start, end)
+
+    def size(self, name: str) -> int:
+        try:
+            return int(self.client.head_object(Bucket=self._bucket, Key=name)["ContentLength"])
+        except ClientError as error:
+            trouble = aws_errors.classify(error)
+            if trouble is not None and trouble.kind is Kind.MISSING:
+                self._require_bucket()
+            raise
+
+    def _require_bucket(self) -> None:
+        """Raises: ClientError with the code NoSuchBucket if the bucket is missing.
+
+        The answer to a HEAD does not tell that.
+        """
+        self.client.list_objects_v2(Bucket=self._bucket, MaxKeys=1)
+
+    def delete(self, name: str) -> None:
+        self.client.delete_object(Bucket=self._bucket, Key=name)
+
+    def page(self, prefix: str, cursor: str | None) -> Page:
+        at = {} if cursor is None else {"ContinuationToken": cursor}
+        answer = self.client.list_objects_v2(Bucket=self._bucket, Prefix=prefix, **at)
+        entries = [
+            Entry(str(each["Key"]), int(each["Size"]), round(each["LastModified"].timestamp() * 1_000))
+            for each in answer.get("Contents", ())
+        ]
+        return Page(entries, answer["NextContinuationToken"] if answer.get("IsTruncated") else None)
+
+    def close(self) -> None:
+        for client in filter(None, (self.client, self._patient_client)):
+            client.close()
+
+
+def make_client(settings: Aws, found: FoundCredentials | None, read_timeout_s: float) -> Any:
+    """Return a botocore client whose own retries and checksums are off, because ours replace them.
+
+    `found` provides the credentials if the settings have none.
+    """
+    style = "path" if settings.use_path_style else "virtual" if settings.endpoint_url else "auto"
+    options = ClientConfig(
+        connect_timeout=CONNECT_TIMEOUT_S,
+        read_timeout=read_timeout_s,
+        retries={"total_max_attempts": 1, "mode": "standard"},
+        max_pool_connections=CONNECTIONS_MAX,
+        request_checksum_calculation="when_required",
+        response_checksum_validation="when_required",
+        tcp_keepalive=True,
+        # The Content-MD5 is signed. So a SHA-256 of the same bytes, over plain HTTP, would only cost time on both
+        # sides.
+        s3={"addressing_style": style, "payload_signing_enabled": False},
+    )
+    # If awscrt is installed, as it is here, botocore signs with it. That starts threads, and only works for bodies of
+    # type `bytes`.
+    botocore.auth.AUTH_TYPE_MAPS["s3v4"] = botocore.auth.S3SigV4Auth
+    session = botocore.session.Session()
+    session.register_component("data_loader", lean_loader())
+    if found is not None:
+        session.register_component("credential_provider", found)
+    client = session.create_client(
+        "s3",
+        region_name=settings.region or None,
+        endpoint_url=settings.endpoint_url or None,
+        aws_access_key_id=settings.access_key_id or None,
+        aws_secret_access_key=settings.secret_access_key or None,
+        config=options,
+    )
+    client.meta.events.register("before-send.s3", without_needless_wait)
+    return client

@@ -1,0 +1,94 @@
+"""Credentials from botocore's chain: environment, profile, web identity, container and instance roles.
+
+botocore looks for them once, when it creates a client, and a client that was created without credentials never gets
+any. Here the first request looks for them, so that no start waits for their source, and later requests look again.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import Any, Final, Self
+
+import botocore.session
+from botocore.config import Config as ClientConfig
+from botocore.credentials import Credentials, RefreshableCredentials, create_credential_resolver
+from botocore.exceptions import NoCredentialsError
+
+from bleepstore.storage.aws import errors as aws_errors
+from bleepstore.storage.aws.model import lean_loader
+from bleepstore.storage.remote.credentials import AGAIN_S, Source
+from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
+
+METADATA_TIMEOUT_S: Final = 2  # botocore's default of one second is too short for a busy machine
+
+
+class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no types
+    """Replaces botocore's credentials object, and its component "credential_provider". All threads share it."""
+
+    method = "found"
+    account_id = None
+
+    def __init__(self, find: Callable[[], Any], *, monotonic: Callable[[], float] = time.monotonic) -> None:
+        """`find` returns botocore's Credentials, which renew themselves if they can, or None if there are none."""
+        self._find = find
+        self._monotonic = monotonic
+        self._source = Source(aws_errors.of_credentials, monotonic=monotonic)
+        self._found: Any = None
+        self._frozen: Any = None  # the keys that `_found` last returned
+        self._replace_from_s = 0.0
+
+    def load_credentials(self) -> Self:
+        return self
+
+    def get_frozen_credentials(self) -> Any:
+        """Return the current keys. While they are being renewed, keys that are still valid are used.
+
+        Raises: UpstreamError.
+        """
+        return self._source.obtain(self._look, None if _has_expired(self._found) else self._frozen)
+
+    def replace(self) -> None:
+        """Drop credentials that the service refuses, so that the next request looks for others.
+
+        Does nothing if that was done within AGAIN_S.
+        """
+        now_s = self._monotonic()
+        if now_s >= self._replace_from_s:
+            self._replace_from_s = now_s + AGAIN_S
+            self._found = self._frozen = None
+
+    def _look(self) -> Any:
+        """Get the keys from their source. Raises: what the source raises."""
+        found = self._found or self._find()
+        if found is None:
+            raise NoCredentialsError
+        frozen = found.get_frozen_credentials()
+        self._found, self._frozen = found, frozen
+        return frozen
+
+
+def by_chain(region: str) -> FoundCredentials:
+    """Return credentials from botocore's chain, which is asked at the first request.
+
+    `region` is the one whose token service issues credentials. If it is empty, botocore's default applies.
+    """
+
+    def find() -> Any:
+        """Look for credentials in a new session, which reads its files again."""
+        session = botocore.session.Session()
+        session.register_component("data_loader", lean_loader())
+        session.set_default_client_config(
+            ClientConfig(
+                connect_timeout=CONNECT_TIMEOUT_S, read_timeout=READ_TIMEOUT_S, retries={"total_max_attempts": 2}
+            )
+        )
+        timeout_s = max(session.get_config_variable("metadata_service_timeout"), METADATA_TIMEOUT_S)
+        session.set_config_variable("metadata_service_timeout", timeout_s)
+        return create_credential_resolver(session, region_name=region or None).load_credentials()
+
+    return FoundCredentials(find)
+
+
+def _has_expired(found: Any) -> bool:
+    return isinstance(found, RefreshableCredentials) and bool(found.refresh_needed(0))

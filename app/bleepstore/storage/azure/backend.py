@@ -1,0 +1,271 @@
+"""Keeps blobs as block blobs in a container of an Azure storage account.
+
+A blob is only written if no blob of that name exists (If-None-Match: *). So the bytes under a name never change (I1),
+and a download can be resumed by name. If a request is repeated because its answer was lost, the service refuses it,
+which means that the bytes may be there already. Each request with a body carries its MD5, and the service compares it.
+
+A large blob is uploaded as blocks under one name. In the end, a list of the blocks makes them one blob. The service
+drops blocks that are in no list after a week.
+
+azure-storage-blob knows the account, signs requests and lists blobs. Requests for single blobs are built here and go
+through its pipeline, with its own retries off, because its methods copy uploads and keep whole downloads in memory.
+
+Source: "Blob service REST API", Microsoft Learn.
+"""
+
+from __future__ import annotations
+
+import base64
+import logging
+from typing import TYPE_CHECKING, Any, Self
+from urllib.parse import quote
+
+import requests
+from azure.core.exceptions import HttpResponseError
+from azure.core.pipeline.transport import RequestsTransport
+from azure.core.rest import HttpRequest
+from azure.storage.blob import ContainerClient
+
+from bleepstore.config.kinds import ConfigError, chosen
+from bleepstore.domain.digests import checksum_of
+from bleepstore.storage.azure import errors as azure_errors
+from bleepstore.storage.azure.identity import MachineIdentity
+from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
+from bleepstore.storage.remote.http_pool import Pieces, ResponseDownload, prepare
+from bleepstore.storage.remote.retry import (
+    CONNECT_TIMEOUT_S,
+    JOIN_TIMEOUT_S,
+    READ_TIMEOUT_S,
+    Kind,
+    Trouble,
+    UpstreamError,
+)
+from bleepstore.storage.remote.upstream import Download, Entry, Page, Upload, Upstream
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+    from bleepstore.config.storage import Azure
+
+BLOCKS_MAX = 50_000
+LIST_MAX_S = 60  # the longest time that the service allows for a list of blocks
+PAGE_ENTRIES_MAX = 1_000
+
+# Their log messages are not events of ours. Without any handler they would go to standard error as they are.
+for _name in ("azure", "msal"):
+    logging.getLogger(_name).addHandler(logging.NullHandler())
+
+DIFFERS = Trouble(Kind.WRONG, "StoredBytesDiffer")
+
+
+class AzureStorage(RemoteStorage):
+    name = "azure"
+    keeps_mark = True
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        settings, grace = config.storage.azure, config.storage.garbage_grace_s
+        _check(settings)
+        return cls(
+            lambda: AzureUpstream(settings),
+            prefix=settings.prefix,
+            garbage_grace_s=chosen(grace, GARBAGE_GRACE_S),
+        )
+
+
+class AzureUpstream(Upstream):
+    """One container."""
+
+    parts_max = BLOCKS_MAX
+    flights_max = 2
+
+    def __init__(self, settings: Azure) -> None:
+        self._session = requests.Session()
+        self._container = _make_client(settings, self._session)
+        prepare(self._session, self._container.url)
+        # A connection string may hold a shared access signature instead of a key.
+        self._url, _, self._signature = self._container.url.partition("?")
+
+    def classify(self, error: Exception) -> Trouble | None:
+        return azure_errors.classify(error)
+
+    def close(self) -> None:
+        self._container.close()
+        self._session.close()
+
+    # -- writing -------------------------------------------------------------------------------------------------
+
+    def put(self, name: str, content: memoryview) -> None:
+        md5 = checksum_of("MD5", content)
+        headers = {"x-ms-blob-type": "BlockBlob", "If-None-Match": "*"}
+        try:
+            self.send("PUT", name, "", headers, content, md5)
+        except HttpResponseError as error:
+            if azure_errors.code_of(error) not in azure_errors.THERE_ALREADY:
+                raise
+            found = self.send("HEAD", name)  # from an earlier attempt whose answer was lost
+            if (found.headers.get("Content-Length"), found.headers.get("Content-MD5")) != (str(len(content)), md5):
+                raise UpstreamError(DIFFERS) from error
+
+    def replace(self, name: str, content: memoryview) -> None:
+        self.send("PUT", name, "", {"x-ms-blob-type": "BlockBlob"}, content, checksum_of("MD5", content))
+
+    def begin(self, name: str) -> Upload:
+        return BlockUpload(self, name)
+
+    # -- reading -------------------------------------------------------------------------------------------------
+
+    def get(self, name: str, start: int, end: int | None) -> Download:
+        headers = {"Accept-Encoding": "identity"}
+        if start or end is not None:
+            headers["x-ms-range"] = f"bytes={start}-{'' if end is None else end - 1}"
+        # The client's own method waits until a piece is complete, however slowly it arrives.
+        return ResponseDownload(self.send("GET", name, "", headers, is_stream=True).internal_response, start)
+
+    def size(self, name: str) -> int:
+        return int(self.send("HEAD", name).headers["Content-Length"])
+
+    def page(self, prefix: str, cursor: str | None) -> Page:
+        found = self._container.list_blobs(name_starts_with=prefix, results_per_page=PAGE_ENTRIES_MAX)
+        pages: Any = found.by_page(cursor)
+        entries = [Entry(blob.name, blob.size, int(blob.last_modified.timestamp() * 1_000)) for blob in next(pages, ())]
+        return Page(entries, pages.continuation_token or None)
+
+    # -- deleting ------------------------------------------------------------------------------------------------
+
+    def delete(self, name: str) -> None:
+        try:
+            # Backup products take snapshots, and without this header the service refuses to delete a blob that has any.
+            self.send("DELETE", name, "", {"x-ms-delete-snapshots": "include"})
+        except HttpResponseError as error:
+            if azure_errors.code_of(error) != azure_errors.NO_BLOB:
+                raise
+
+    # -- requests, also for uploads ------------------------------------------------------------------------------
+
+    def send(
+        self,
+        method: str,
+        name: str,
+        query: str = "",
+        headers: dict[str, str] | None = None,
+        content: memoryview | None = None,
+        md5: str = "",
+        *,
+        is_stream: bool = False,
+        silence_max_s: float | None = None,
+    ) -> Any:
+        """Send a request for one blob, and return the response. Its body has been read unless `is_stream` is set.
+
+        `silence_max_s`: how long the service may be silent, instead of READ_TIMEOUT_S. Raises: AzureError,
+        UpstreamError.
+        """
+        sent = {"x-ms-version": self._container.api_version, **(headers or {})}
+        if content is not None:
+            sent |= {
+                "Content-Length": str(len(content)),
+                "Content-Type": "application/octet-stream",
+                "Content-MD5": md5,
+            }
+        body: Any = Pieces((content,)) if content else None  # the client's types do not know such an iterable
+        question = "&".join(part for part in (query, self._signature) if part)
+        request = HttpRequest(
+            method, f"{self._url}/{quote(name, safe='/~')}{'?' if question else ''}{question}", headers=sent,
+            content=body,
+        )  # fmt: skip
+        # The client signs requests in this pipeline. Other packages of the vendor use this private attribute too.
+        options = {} if silence_max_s is None else {"read_timeout": silence_max_s}
+        answer = self._container._pipeline.run(request, stream=is_stream, **options).http_response
+        if 200 <= answer.status_code < 300:
+            return answer
+        if is_stream:
+            with answer:
+                answer.read()
+        raise HttpResponseError(response=answer)
+
+
+class BlockUpload(Upload):
+    """Uploads blocks under the name of a blob that does not exist yet."""
+
+    def __init__(self, upstream: AzureUpstream, name: str) -> None:
+        self._upstream = upstream
+        self._name = name
+        self._parts = 0
+
+    def put_part(self, number: int, content: memoryview, is_last: bool) -> None:
+        block = quote(_block(number))
+        self._upstream.send(
+            "PUT", self._name, f"comp=block&blockid={block}", None, content, checksum_of("MD5", content)
+        )
+        self._parts = max(self._parts, number)
+
+    def complete(self, size_bytes: int) -> None:
+        if not self._list(self._parts) and self._upstream.size(self._name) != size_bytes:
+            raise UpstreamError(DIFFERS)
+
+    def abort(self) -> None:
+        """Drop the blocks. They cannot be deleted, but a block list drops all those that it does not name."""
+        if self._list(0):
+            self._upstream.delete(self._name)
+        # Otherwise the blob was completed after all. No row refers to it, and the sweep finds it.
+
+    def _list(self, parts: int) -> bool:
+        """Make the first `parts` blocks a blob, unless it exists. Returns whether this call has made it.
+
+        Raises: HttpResponseError.
+        """
+        blocks = "".join(f"<Latest>{_block(number)}</Latest>" for number in range(1, parts + 1))
+        content = memoryview(f'<?xml version="1.0" encoding="utf-8"?><BlockList>{blocks}</BlockList>'.encode())
+        md5 = checksum_of("MD5", content)
+        # Without `timeout` the service may give up after 30 s. Source: "Setting timeouts for Blob service operations".
+        query = f"comp=blocklist&timeout={LIST_MAX_S}"
+        silence_max_s = JOIN_TIMEOUT_S if parts else None
+        try:
+            self._upstream.send(
+                "PUT", self._name, query, {"If-None-Match": "*"}, content, md5, silence_max_s=silence_max_s
+            )
+        except HttpResponseError as error:
+            if azure_errors.code_of(error) not in azure_errors.THERE_ALREADY:
+                raise
+            return False
+        return True
+
+
+def _block(number: int) -> str:
+    """Return the name of a block: base64, of the same length for all blocks of a blob."""
+    return base64.b64encode(b"%08d" % number).decode()
+
+
+def _check(settings: Azure) -> None:
+    """Raises: ConfigError."""
+    if not settings.container:
+        raise ConfigError("storage.azure.container: the container that holds the objects' bytes must be named")
+    if bool(settings.connection_string) == settings.use_managed_identity:
+        raise ConfigError("storage.azure: give either connection_string or use_managed_identity")
+    if settings.use_managed_identity and not (settings.account or settings.endpoint_url):
+        raise ConfigError("storage.azure.account: a managed identity needs the name of the account")
+    if settings.use_managed_identity and settings.endpoint_url.startswith("http://"):
+        raise ConfigError("storage.azure.endpoint_url: a managed identity goes over https only")
+
+
+def _make_client(settings: Azure, session: requests.Session) -> ContainerClient:
+    """Create the client without connecting. Raises: ConfigError."""
+    transport = RequestsTransport(
+        session=session,
+        session_owner=False,
+        connection_timeout=CONNECT_TIMEOUT_S,
+        read_timeout=READ_TIMEOUT_S,
+        connection_verify=None,  # the session decides
+    )
+    options: dict[str, Any] = {"transport": transport, "retry_total": 0}
+    if settings.use_managed_identity:
+        account_url = settings.endpoint_url or f"https://{settings.account}.blob.core.windows.net"
+        return ContainerClient(account_url, settings.container, credential=MachineIdentity(), **options)
+    parts = [part for part in settings.connection_string.strip().split(";") if part]
+    if settings.endpoint_url:
+        parts = [part for part in parts if not part.lower().startswith("blobendpoint=")]
+        parts.append(f"BlobEndpoint={settings.endpoint_url}")
+    try:
+        return ContainerClient.from_connection_string(";".join(parts), settings.container, **options)
+    except ValueError:
+        # The exception's text is left out, because it may contain the key.
+        raise ConfigError("storage.azure.connection_string: not a connection string of a storage account") from None

@@ -1,0 +1,77 @@
+"""What the failures of Azure's service and client mean."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from azure.core.exceptions import AzureError, ClientAuthenticationError, HttpResponseError
+
+from bleepstore.storage.remote.credentials import cause
+from bleepstore.storage.remote.http_pool import transport_trouble
+from bleepstore.storage.remote.retry import Kind, Trouble, describe, kind_of_status
+
+NO_BLOB = "BlobNotFound"
+# Answers to a blob or a block list that an earlier attempt has already stored.
+THERE_ALREADY = frozenset({"BlobAlreadyExists", "ConditionNotMet", "InvalidBlockList", "UnauthorizedBlobOverwrite"})
+
+_BUSY = frozenset({"ServerBusy", "TooManyRequests"})
+_WRONG = frozenset({"Md5Mismatch", "Crc64Mismatch"})
+_LOOK = "check the account, the container, and the permissions of the credentials"
+_IDENTITY = "check the account's managed identity; AZURE_CLIENT_ID selects one of several"
+_WORD = re.compile(r"\w{1,64}", re.ASCII)
+_CODE = re.compile(r"<Code>(\w{1,64})</Code>", re.ASCII)
+
+
+def classify(error: Exception) -> Trouble | None:
+    """Return what an exception means. None if neither the vendor's client nor the transport below it has raised it."""
+    if isinstance(error, HttpResponseError):
+        return _of_answer(error)
+    if type(error) is AzureError:  # raised by the client itself, after it has compared an answer's MD5
+        return Trouble(Kind.WRONG, "Md5Mismatch")
+    if isinstance(error, AzureError):
+        return Trouble(Kind.AWAY, describe(error))
+    if isinstance(error.__context__, HttpResponseError):
+        return _of_answer(error.__context__)  # the client cannot parse errors that come from a proxy
+    return transport_trouble(error)
+
+
+def of_credentials(error: Exception) -> Trouble:
+    """Return what an exception means that was raised while azure-identity obtained a token."""
+    trouble = classify(error) if isinstance(error, AzureError) else None
+    if trouble is not None and trouble.kind is Kind.AWAY:
+        return Trouble(Kind.AWAY, trouble.code, "the service that issues the managed identity's tokens does not answer")
+    return Trouble(Kind.REFUSED, cause(error) if trouble is None else trouble.code, _IDENTITY)
+
+
+def code_of(error: HttpResponseError) -> str:
+    """Return the service's error code, or an empty text.
+
+    The message is not used, because it may contain a signed URL.
+    """
+    answer: Any = error.response
+    if answer is None:
+        return ""
+    code = answer.headers.get("x-ms-error-code", "")
+    found = _CODE.search(answer.text()) if not code else None
+    return found[1] if found else code if _WORD.fullmatch(code) else ""
+
+
+def _of_answer(error: HttpResponseError) -> Trouble:
+    status, word = error.status_code or 0, code_of(error)
+    code = f"{status} {word}".rstrip()
+    if error.response is None:
+        return _without_answer(error)
+    kind = Kind.THROTTLED if word in _BUSY else kind_of_status(status)
+    if kind is None and word == NO_BLOB:
+        kind = Kind.MISSING
+    if kind is None and word in _WRONG:
+        kind = Kind.WRONG
+    return Trouble(Kind.REFUSED, code, _LOOK) if kind is None else Trouble(kind, code)
+
+
+def _without_answer(error: HttpResponseError) -> Trouble:
+    """Classify an error without a response: a missing identity is for the operator, all else is a broken connection."""
+    if isinstance(error, ClientAuthenticationError):
+        return Trouble(Kind.REFUSED, describe(error), _LOOK)
+    return Trouble(Kind.AWAY, describe(error))

@@ -1,0 +1,44 @@
+"""The managed identity that authenticates us to Azure's service if there is no connection string."""
+
+from __future__ import annotations
+
+import os
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from bleepstore.storage.azure import errors as azure_errors
+from bleepstore.storage.remote.credentials import Source
+from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
+
+if TYPE_CHECKING:
+    from azure.core.credentials import AccessToken, AccessTokenInfo, TokenRequestOptions
+
+
+class MachineIdentity:
+    """The identity of the machine, or of the pod if that has one. AZURE_CLIENT_ID selects one of several.
+
+    It serves as a credential for the vendor's clients. Both methods raise UpstreamError.
+    """
+
+    def __init__(self) -> None:
+        self._source = Source(azure_errors.of_credentials)
+
+    def get_token(self, *scopes: str, **options: Any) -> AccessToken:
+        token: AccessToken = self._source.obtain(lambda: self._credential.get_token(*scopes, **options))
+        return token
+
+    def get_token_info(self, *scopes: str, options: TokenRequestOptions | None = None) -> AccessTokenInfo:
+        token: AccessTokenInfo = self._source.obtain(lambda: self._credential.get_token_info(*scopes, options=options))
+        return token
+
+    @cached_property
+    def _credential(self) -> Any:
+        """Created when it is first needed, because this raises ValueError in a pod whose settings are incomplete."""
+        from azure.identity import ManagedIdentityCredential  # half as large as everything else, and seldom needed
+
+        return ManagedIdentityCredential(
+            client_id=os.environ.get("AZURE_CLIENT_ID"),
+            connection_timeout=CONNECT_TIMEOUT_S,
+            read_timeout=READ_TIMEOUT_S,
+            retry_total=1,
+        )

@@ -1,0 +1,77 @@
+"""What the failures of Google's service and client mean."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from google.api_core.exceptions import GoogleAPICallError
+from google.auth.exceptions import ClientCertError, GoogleAuthError, MutualTLSChannelError, TransportError
+
+from bleepstore.storage.remote.credentials import cause
+from bleepstore.storage.remote.http_pool import transport_trouble
+from bleepstore.storage.remote.retry import Kind, Trouble, kind_of_status
+
+MISSING = 404
+BUSY = 429
+_BUSY_REASONS = frozenset({"rateLimitExceeded", "userRateLimitExceeded", "dailyLimitExceeded"})
+_FULL_REASONS = frozenset({"quotaExceeded", "storageQuotaExceeded"})
+_CHECKSUM = re.compile(r"crc32c|md5|hash", re.IGNORECASE)
+_WORD = re.compile(r"\w{1,64}", re.ASCII)
+
+
+def classify(error: Exception) -> Trouble | None:
+    """Return what an exception means. None if neither the vendor's client nor the transport below it has raised it."""
+    if isinstance(error, GoogleAPICallError):
+        return _of_answer(error)
+    return of_credentials(error) if isinstance(error, GoogleAuthError) else transport_trouble(error)
+
+
+def of_credentials(error: Exception) -> Trouble:
+    """Return what an exception means that was raised while google-auth obtained credentials or a client certificate."""
+    if isinstance(error, TransportError) or (isinstance(error, GoogleAuthError) and error.retryable):
+        return Trouble(Kind.AWAY, cause(error), "the source of the credentials does not answer")
+    if isinstance(error, (ClientCertError, MutualTLSChannelError)):
+        return Trouble(Kind.REFUSED, cause(error), "check the client certificate that Google's libraries present")
+    return Trouble(Kind.REFUSED, cause(error), "check the credentials (storage.gcp.credentials_file)")
+
+
+def _of_answer(error: GoogleAPICallError) -> Trouble:
+    status, reason = int(error.code or 0), _reason(error)
+    code = f"{status} {reason}".rstrip()
+    if status == BUSY or reason in _BUSY_REASONS:
+        return Trouble(Kind.THROTTLED, code)
+    if reason in _FULL_REASONS:
+        return Trouble(Kind.FULL, code)
+    kind = Kind.MISSING if status == MISSING else kind_of_status(status)
+    if kind is not None:
+        return Trouble(kind, code)
+    if status == 400 and _CHECKSUM.search(_told(error.response)):
+        return Trouble(Kind.WRONG, f"{code} checksum")
+    return Trouble(Kind.REFUSED, code, "check the bucket, and the permissions of the credentials for its objects")
+
+
+def _reason(error: GoogleAPICallError) -> str:
+    """Return the service's error code, or an empty text.
+
+    The exception's message is not used, because it begins with the request's URL.
+    """
+    errors = error.errors or _about(error.response).get("errors")
+    for each in errors if isinstance(errors, list) else ():
+        reason = each.get("reason") if isinstance(each, dict) else None
+        if isinstance(reason, str) and _WORD.fullmatch(reason):
+            return reason
+    return ""
+
+
+def _told(answer: Any) -> str:
+    return str(_about(answer).get("message", ""))
+
+
+def _about(answer: Any) -> dict[str, Any]:
+    """Return what a JSON answer says about an error. Empty for any other answer."""
+    try:
+        about = answer.json()["error"]
+    except (AttributeError, LookupError, TypeError, ValueError):
+        return {}
+    return about if isinstance(about, dict) else {}

@@ -1,0 +1,233 @@
+"""Keeps blobs as files under one directory, for one node or for a volume that several nodes mount.
+
+    root_dir/
+      identity.json       the mark: whose blobs these are; a copy of the directory includes it
+      blobs/4/f/4f0c…     a blob; its name is the reference, 32 hexadecimal digits; 16 x 16 directories
+      tmp/812-9b1f…/      temporary files of one live process (own_directory.py)
+        4f0c…             a blob that is being written
+
+A blob is written and fsynced under tmp/ and renamed into blobs/, and then its directory is fsynced. Only then is the
+reference returned (I1, I2). So a crash leaves either files under tmp/, in a directory whose lock is free, or a complete
+blob that no row refers to. Paths are built only from references of this form.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import secrets
+import time
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Self
+
+from bleepstore.config.kinds import chosen
+from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
+from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
+from bleepstore.storage.base import MARK_MAX_BYTES, BlobInfo, BlobMissing, ObjectStorage
+from bleepstore.storage.buffers import Buffers
+from bleepstore.storage.local import files as local_files
+from bleepstore.storage.local.cached_open import open_cached
+from bleepstore.storage.local.directories import LocalPlace
+from bleepstore.storage.local.files import answering
+from bleepstore.storage.local.temp_dir import remove_dead
+from bleepstore.storage.local.writer import LocalWriter
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+GARBAGE_GRACE_S = 60  # a reader may open the later parts of an object this long after it looked up the version
+PROBE_EVERY_S = 2.0
+PROBE_SLOW_S = 1.0
+
+_REFERENCE = re.compile(r"[0-9a-f]{32}", re.ASCII)
+
+
+class LocalStorage(ObjectStorage):
+    """Storage in local files.
+
+    `reserve_bytes`: writes are refused if they would leave less free space. None chooses by the size of the file
+    system.
+    `writes_directly`: writes bypass the page cache if the file system supports that.
+    """
+
+    name = "local"
+    shared = True
+    keeps_mark = True
+
+    def __init__(
+        self,
+        root_dir: str,
+        *,
+        reserve_bytes: int | None = None,
+        garbage_grace_s: int = GARBAGE_GRACE_S,
+        writes_directly: bool = True,
+        monotonic: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self.garbage_grace_s = garbage_grace_s
+        self._root = os.path.abspath(root_dir)
+        self._place = LocalPlace(self._root, self._sync_directory)
+        self._space = local_files.Space(self._root, reserve_bytes, monotonic)
+        self._monotonic = monotonic
+        self.buffers = Buffers()
+        self.writes_directly = writes_directly  # false once the file system has refused it
+        self._health = Health(ok=True)
+        self._probed_at: float | None = None
+        self._probe_began: float | None = None
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        storage = config.storage
+        return cls(
+            storage.local.root_dir,
+            reserve_bytes=chosen(storage.reserve_bytes, None),
+            garbage_grace_s=chosen(storage.garbage_grace_s, GARBAGE_GRACE_S),
+            writes_directly=storage.local.direct_writes,
+        )
+
+    def open(self) -> None:
+        """Open the directory, and create it if it is missing.
+
+        If nothing can be written at the moment, existing blobs can be read all the same, and each write tries again.
+        Raises: ServiceUnavailable if there is no directory and none can be created.
+        """
+        try:
+            with answering():
+                self._place.open()
+        except (SlowDown, ServiceUnavailable) as refusal:
+            if not self._place.is_open:
+                raise ServiceUnavailable(f"{self._root}: {refusal.message}") from refusal
+
+    def close(self) -> None:
+        self._place.close()
+        self._probed_at = None
+
+    def is_current(self) -> bool:
+        with answering():
+            return self._place.is_current()
+
+    def check(self) -> Health:
+        """Try a real write, at most every PROBE_EVERY_S. While one hangs, other callers are told so at once."""
+        now_s = self._monotonic()
+        if self._probe_began is not None:
+            hung_s = now_s - self._probe_began
+            return Health(ok=False, detail=f"no answer for {hung_s:.0f} s") if hung_s > PROBE_SLOW_S else self._health
+        if self._probed_at is not None and now_s - self._probed_at < PROBE_EVERY_S:
+            return self._health
+        self._probe_began = now_s
+        try:
+            self._health = self._probe()
+        finally:
+            self._probe_began, self._probed_at = None, self._monotonic()
+        return self._health
+
+    def _probe(self) -> Health:
+        try:
+            with self._place.answering():
+                self._place.require()
+                self._space.require(0)
+                local_files.try_write(*self._place.create(new_reference()))
+        except (SlowDown, ServiceUnavailable) as refusal:
+            return Health(ok=False, detail=refusal.message)
+        return Health(ok=True)
+
+    def read_mark(self) -> bytes | None:
+        with answering():
+            try:
+                with open(self._place.mark, "rb") as file:
+                    return file.read(MARK_MAX_BYTES)
+            except (FileNotFoundError, NotADirectoryError):
+                return None
+
+    def write_mark(self, mark: bytes) -> None:
+        with self._place.answering():
+            self._place.write_mark(mark, new_reference())
+
+    def create(self, size_hint: int | None = None) -> LocalWriter:
+        return self.restore(new_reference(), size_hint)
+
+    def restore(self, ref: BlobRef, size_hint: int | None = None) -> LocalWriter:
+        self._path(ref)
+        with self._place.answering():
+            self.require_space(size_hint or 0)
+            return LocalWriter(self, ref, *self._place.create(ref), size_hint or 0)
+
+    def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
+        path = self._path(ref)
+        with self._place.answering():
+            try:
+                fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+            except FileNotFoundError as error:
+                self._place.require()
+                raise BlobMissing(f"blob {ref} is missing") from error
+            return _span(fd, ref, start, length)
+
+    def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
+        fd = open_cached(self._path(ref))
+        if fd is None:
+            return None
+        with answering():
+            return _span(fd, ref, start, length)
+
+    def delete(self, ref: BlobRef) -> None:
+        # The directory is not fsynced: a blob that a power cut brings back is an orphan, and the sweep finds it.
+        path = self._path(ref)
+        with self._place.answering():
+            try:
+                os.unlink(path)
+            except FileNotFoundError:
+                self._place.require()
+
+    def scan(self, before_ms: int) -> Iterator[BlobInfo]:
+        with self._place.answering():
+            self._place.require()
+            for first in local_files.names(self._place.blobs):
+                for second in local_files.names(os.path.join(self._place.blobs, first)):
+                    directory = os.path.join(self._place.blobs, first, second)
+                    for name, size_bytes, modified_ms in local_files.files(directory):
+                        if modified_ms < before_ms and name[:2] == first + second and _REFERENCE.fullmatch(name):
+                            yield BlobInfo(BlobRef(name), size_bytes, modified_ms)
+            self._place.require()
+
+    def clean_up(self) -> int:
+        with self._place.answering():
+            self._place.require()
+            return remove_dead(self._place.tmp)
+
+    # -- for the writer ------------------------------------------------------------------------------------------
+
+    def require_space(self, size_bytes: int) -> None:
+        """Raises: SlowDown if `size_bytes` more would leave less free space than the reserve."""
+        self._space.require(size_bytes)
+
+    def move_in(self, temporary: str, ref: BlobRef) -> None:
+        """Move a written and fsynced file to its final name, and make that durable (I2)."""
+        self._place.move_in(temporary, self._path(ref))
+
+    def _sync_directory(self, directory: str) -> None:
+        local_files.sync_directory(directory)
+
+    def _path(self, ref: BlobRef) -> str:
+        if not _REFERENCE.fullmatch(ref):
+            raise BlobMissing("not a reference of this back end")
+        return os.path.join(self._place.blobs, ref[0], ref[1], ref)
+
+
+def new_reference() -> BlobRef:
+    """Return 128 random bits, so that nobody has to check whether the reference is taken (I1)."""
+    return BlobRef(secrets.token_hex(16))
+
+
+def _span(fd: int, ref: BlobRef, start: int, length: int | None) -> Body:
+    """Return a range of an open blob. Takes over the descriptor: it belongs to the span, or is closed."""
+    try:
+        size_bytes = os.fstat(fd).st_size
+        end = size_bytes if length is None else start + length
+        if not 0 <= start <= end <= size_bytes:
+            raise InternalError(f"blob {ref} has {size_bytes} bytes, asked for [{start}, {end})")
+    except BaseException:
+        os.close(fd)
+        raise
+    if start < end:
+        return FileSpan(fd, start, end - start)
+    os.close(fd)  # nothing to send, and not every sendfile takes a count of 0 to mean that
+    return b""

@@ -1,0 +1,216 @@
+"""The snapshot file in which `storage.backend: memory` can keep its blobs between two starts.
+
+    magic
+    for each blob: reference, time, size, CRC-32 of these and of the bytes; the bytes
+    at the end: a reference of zeros, and the number of blobs
+
+A new snapshot is written beside the old one, synced and renamed over it. So a kill at any moment leaves one complete
+file, the old one or the new one.
+The mark has a file of its own, PATH.identity.json, because it is rewritten several times a minute and the snapshot may
+be as large as a GiB. Without a snapshot the mark is ignored.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import secrets
+import struct
+import threading
+import zlib
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from logging import getLogger
+from typing import BinaryIO, Final
+
+from bleepstore.domain.errors import S3Error, ServiceUnavailable
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.base import MARK_MAX_BYTES, MARK_NAME, PlaceGone
+from bleepstore.storage.local.files import answering, create, exists, files, sync_directory, unlink
+from bleepstore.util import file_modes
+
+MAGIC: Final = b"bleepstore memory 1\n"
+READ_BYTES: Final = 1 << 20
+
+Chunks = Sequence[bytes]
+Blob = tuple[BlobRef, Chunks, int]  # its reference, bytes, and the time it was written, in ms
+
+_HEAD = struct.Struct(">16sQQ")
+_CRC = struct.Struct(">I")
+_END = bytes(16)
+_log = getLogger("bleepstore.storage")
+
+
+class Snapshot:
+    """The snapshot at `path`, and the mark beside it. Only one thread at a time may call `write` or `write_mark`."""
+
+    def __init__(self, path: str) -> None:
+        self._path = os.path.abspath(path)
+        self._mark_path = f"{self._path}.{MARK_NAME}"
+        self._directory = os.path.dirname(self._path)
+        self._opened: tuple[int, int] | None = None  # device and inode of the directory
+
+    def open(self) -> None:
+        """Create the directory if it is missing. From then on a missing one is not created again.
+
+        Raises: SlowDown, ServiceUnavailable.
+        """
+        with answering():
+            file_modes.make_directories(self._directory)
+            self._opened = self._identity()
+            self._tidy_up()
+
+    def close(self) -> None:
+        self._opened = None
+
+    def is_current(self) -> bool:
+        """Return whether the directory is still the one that was opened. Raises: ServiceUnavailable."""
+        with answering():
+            return self._opened in (None, self._identity())
+
+    def require(self) -> None:
+        """Raises: PlaceGone, ServiceUnavailable."""
+        if not self.is_current():
+            raise PlaceGone("The directory of the snapshot is gone. Is its disk mounted?")
+
+    def exists(self) -> bool:
+        """Raises: ServiceUnavailable."""
+        with answering():
+            return exists(self._path)
+
+    def write(self, blobs: Iterable[Blob]) -> None:
+        """Raises: SlowDown when the disk is full, ServiceUnavailable when it fails."""
+        self._replace(self._path, lambda file: _write(file, blobs))
+
+    def read(self) -> Iterator[Blob]:
+        """Yield every blob of the file, or nothing if there is no file.
+
+        Chunks have READ_BYTES; the last one may be shorter.
+        Raises: ServiceUnavailable if the file is damaged. Starting empty instead would lose the blobs that are intact.
+        """
+        if not self.exists():
+            return
+        with answering(), _answering_damage(self._path), open(self._path, "rb") as file:
+            if file.read(len(MAGIC)) != MAGIC:
+                raise ValueError
+            yield from _blobs(file)
+
+    def read_mark(self) -> bytes | None:
+        """Return the mark, or None if there is no mark or no snapshot. Raises: ServiceUnavailable."""
+        with answering():
+            if not exists(self._path) or not exists(self._mark_path):
+                return None
+            with open(self._mark_path, "rb") as file:
+                return file.read(MARK_MAX_BYTES)
+
+    def write_mark(self, mark: bytes) -> None:
+        """Raises: the same as `write`."""
+        self._replace(self._mark_path, lambda file: file.write(mark))
+
+    def _replace(self, path: str, write: Callable[[BinaryIO], object]) -> None:
+        self.require()
+        temporary = f"{path}.{secrets.token_hex(8)}.tmp"
+        with answering():
+            if self._opened is None:
+                file_modes.make_directories(self._directory)
+            try:
+                with open(create(temporary), "wb") as file:
+                    write(file)
+                    file.flush()
+                    os.fsync(file.fileno())
+                os.rename(temporary, path)
+            except BaseException:
+                with contextlib.suppress(OSError):
+                    os.unlink(temporary)
+                raise
+            sync_directory(self._directory)
+
+    def _identity(self) -> tuple[int, int] | None:
+        try:
+            status = os.stat(self._directory)
+        except (FileNotFoundError, NotADirectoryError):
+            return None
+        return status.st_dev, status.st_ino
+
+    def _tidy_up(self) -> None:
+        """Delete what killed writers left, and restrict the permissions of a snapshot that an older version wrote."""
+        ours = (re.escape(os.path.basename(path)) for path in (self._path, self._mark_path))
+        pattern = re.compile(rf"(?:{'|'.join(ours)})\.[0-9a-f]{{16}}\.tmp", re.ASCII)
+        for name, _, _ in files(self._directory):
+            if pattern.fullmatch(name):
+                unlink(os.path.join(self._directory, name))
+        file_modes.restrict(self._path)
+
+
+class Clockwork:
+    """Calls `save` every `interval_s` in its own thread, until it is stopped.
+
+    A failure is logged, and the next call tries again.
+    """
+
+    def __init__(self, save: Callable[[], object], interval_s: float) -> None:
+        self._save = save
+        self._interval_s = interval_s
+        self._stopped = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="snapshot", daemon=True)
+
+    def start(self) -> None:
+        self._thread.start()
+
+    def stop(self) -> None:
+        self._stopped.set()
+        self._thread.join()
+
+    def _run(self) -> None:
+        while not self._stopped.wait(self._interval_s):
+            try:
+                self._save()
+            except S3Error as error:
+                _log.warning("storage.snapshot_failed", extra={"error": error.message})
+
+
+def _write(file: BinaryIO, blobs: Iterable[Blob]) -> None:
+    count = 0
+    file.write(MAGIC)
+    for ref, chunks, modified_ms in blobs:
+        head = _HEAD.pack(bytes.fromhex(ref), modified_ms, sum(map(len, chunks)))
+        file.writelines((head, _CRC.pack(_crc(head, chunks)), *chunks))
+        count += 1
+    file.write(_HEAD.pack(_END, 0, count))
+
+
+def _blobs(file: BinaryIO) -> Iterator[Blob]:
+    """Yield the blobs that follow the magic. Raises: ValueError, struct.error if the file is damaged."""
+    count = 0
+    while True:
+        head = file.read(_HEAD.size)
+        ref, modified_ms, size_bytes = _HEAD.unpack(head)
+        if ref == _END:
+            if size_bytes != count or file.read(1):
+                raise ValueError
+            return
+        (crc,) = _CRC.unpack(file.read(_CRC.size))
+        if size_bytes > os.fstat(file.fileno()).st_size:
+            raise ValueError
+        chunks = [file.read(min(READ_BYTES, size_bytes - at)) for at in range(0, size_bytes, READ_BYTES)]
+        if sum(map(len, chunks)) != size_bytes or _crc(head, chunks) != crc:
+            raise ValueError
+        yield BlobRef(ref.hex()), chunks, modified_ms
+        count += 1
+
+
+def _crc(head: bytes, chunks: Chunks) -> int:
+    value = zlib.crc32(head)
+    for chunk in chunks:
+        value = zlib.crc32(chunk, value)
+    return value
+
+
+@contextlib.contextmanager
+def _answering_damage(path: str) -> Iterator[None]:
+    try:
+        yield
+    except (ValueError, struct.error) as error:
+        raise ServiceUnavailable(
+            f"{path} is damaged, or is not a snapshot of objects; to start without its content, move it away"
+        ) from error

@@ -1,0 +1,149 @@
+"""A wrapper that counts the requests to a back end.
+
+Remote back ends count theirs themselves, by attempt (remote_calls.py).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, TypeVar
+
+from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
+from bleepstore.domain.types import BlobRef, Body, Health
+from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage
+
+if TYPE_CHECKING:
+    from bleepstore.storage.remote.retry import Watch
+
+T = TypeVar("T")
+
+_monotonic = time.monotonic
+
+
+class Measured(ObjectStorage):
+    """Counts `put` for a blob's commit or a failure before it, `get` for opening a body, `list` for a whole scan."""
+
+    def __init__(self, below: ObjectStorage, watch: Watch) -> None:
+        self.stand_before(below)
+        self._below = below
+        self._watch = watch
+        self._read_at_once = below.read_at_once
+
+    def open(self) -> None:
+        self._below.open()
+
+    def close(self) -> None:
+        self._below.close()
+
+    def settle(self, max_s: float) -> None:
+        self._below.settle(max_s)
+
+    def is_current(self) -> bool:
+        return self._below.is_current()
+
+    def check(self) -> Health:
+        return self._below.check()
+
+    def read_mark(self) -> bytes | None:
+        return self._below.read_mark()
+
+    def write_mark(self, mark: bytes) -> None:
+        self._below.write_mark(mark)
+
+    def clean_up(self) -> int:
+        return self._below.clean_up()
+
+    def create(self, size_hint: int | None = None) -> BlobWriter:
+        return self._begun(lambda: self._below.create(size_hint))
+
+    def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
+        return self._begun(lambda: self._below.restore(ref, size_hint))
+
+    def _begun(self, begin: Callable[[], BlobWriter]) -> BlobWriter:
+        began_s = _monotonic()
+        try:
+            return MeasuredWriter(begin(), self._watch)
+        except Exception as error:
+            self._watch.request("put", outcome_of(error), _monotonic() - began_s)
+            raise
+
+    def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
+        return counted(self._watch, "get", self._below.read, ref, start, length)
+
+    def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
+        began_s = _monotonic()
+        body = self._read_at_once(ref, start, length)
+        if body is not None:
+            self._watch.request("get", "ok", _monotonic() - began_s)
+        return body
+
+    def delete(self, ref: BlobRef) -> None:
+        counted(self._watch, "delete", self._below.delete, ref)
+
+    def scan(self, before_ms: int) -> Iterator[BlobInfo]:
+        began_s = _monotonic()
+        outcome = "ok"
+        try:
+            yield from self._below.scan(before_ms)
+        except Exception as error:
+            outcome = outcome_of(error)
+            raise
+        finally:
+            self._watch.request("list", outcome, _monotonic() - began_s)
+
+
+class MeasuredWriter(BlobWriter):
+    def __init__(self, below: BlobWriter, watch: Watch) -> None:
+        self._below = below
+        self._watch = watch
+
+    def write(self, chunk: bytes | memoryview) -> None:
+        try:
+            self._below.write(chunk)
+        except S3Error as error:
+            self._watch.request("put", outcome_of(error), 0.0)
+            raise
+
+    def room(self) -> memoryview:
+        return self._below.room()
+
+    def wrote(self, count: int) -> None:
+        try:
+            self._below.wrote(count)
+        except S3Error as error:
+            self._watch.request("put", outcome_of(error), 0.0)
+            raise
+
+    def pause(self) -> None:
+        self._below.pause()
+
+    def commit(self) -> BlobRef:
+        return counted(self._watch, "put", self._below.commit)
+
+    def discard(self) -> None:
+        self._below.discard()
+
+
+def counted(watch: Watch, op: str, request: Callable[..., T], *args: object) -> T:
+    """Call `request(*args)` and count the outcome. Returns or raises the same as `request`."""
+    began_s = _monotonic()
+    outcome = "ok"
+    try:
+        return request(*args)
+    except Exception as error:
+        outcome = outcome_of(error)
+        raise
+    finally:
+        watch.request(op, outcome, _monotonic() - began_s)
+
+
+def outcome_of(error: Exception) -> str:
+    if isinstance(error, BlobMissing):
+        return "missing"
+    if isinstance(error, SlowDown):
+        return "slow_down"
+    return "unavailable" if isinstance(error, ServiceUnavailable) else "error"
+
+
+__all__ = ["Measured", "MeasuredWriter", "counted", "outcome_of"]

@@ -1,0 +1,238 @@
+"""The common part of all back ends that keep blobs in a service over a network.
+
+    <prefix>blobs/4f/4f0c…    a blob; its name ends with the reference, 32 hexadecimal digits
+    <prefix>probe/9b1f…       written from time to time by one process, to test whether it can write
+    <prefix>identity.json     the mark: whose blobs these are; the only object that is ever replaced
+
+An adapter derives from RemoteStorage and gives it an Upstream (remote_upstream), which makes single attempts. Bounded
+retries, S3's errors, memory for parts, background uploads of parts, resumed downloads and the probe are here:
+
+    remote_upstream   Upstream, Upload, Download: what an adapter implements
+    remote_calls      Calls: attempts and their bounds; Kind and Trouble: what an exception means
+    remote_writer     RemoteWriter; remote_memory: PartMemory
+    remote_body       RemoteBody
+    remote_probe      Probe
+"""
+
+from __future__ import annotations
+
+import re
+import secrets
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from bleepstore import runtime
+from bleepstore.config.kinds import ConfigError
+from bleepstore.domain.errors import InternalError
+from bleepstore.domain.types import BlobRef, Body, Health
+from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, MARK_NAME, BlobInfo, BlobMissing, ObjectStorage
+from bleepstore.storage.remote.download import ENDS_EARLY, RemoteBody
+from bleepstore.storage.remote.part_memory import PartMemory
+from bleepstore.storage.remote.probe import Probe
+from bleepstore.storage.remote.retry import Calls, Kind, NoWatch, Trouble, UpstreamError, Watch, describe
+from bleepstore.storage.remote.upstream import Upstream
+from bleepstore.storage.remote.writer import RemoteWriter
+
+GARBAGE_GRACE_S = 3_600  # the slowest reader may still open a blob this long after its last row was deleted
+THREAD_WAIT_MAX_S = 10.0
+SCAN_PAGES_MAX = 1_000_000  # ends a listing that would go on for ever
+
+_REFERENCE = re.compile(r"[0-9a-f]{32}", re.ASCII)
+
+
+class RemoteStorage(ObjectStorage):
+    """`connect` returns an Upstream whose client is ready. It is called in each process, after the fork.
+
+    `watch` is told of every attempt. It may be set before `open`.
+    """
+
+    shared = True
+    verifies_reads = True
+    cleans_at_start = False
+
+    def __init__(
+        self,
+        connect: Callable[[], Upstream],
+        *,
+        prefix: str = "",
+        garbage_grace_s: int = GARBAGE_GRACE_S,
+        memory: PartMemory | None = None,
+        sleep: Callable[[float], None] = time.sleep,
+    ) -> None:
+        self.garbage_grace_s = garbage_grace_s
+        self.threads = runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S)
+        self.watch: Watch = NoWatch()
+        self.prefix = prefix
+        self._connect = connect
+        self._memory = memory or PartMemory()
+        self._sleep = sleep
+        self._opened: tuple[Upstream, Calls] | None = None
+        self._probe = Probe(self._write_something, self._explain)
+        self._probe_name = f"{prefix}probe/{secrets.token_hex(8)}"
+
+    def open(self) -> None:
+        """Create the client without connecting, because the service may become available later. Raises: ConfigError."""
+        if self._opened is None:
+            self._opened = self._connection()
+
+    def close(self) -> None:
+        if self._opened is not None:
+            self._opened[0].close()
+            self._opened = None
+
+    @property
+    def upstream(self) -> Upstream:
+        return self._open()[0]
+
+    @property
+    def calls(self) -> Calls:
+        return self._open()[1]
+
+    def check(self) -> Health:
+        return self._probe.health()
+
+    def read_mark(self) -> bytes | None:
+        if not self.keeps_mark:
+            return None
+        with self._connected() as (upstream, calls):
+            try:
+                return calls.run("get", _beginning, upstream, self.prefix + MARK_NAME)
+            except BlobMissing:
+                return None
+
+    def write_mark(self, mark: bytes) -> None:
+        if self.keeps_mark:
+            with self._connected() as (upstream, calls):
+                calls.run("put", upstream.replace, self.prefix + MARK_NAME, memoryview(mark))
+
+    def create(self, size_hint: int | None = None) -> RemoteWriter:
+        """Begin a blob. Nothing is sent before a part is full, or the blob has ended. Raises: EntityTooLarge."""
+        return self.restore(BlobRef(secrets.token_hex(16)), size_hint)
+
+    def restore(self, ref: BlobRef, size_hint: int | None = None) -> RemoteWriter:
+        return RemoteWriter(self.calls, self.upstream, self._memory, ref, self._name(ref), size_hint)
+
+    def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
+        """Return bytes if the range fits into one chunk, else an iterator.
+
+        Raises: BlobMissing, InternalError, SlowDown, ServiceUnavailable.
+        """
+        name = self._name(ref)
+        upstream, calls = self._opened or self._connection_before_open()
+        end = None if length is None else start + length
+        if start < 0 or (end is not None and end < start):
+            raise InternalError(f"blob {ref} asked for [{start}, {end})")
+        if end == start or (end is None and start):
+            # An empty range cannot be requested, and the blob may end at `start`.
+            size_bytes = calls.run("size", upstream.size, name)
+            end = size_bytes if end is None else end
+            if end > size_bytes or start > size_bytes:
+                raise InternalError(f"blob {ref} has {size_bytes} bytes, asked for [{start}, {end})")
+            if start == end:
+                return b""
+        body = RemoteBody(calls, lambda first, last: upstream.get(name, first, last), start, end)
+        return next(body, b"") if body.left_bytes <= CHUNK_MAX_BYTES else body
+
+    def delete(self, ref: BlobRef) -> None:
+        try:
+            self.calls.run("delete", self.upstream.delete, self._name(ref))
+        except BlobMissing:
+            pass
+
+    def scan(self, before_ms: int) -> Iterator[BlobInfo]:
+        cursor: str | None = None
+        with self._connected() as (upstream, calls):
+            for _ in range(SCAN_PAGES_MAX):
+                page = calls.run("list", upstream.page, f"{self.prefix}blobs/", cursor)
+                for entry in page.entries:
+                    if entry.modified_ms < before_ms and self.is_blob(entry.name):
+                        yield BlobInfo(BlobRef(entry.name[-32:]), entry.size_bytes, entry.modified_ms)
+                cursor = page.cursor
+                if cursor is None:
+                    return
+        raise InternalError("The storage service's listing has no end.")
+
+    def clean_up(self) -> int:
+        """Do nothing, for services that drop abandoned uploads by themselves. Other adapters abort them here."""
+        return 0
+
+    def is_blob(self, name: str) -> bool:
+        """Return whether an object in the service has a name that only this back end gives."""
+        ref = BlobRef(name.rpartition("/")[2])
+        return _REFERENCE.fullmatch(ref) is not None and name == self._name(ref)
+
+    def _name(self, ref: BlobRef) -> str:
+        if not _REFERENCE.fullmatch(ref):
+            raise BlobMissing("not a reference of this back end")
+        return f"{self.prefix}blobs/{ref[:2]}/{ref}"
+
+    def _connection(self) -> tuple[Upstream, Calls]:
+        """Raises: ConfigError."""
+        upstream = self._connect()
+        calls = Calls(self.name, upstream.classify, sleep=self._sleep)
+        calls.watch = self.watch
+        return upstream, calls
+
+    def _connection_before_open(self) -> tuple[Upstream, Calls]:
+        """Connect for a request or the sweep, which must not fail for all back ends because one has wrong settings.
+
+        Raises: ServiceUnavailable in place of ConfigError.
+        """
+        try:
+            return self._connection()
+        except ConfigError as error:
+            Calls(self.name, lambda _: None).refuse("connect", Trouble(Kind.REFUSED, describe(error), str(error)), 1)
+
+    @contextmanager
+    def _connected(self) -> Iterator[tuple[Upstream, Calls]]:
+        """Yield the connection of `open`. Before `open`, yield a temporary one and close it afterwards."""
+        if self._opened is not None:
+            yield self._opened
+            return
+        upstream, calls = self._connection_before_open()
+        try:
+            yield upstream, calls
+        finally:
+            upstream.close()
+
+    def _open(self) -> tuple[Upstream, Calls]:
+        if self._opened is None:
+            raise ValueError(f"the back end {self.name} is not open")
+        return self._opened
+
+    def _write_something(self) -> None:
+        """Write and delete a small object, without retries: a health check is about the present state."""
+        upstream, calls = self._open()
+        calls.once("probe", upstream.put, self._probe_name, memoryview(b"probe"))
+        try:
+            calls.once("probe", upstream.delete, self._probe_name)
+        except Exception as error:
+            if calls.trouble(error) is None:
+                raise
+
+    def _explain(self, error: Exception) -> str:
+        trouble = self.calls.trouble(error) if self._opened is not None else None
+        return describe(error) if trouble is None else str(trouble)
+
+
+def _beginning(upstream: Upstream, name: str) -> bytes:
+    """Return the first MARK_MAX_BYTES of an object.
+
+    One attempt reads them all, because the next may find another object.
+    """
+    download = upstream.get(name, 0, None)
+    try:
+        content = b""
+        size_bytes = min(download.size_bytes, MARK_MAX_BYTES)
+        while len(content) < size_bytes:
+            piece = download.read(size_bytes - len(content))
+            if not piece:
+                raise UpstreamError(ENDS_EARLY)
+            content += piece
+        return content
+    finally:
+        download.close()
+
+
+__all__ = ["GARBAGE_GRACE_S", "RemoteStorage"]

@@ -1,0 +1,150 @@
+"""Sends a blob to the service, in one request or in parts, several of them at the same time."""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Callable
+
+from bleepstore.domain.errors import EntityTooLarge, S3Error
+from bleepstore.storage.remote.part_memory import PART_BYTES
+from bleepstore.storage.remote.retry import DEADLINE_S, JOIN_DEADLINE_S, Calls
+from bleepstore.storage.remote.upstream import Upload, Upstream
+
+ABORT_ATTEMPTS_MAX = 2  # `clean_up` finds an upload that stays
+
+
+class Sender:
+    """Sends one blob. Use by one thread at a time; parts that are sent in the background have their own threads."""
+
+    def __init__(self, calls: Calls, upstream: Upstream, name: str) -> None:
+        self._calls = calls
+        self._upstream = upstream
+        self._name = name  # of the object upstream
+        self._upload: Upload | None = None  # begun, and neither complete nor aborted
+        self._parts = 0
+        self._sent_bytes = 0  # includes those that are being sent
+        self._flights: deque[_Flight] = deque()
+        self._is_given_up = False
+
+    @property
+    def has_begun(self) -> bool:
+        return self._upload is not None
+
+    @property
+    def sent_bytes(self) -> int:
+        return self._sent_bytes
+
+    def require_size(self, size_bytes: int) -> None:
+        """Raises: EntityTooLarge."""
+        limit_bytes = self._upstream.parts_max * PART_BYTES
+        if size_bytes > limit_bytes:
+            raise EntityTooLarge(ProposedSize=str(size_bytes), MaxSizeAllowed=str(limit_bytes))
+
+    def put(self, content: memoryview) -> None:
+        """Send the whole blob in one request. Raises: the same as `Calls.run`."""
+        self._calls.run("put", self._upstream.put, self._name, content)
+
+    def begin(self) -> None:
+        """Begin an upload in parts, unless there is one. Raises: the same as `Calls.run`."""
+        if self._upload is None:
+            self._upload = self._calls.run("begin", self._upstream.begin, self._name)
+
+    def wait_for_a_turn(self) -> None:
+        """Wait until another part may be sent. Raises: the error of a part that failed."""
+        self._land(self._upstream.flights_max - 1)
+
+    @property
+    def has_a_turn(self) -> bool:
+        """Return whether another part may be sent without waiting."""
+        return len(self._flights) < self._upstream.flights_max or not self._flights[0].is_under_way
+
+    def send(self, content: memoryview, *, is_last: bool = False) -> None:
+        """Send the next part in the calling thread. Raises: EntityTooLarge, and the same as `Calls.run`."""
+        self._next_part(content, is_last=is_last)()
+
+    def send_beside(self, content: memoryview, after: Callable[[], None]) -> None:
+        """Send the next part in the background. `after` is called when its memory is free again.
+
+        Raises: EntityTooLarge.
+        """
+        self._flights.append(_Flight(self._next_part(content), after))
+
+    def complete(self) -> None:
+        """Join the parts into one object. Raises: the error of a part that failed, and the same as `Calls.run`."""
+        self._land(0)
+        assert self._upload is not None, "parts have been sent"
+        self._calls.run("complete", self._upload.complete, self._sent_bytes, deadline_s=JOIN_DEADLINE_S)
+        self._upload = None
+
+    def discard(self) -> None:
+        """Abort the upload.
+
+        Waits for running attempts first, because a part that arrives after the abort would stay.
+        """
+        self._is_given_up = True
+        while self._flights:
+            self._flights.popleft().end()
+        upload, self._upload = self._upload, None
+        if upload is not None:
+            try:
+                self._calls.run("abort", upload.abort, attempts_max=ABORT_ATTEMPTS_MAX)
+            except S3Error:
+                pass  # the original error matters more; `clean_up` aborts the upload later
+
+    def _next_part(self, content: memoryview, *, is_last: bool = False) -> Callable[[], None]:
+        """Return a function that sends the next part. Any thread may call it."""
+        self.require_size(self._sent_bytes + len(content))
+        upload = self._upload
+        assert upload is not None, "begin comes first"
+        self._sent_bytes += len(content)
+        self._parts += 1
+        number = self._parts
+
+        def attempt() -> None:
+            if self._is_given_up:
+                raise ValueError("this writer is closed")
+            upload.put_part(number, content, is_last)
+
+        # Some services make the whole object when they receive the last part, which takes longer.
+        deadline_s = JOIN_DEADLINE_S if is_last else DEADLINE_S
+        return lambda: self._calls.run("put_part", attempt, deadline_s=deadline_s)
+
+    def _land(self, flights_max: int) -> None:
+        """Wait until at most `flights_max` parts are being sent. Raises: the error of a part that failed."""
+        while len(self._flights) > flights_max:
+            error = self._flights.popleft().end()
+            if error is not None:
+                raise error
+
+
+class _Flight:
+    """One part that is being sent in its own thread. `after` is called when this has ended, even if it failed."""
+
+    def __init__(self, send: Callable[[], None], after: Callable[[], None]) -> None:
+        self._error: Exception | None = None
+        # Only the thread refers to the part's memory. This object lives longer, and the memory belongs to another
+        # writer by then.
+        self._thread = threading.Thread(target=self._run, args=(send, after), name="part", daemon=True)
+        try:
+            self._thread.start()
+        except BaseException:
+            after()
+            raise
+
+    @property
+    def is_under_way(self) -> bool:
+        return self._thread.is_alive()
+
+    def end(self) -> Exception | None:
+        """Wait until the part has been sent. Returns the error if that failed."""
+        self._thread.join()
+        return self._error
+
+    def _run(self, send: Callable[[], None], after: Callable[[], None]) -> None:
+        try:
+            send()
+        except Exception as error:
+            self._error = error.with_traceback(None)  # the traceback's frames refer to the memory too
+        finally:
+            after()

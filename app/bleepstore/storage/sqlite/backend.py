@@ -1,0 +1,328 @@
+"""Keeps blobs in one SQLite file, in chunks. With the metadata a store is two files, for small sites and tests.
+
+If a blob has several chunks, each is written in a short transaction of its own, so that nobody waits for a slow client.
+The last transaction makes the blob visible. Each unfinished blob names the process that writes it. If that process has
+died, its lock is free, and `clean_up` removes the chunks.
+`delete` only marks a blob. Its chunks stay for READERS_MAX_S, because a reader fetches them one by one, and no
+transaction may stay open for so long.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final, Self
+
+import apsw
+
+from bleepstore.config.kinds import chosen
+from bleepstore.domain.errors import InternalError
+from bleepstore.domain.types import BlobRef, Body, Health
+from bleepstore.storage.base import BlobInfo, BlobMissing, ObjectStorage
+from bleepstore.storage.local import files as local_files
+from bleepstore.storage.local.backend import new_reference
+from bleepstore.storage.local.temp_dir import OwnDirectory, remove_dead
+from bleepstore.storage.remote.probe import Probe
+from bleepstore.storage.sqlite import marker as sqlite_mark
+from bleepstore.storage.sqlite.database import (
+    CHUNK_BYTES,
+    CHUNKS_MAX,
+    PAGES_PER_CHUNK,
+    Database,
+    chunk_id,
+    failing,
+    rows,
+)  # fmt: skip
+from bleepstore.storage.sqlite.writer import SqliteWriter
+from bleepstore.util import file_modes
+
+if TYPE_CHECKING:
+    from bleepstore.config import Config
+
+GARBAGE_GRACE_S: Final = 60  # a reader may open the later parts of an object this long after it looked up the version
+READERS_MAX_S: Final = 900  # an open body can be read to its end for this long after its blob was deleted
+SCAN_PAGE: Final = 1_000
+REAPED_CHUNKS_MAX: Final = 64  # deleted in one transaction
+REAPED_BLOBS_MAX: Final = 100  # in one call of `_reap`
+SAFE_FOR_SEVERAL: Final = 3_051_003  # older SQLite may corrupt a log that several processes write
+
+
+class SqliteStorage(ObjectStorage):
+    """Storage in one SQLite file.
+
+    `reserve_bytes`: writes are refused if they would leave less free space. None chooses by the size of the file
+    system.
+    """
+
+    name = "sqlite"
+    keeps_mark = True
+
+    def __init__(
+        self,
+        path: str,
+        *,
+        reserve_bytes: int | None = None,
+        garbage_grace_s: int = GARBAGE_GRACE_S,
+        readers_max_s: float = READERS_MAX_S,
+        now_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
+        monotonic: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self.shared = apsw.SQLITE_VERSION_NUMBER >= SAFE_FOR_SEVERAL
+        self.garbage_grace_s = garbage_grace_s
+        self._readers_max_ms = int(readers_max_s * 1_000)
+        self._now_ms = now_ms
+        self._database = Database(path)
+        self._owners = f"{self._database.path}.writers"
+        self._own = OwnDirectory(self._owners)
+        self._space = local_files.Space(os.path.dirname(self._database.path), reserve_bytes, monotonic)
+        self._probe = Probe(self._try_write, str)
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        storage = config.storage
+        return cls(
+            storage.sqlite.path,
+            reserve_bytes=chosen(storage.reserve_bytes, None),
+            garbage_grace_s=chosen(storage.garbage_grace_s, GARBAGE_GRACE_S),
+        )
+
+    def open(self) -> None:
+        self._database.open()
+
+    def close(self) -> None:
+        self._own.close()
+        self._database.close()
+
+    def settle(self, max_s: float) -> None:
+        if self._database.has_table("blobs"):
+            self._database.settle(max_s)
+
+    def is_current(self) -> bool:
+        return self._database.is_current()
+
+    def check(self) -> Health:
+        return self._probe.health()
+
+    def read_mark(self) -> bytes | None:
+        return sqlite_mark.read_mark(self._database)
+
+    def write_mark(self, mark: bytes) -> None:
+        sqlite_mark.write_mark(self._database, mark)
+
+    def create(self, size_hint: int | None = None) -> SqliteWriter:
+        self.require_space(size_hint or 0)
+        return SqliteWriter(self, new_reference())
+
+    def restore(self, ref: BlobRef, size_hint: int | None = None) -> SqliteWriter:
+        self.require_space(size_hint or 0)
+        with self._database.reading() as connection:
+            deleted = rows(connection, "SELECT id FROM blobs WHERE ref = ? AND deleted_ms IS NOT NULL", (ref,))
+        for (blob_id,) in deleted:
+            self.remove(blob_id)
+        return SqliteWriter(self, ref)
+
+    def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
+        with self._database.reading() as connection:
+            found = rows(
+                connection,
+                "SELECT id, size_bytes FROM blobs WHERE ref = ? AND owner IS NULL AND deleted_ms IS NULL",
+                (ref,),
+            )
+        if not found:
+            self._database.require()
+            raise BlobMissing(f"blob {ref} is missing")
+        blob_id, size_bytes = found[0]
+        end = size_bytes if length is None else start + length
+        if not 0 <= start <= end <= size_bytes:
+            raise InternalError(f"blob {ref} has {size_bytes} bytes, asked for [{start}, {end})")
+        if start // CHUNK_BYTES == (end - 1) // CHUNK_BYTES or start == end:
+            return self._bytes(blob_id, start, end)
+        return self._chunks(blob_id, start, end)
+
+    def delete(self, ref: BlobRef) -> None:
+        with self._database.writing(durable=False) as connection:
+            connection.execute(
+                "UPDATE blobs SET deleted_ms = ? WHERE ref = ? AND owner IS NULL AND deleted_ms IS NULL",
+                (self._now_ms(), ref),
+            )
+        self._reap(1)
+
+    def scan(self, before_ms: int) -> Iterator[BlobInfo]:
+        self._database.require()
+        if not self._database.has_table("blobs"):
+            return
+        last = 0
+        while True:
+            with self._database.reading() as connection:
+                page = rows(
+                    connection,
+                    "SELECT id, ref, size_bytes, modified_ms FROM blobs "
+                    "WHERE id > ? AND owner IS NULL AND deleted_ms IS NULL ORDER BY id LIMIT ?",
+                    (last, SCAN_PAGE),
+                )
+            for blob_id, ref, size_bytes, modified_ms in page:
+                last = blob_id
+                if modified_ms < before_ms:
+                    yield BlobInfo(BlobRef(ref), size_bytes, modified_ms)
+            if len(page) < SCAN_PAGE:
+                self._database.require()
+                return
+
+    def clean_up(self) -> int:
+        with self._database.reading() as connection:
+            owners = [row[0] for row in rows(connection, "SELECT DISTINCT owner FROM blobs WHERE owner IS NOT NULL")]
+        with failing():
+            remove_dead(self._owners)
+            dead = [owner for owner in owners if not os.path.isdir(os.path.join(self._owners, owner))]
+        left = [row for owner in dead for row in self._unfinished(owner) if self._take_away(row)]
+        for blob_id in left:
+            self.remove(blob_id)
+        while self._reap(REAPED_BLOBS_MAX):
+            pass
+        return len(left)
+
+    # -- for the writer ------------------------------------------------------------------------------------------
+
+    def require_space(self, size_bytes: int) -> None:
+        """Raises: SlowDown if `size_bytes` more would leave less free space than the reserve."""
+        with failing():
+            self._space.require(size_bytes)
+
+    def begin(self, ref: BlobRef, chunk: memoryview) -> int:
+        """Store the first chunk of a blob that is not visible yet. Returns the blob's id."""
+        with self._database.writing(durable=False) as connection:
+            connection.execute(
+                "INSERT INTO blobs (ref, size_bytes, modified_ms, owner) VALUES (?, 0, ?, ?)",
+                (ref, self._now_ms(), self._owner()),
+            )
+            blob_id = connection.last_insert_rowid()
+            _insert_chunk(connection, blob_id, 0, chunk)
+            return blob_id
+
+    def go_on(self, blob_id: int, number: int, chunk: memoryview) -> None:
+        """Store another chunk. Raises: InternalError if another process took this one for dead."""
+        with self._database.writing(durable=False) as connection:
+            if not rows(connection, "SELECT 1 FROM blobs WHERE id = ? AND owner IS NOT NULL", (blob_id,)):
+                raise _taken_away()
+            _insert_chunk(connection, blob_id, number, chunk)
+
+    def finish(self, ref: BlobRef, blob_id: int | None, number: int, rest: memoryview, size_bytes: int) -> None:
+        """Make the blob visible, and durable with all its chunks (I2). `blob_id` is None if no chunk was stored before.
+
+        Raises: InternalError if another process took this one for dead.
+        """
+        with self._database.writing(durable=True) as connection:
+            now_ms = self._now_ms()
+            if blob_id is None:
+                connection.execute(
+                    "INSERT INTO blobs (ref, size_bytes, modified_ms) VALUES (?, ?, ?)", (ref, size_bytes, now_ms)
+                )
+                blob_id = connection.last_insert_rowid()
+            else:
+                connection.execute(
+                    "UPDATE blobs SET owner = NULL, size_bytes = ?, modified_ms = ? WHERE id = ? AND owner IS NOT NULL",
+                    (size_bytes, now_ms, blob_id),
+                )
+                if not connection.changes():
+                    raise _taken_away()
+            if rest:
+                _insert_chunk(connection, blob_id, number, rest)
+
+    def remove(self, blob_id: int) -> None:
+        """Delete a blob's chunks in slices, then its row. Safe to repeat."""
+        first, end = chunk_id(blob_id, 0), chunk_id(blob_id + 1, 0)
+        while True:
+            with self._database.writing(durable=False) as connection:
+                connection.execute(
+                    "DELETE FROM chunks WHERE id IN (SELECT id FROM chunks WHERE id >= ? AND id < ? LIMIT ?)",
+                    (first, end, REAPED_CHUNKS_MAX),
+                )
+                removed = connection.changes()
+                rows(connection, f"PRAGMA incremental_vacuum({removed * PAGES_PER_CHUNK})")
+                if removed < REAPED_CHUNKS_MAX:
+                    connection.execute("DELETE FROM blobs WHERE id = ?", (blob_id,))
+                    return
+
+    # -- parts ---------------------------------------------------------------------------------------------------
+
+    def _owner(self) -> str:
+        """Return the name of this process's directory.
+
+        If somebody has removed it, a new one is created for the next blobs.
+        """
+        with suppress(FileExistsError):
+            file_modes.make_directory(self._owners)
+        path = self._own.path()
+        return os.path.basename(path if os.path.isdir(path) else self._own.another(path))
+
+    def _take_away(self, blob_id: int) -> bool:
+        """Mark an unfinished blob as deleted, so that its writer cannot finish it while its chunks are being removed.
+
+        Returns False if the blob has been finished.
+        """
+        with self._database.writing(durable=False) as connection:
+            connection.execute(
+                "UPDATE blobs SET owner = NULL, deleted_ms = ? WHERE id = ? AND owner IS NOT NULL",
+                (self._now_ms(), blob_id),
+            )
+            return bool(connection.changes())
+
+    def _unfinished(self, owner: str) -> list[int]:
+        with self._database.reading() as connection:
+            return [row[0] for row in rows(connection, "SELECT id FROM blobs WHERE owner = ?", (owner,))]
+
+    def _reap(self, limit: int) -> int:
+        """Remove up to `limit` blobs that were deleted so long ago that nobody reads them any more.
+
+        Returns how many.
+        """
+        before_ms = self._now_ms() - self._readers_max_ms
+        with self._database.reading() as connection:
+            found = rows(
+                connection, "SELECT id FROM blobs WHERE deleted_ms < ? ORDER BY deleted_ms LIMIT ?", (before_ms, limit)
+            )
+        for (blob_id,) in found:
+            self.remove(blob_id)
+        return len(found)
+
+    def _chunks(self, blob_id: int, start: int, end: int) -> Iterator[bytes]:
+        while start < end:
+            stop = min(end, (start // CHUNK_BYTES + 1) * CHUNK_BYTES)
+            yield self._bytes(blob_id, start, stop)
+            start = stop
+
+    def _bytes(self, blob_id: int, start: int, end: int) -> bytes:
+        """Return bytes of one chunk, without reading the pages of others. Raises: InternalError if they are missing."""
+        if start == end:
+            return b""
+        with self._database.reading() as connection:
+            try:
+                with connection.blob_open(
+                    "main", "chunks", "data", chunk_id(blob_id, start // CHUNK_BYTES), False
+                ) as blob:
+                    blob.seek(start % CHUNK_BYTES)
+                    found: bytes = blob.read(end - start)
+            except (apsw.SQLError, ValueError) as error:
+                raise InternalError("The bytes of a blob are missing.") from error
+        if len(found) != end - start:
+            raise InternalError("A blob is shorter than its row says.")
+        return found
+
+    def _try_write(self) -> None:
+        self._space.require(0)
+        with self._database.writing(durable=True) as connection:
+            connection.execute("INSERT OR REPLACE INTO probe (id, modified_ms) VALUES (1, ?)", (self._now_ms(),))
+
+
+def _taken_away() -> InternalError:
+    return InternalError(
+        "The upload was removed, because the server process that wrote it was taken for dead. Please try again."
+    )
+
+
+def _insert_chunk(connection: apsw.Connection, blob_id: int, number: int, chunk: memoryview) -> None:
+    if number >= CHUNKS_MAX:
+        raise InternalError("A blob has too many chunks.")
+    connection.execute("INSERT INTO chunks (id, data) VALUES (?, ?)", (chunk_id(blob_id, number), chunk))

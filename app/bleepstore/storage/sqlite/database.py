@@ -1,0 +1,350 @@
+"""The database file of `storage.backend: sqlite`: its tables, its connections, and the turns of its writers.
+
+    blobs      one row per blob; `owner` names the process that is still writing it, `deleted_ms` is when it was deleted
+    chunks     CHUNK_BYTES of a blob each, the last one may be shorter; the id combines blob id and chunk number
+    identity   one row, the mark, which says whose blobs these are; versions that do not know the table ignore it
+
+The metadata have a different file, so that a small object's row does not wait in the log behind the pages of a large
+blob.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import threading
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
+from typing import Any, Final
+from urllib.parse import quote
+
+import apsw
+
+from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
+from bleepstore.storage.base import PlaceGone
+from bleepstore.storage.local.files import answering, exists
+from bleepstore.storage.sqlite.open_files import OpenedNames
+from bleepstore.storage.sqlite.wal_check import OwnLog
+from bleepstore.util import file_modes
+
+CHUNK_BYTES: Final = 1 << 20
+CHUNKS_MAX: Final = 1 << 22  # of one blob: 4 TiB
+PAGE_SIZE_BYTES: Final = 16_384
+PAGES_PER_CHUNK: Final = CHUNK_BYTES // PAGE_SIZE_BYTES + 1
+CACHE_KIB: Final = 1_024
+IDLE_READERS_MAX: Final = 8
+BUSY_WAIT_MS: Final = 5_000  # locks are short, but recovering the log takes a moment
+CHECKPOINT_PAGES: Final = 1_024
+SCHEMA_VERSION: Final = 1
+APPLICATION_ID: Final = 0x42_4C_42_53  # "BLBS"
+_GONE: Final = "The storage's database file is gone, or was replaced while it was in use. Is its disk mounted?"
+_WITHOUT_LOG: Final = (
+    "SQLite's files beside the storage's database were deleted while the server was running. Nothing is written until "
+    "the server is restarted."
+)
+
+_SCHEMA = (
+    """CREATE TABLE IF NOT EXISTS blobs (
+        id INTEGER PRIMARY KEY AUTOINCREMENT,
+        ref TEXT NOT NULL UNIQUE,
+        size_bytes INTEGER NOT NULL,
+        modified_ms INTEGER NOT NULL,
+        owner TEXT,
+        deleted_ms INTEGER
+    )""",
+    "CREATE INDEX IF NOT EXISTS blobs_unfinished ON blobs (owner) WHERE owner IS NOT NULL",
+    "CREATE INDEX IF NOT EXISTS blobs_deleted ON blobs (deleted_ms) WHERE deleted_ms IS NOT NULL",
+    "CREATE TABLE IF NOT EXISTS chunks (id INTEGER PRIMARY KEY, data BLOB NOT NULL)",
+    "CREATE TABLE IF NOT EXISTS probe (id INTEGER PRIMARY KEY, modified_ms INTEGER NOT NULL)",
+    f"PRAGMA application_id = {APPLICATION_ID}",
+    f"PRAGMA user_version = {SCHEMA_VERSION}",
+)
+
+
+class Database:
+    """Any thread may read. Writers take turns, across processes too.
+
+    Methods raise SlowDown, ServiceUnavailable, InternalError.
+    """
+
+    def __init__(self, path: str) -> None:
+        self._path = os.path.abspath(path)
+        self._readers: list[apsw.Connection] = []
+        self._writer: apsw.Connection | None = None
+        self._mutex = threading.Lock()
+        self._turn_fd = -1
+        self._log = OwnLog(self._path)
+        self._log_pages = 0  # pages in the log after the last commit
+        self._names: OpenedNames | None = None  # set while the database is open
+        self.had_mark = False  # if so, a place without the file is a different place
+
+    @property
+    def path(self) -> str:
+        return self._path
+
+    @property
+    def is_open(self) -> bool:
+        return self._writer is not None
+
+    def open(self) -> None:
+        """Open the file, and create it if it is missing. Raises: ServiceUnavailable if the file is not ours to use."""
+        with self._mutex, failing():
+            if self._writer is not None:
+                return
+            if self.had_mark and not exists(self._path):
+                raise PlaceGone(_GONE)
+            self._make()
+            turn_fd = file_modes.open_file(f"{self._path}.turn", os.O_RDWR)
+            try:
+                fcntl.flock(turn_fd, fcntl.LOCK_EX)
+                self._log.begin()
+                writer = self._connect_writer()
+                names = OpenedNames(self._path)
+                self.had_mark = _has_table(writer, "identity")
+                fcntl.flock(turn_fd, fcntl.LOCK_UN)
+            except BaseException:
+                os.close(turn_fd)
+                raise
+            self._writer, self._turn_fd, self._names = writer, turn_fd, names
+
+    def close(self) -> None:
+        with self._mutex:
+            writer = self._writer
+            if writer is not None and self._names is not None and not self._names.are_same():
+                self._save_log(writer)
+                writer.config(
+                    apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1
+                )  # else the log would be copied over what other processes have written
+            self._writer = self._names = None
+            while self._readers:
+                _close(self._readers.pop())
+            if writer is not None:
+                _close(writer)  # last, because this copies the log into the file
+                os.close(self._turn_fd)
+
+    def settle(self, max_s: float) -> None:
+        """Copy the log into the file and remove the log. No other process may have the file open.
+
+        Raises: SlowDown, ServiceUnavailable.
+        """
+        self.open()
+        writer = self._writer
+        assert writer is not None, "it was opened"
+        timer = threading.Timer(max_s, writer.interrupt)
+        timer.daemon = True
+        timer.start()
+        try:
+            with failing():
+                writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
+        except BaseException:
+            # `close` would try again, and nothing could interrupt that.
+            writer.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+            raise
+        finally:
+            timer.cancel()
+            self.close()
+
+    def has_table(self, name: str) -> bool:
+        """Return whether the file that is there now has a table. False if there is no file.
+
+        Raises: ServiceUnavailable, SlowDown.
+        """
+        with failing():
+            if not exists(self._path):
+                return False
+        with self.looking() as connection:
+            return _has_table(connection, name)
+
+    @contextmanager
+    def looking(self) -> Iterator[apsw.Connection]:
+        """Yield a connection to read the file that is there now, even if a different one was opened.
+
+        Creates nothing.
+        """
+        if self._writer is not None and self.is_current():
+            with self.reading() as connection:
+                yield connection
+            return
+        # Without a log the file alone is complete. `immutable` then keeps SQLite from creating an empty log to read it.
+        is_whole = not os.path.exists(f"{os.path.realpath(self._path)}-wal")
+        uri = f"file:{quote(self._path)}?mode=ro{'&immutable=1' if is_whole else ''}"
+        with failing():
+            self._log.require()
+            connection = apsw.Connection(uri, flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI)
+            with closing(connection):
+                connection.set_busy_timeout(BUSY_WAIT_MS)
+                yield connection
+
+    @contextmanager
+    def reading(self) -> Iterator[apsw.Connection]:
+        """Yield a connection for a short read. Each statement sees everything that was committed before it.
+
+        Before `open` this does the same as `looking`.
+        """
+        writer = self._writer
+        if writer is None:
+            with self.looking() as connection:
+                yield connection
+            return
+        with failing():
+            try:
+                connection = self._readers.pop()
+            except IndexError:
+                connection = self._connect()
+                connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+            try:
+                yield connection
+            finally:
+                if self._writer is writer and len(self._readers) < IDLE_READERS_MAX:
+                    self._readers.append(connection)
+                else:
+                    _close(connection)
+
+    @contextmanager
+    def writing(self, *, durable: bool) -> Iterator[apsw.Connection]:
+        """Yield a connection in one transaction, which is committed at the end.
+
+        A transaction that is not `durable` becomes durable with the next one that is. Until then a power cut can lose
+        it, but only together with all later ones.
+        """
+        with self._mutex, failing():
+            writer = self._writer
+            if writer is None:
+                raise ServiceUnavailable("The storage is closed.")
+            fcntl.flock(self._turn_fd, fcntl.LOCK_EX)
+            try:
+                self._require_names(writer)
+                writer.execute(f"PRAGMA synchronous = {'FULL' if durable else 'NORMAL'}")
+                writer.execute("BEGIN IMMEDIATE")
+                try:
+                    yield writer
+                    writer.execute("COMMIT")
+                    self._require_names(writer)  # the files may have been replaced meanwhile
+                    if self._log_pages >= CHECKPOINT_PAGES:
+                        with suppress(apsw.Error, OSError):  # the commit stands, and the next one tries again
+                            self._log.checkpoint(writer)
+                finally:
+                    if writer.in_transaction:
+                        # If even this fails, SQLite rolls back when the file is next read.
+                        with suppress(apsw.Error):
+                            writer.execute("ROLLBACK")
+            finally:
+                fcntl.flock(self._turn_fd, fcntl.LOCK_UN)
+
+    def is_current(self) -> bool:
+        """Return whether the opened file still has its name. What is written to a file without a name is lost."""
+        names = self._names
+        return names is None or names.has_database()
+
+    def require(self) -> None:
+        """Check that the open files still have their names.
+
+        Raises: PlaceGone if the database was removed or replaced; ServiceUnavailable if only SQLite's files beside it
+        were.
+        """
+        if not self.is_current():
+            raise PlaceGone(_GONE)
+        if self._names is not None and not self._names.are_same():
+            raise ServiceUnavailable(_WITHOUT_LOG)
+
+    def _require_names(self, writer: apsw.Connection) -> None:
+        """Do the same as `require`, but before raising, copy a log that has lost its name into the database.
+
+        The caller has the turn to write.
+        """
+        try:
+            self.require()
+        except ServiceUnavailable:
+            self._save_log(writer)
+            raise
+
+    def _save_log(self, writer: apsw.Connection) -> None:
+        """Copy a deleted log into the database, unless another process has begun a new one."""
+        names = self._names
+        if names is not None and names.has_database() and not names.are_others_there():
+            with suppress(apsw.Error):
+                writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_FULL)
+
+    # -- making --------------------------------------------------------------------------------------------------
+
+    def _make(self) -> None:
+        """Create the file if it is missing, with private permissions.
+
+        SQLite gives the files beside it the same ones.
+        """
+        file_modes.make_directories(os.path.dirname(self._path))
+        real = os.path.realpath(self._path)
+        with suppress(FileExistsError):
+            os.close(file_modes.open_file(real, os.O_RDWR | os.O_EXCL))
+        for path in (real, f"{real}-wal", f"{real}-shm", f"{self._path}.turn"):
+            file_modes.restrict(path)
+
+    def _connect_writer(self) -> apsw.Connection:
+        connection = self._connect()
+        version = connection.execute("PRAGMA user_version").get
+        if version not in (0, SCHEMA_VERSION) or connection.execute("PRAGMA application_id").get not in (
+            0,
+            APPLICATION_ID,
+        ):
+            connection.close()
+            raise ServiceUnavailable(f"{self._path} is not a storage database that this version can read.")
+        if version == 0:
+            # These only have an effect before the first table exists.
+            for pragma in (f"page_size = {PAGE_SIZE_BYTES}", "auto_vacuum = INCREMENTAL", "journal_mode = WAL"):
+                connection.execute(f"PRAGMA {pragma}")
+            connection.execute("BEGIN IMMEDIATE")
+            for statement in _SCHEMA:
+                connection.execute(statement)
+            connection.execute("COMMIT")
+        connection.set_wal_hook(self._see_log)
+        return connection
+
+    def _see_log(self, connection: apsw.Connection, name: str, pages: int) -> int:
+        """Note the length of the log. SQLite calls this after each commit, in place of its own checkpoints."""
+        self._log_pages = pages
+        return apsw.SQLITE_OK
+
+    def _connect(self) -> apsw.Connection:
+        # This does not create the file, because a missing one has gone away.
+        connection = apsw.Connection(self._path, flags=apsw.SQLITE_OPEN_READWRITE)
+        connection.set_busy_timeout(BUSY_WAIT_MS)
+        for pragma in (f"cache_size = -{CACHE_KIB}", "mmap_size = 0", "trusted_schema = OFF"):
+            connection.execute(f"PRAGMA {pragma}")
+        return connection
+
+
+def _close(connection: apsw.Connection) -> None:
+    with suppress(apsw.Error):  # the disk may have gone away
+        connection.close()
+
+
+@contextmanager
+def failing() -> Iterator[None]:
+    """Turn errors of SQLite and of the system into S3 errors.
+
+    Their messages contain no path, because clients see them.
+    """
+    with answering():
+        try:
+            yield
+        except apsw.FullError as error:
+            raise SlowDown("The storage is full. Please free space, or try again later.") from error
+        except (apsw.BusyError, apsw.LockedError, apsw.NoMemError) as error:
+            raise SlowDown("The storage is busy. Please reduce your request rate.") from error
+        except (apsw.CorruptError, apsw.NotADBError) as error:
+            raise InternalError("The storage is damaged.") from error
+        except apsw.Error as error:
+            raise ServiceUnavailable(f"The storage is not available: {type(error).__name__}.") from error
+
+
+def rows(connection: apsw.Connection, statement: str, values: Sequence[Any] = ()) -> list[Any]:
+    """Return all rows of a query at once. A cursor that stays open would keep showing an old state of the file."""
+    return connection.execute(statement, values).fetchall()
+
+
+def _has_table(connection: apsw.Connection, name: str) -> bool:
+    return bool(rows(connection, "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ?", (name,)))
+
+
+def chunk_id(blob_id: int, number: int) -> int:
+    return blob_id * CHUNKS_MAX + number

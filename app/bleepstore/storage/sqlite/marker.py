@@ -1,0 +1,39 @@
+"""The mark of a SQLite file: the only row of a table that versions without marks ignore."""
+
+from __future__ import annotations
+
+from bleepstore.storage.sqlite.database import Database, rows
+
+_TABLE = "CREATE TABLE IF NOT EXISTS identity (id INTEGER PRIMARY KEY, mark BLOB NOT NULL)"
+
+
+def read_mark(database: Database) -> bytes | None:
+    """Raises: ServiceUnavailable, SlowDown, InternalError."""
+    if not database.has_table("identity"):
+        return None
+    with database.looking() as connection:
+        found = rows(connection, "SELECT mark FROM identity WHERE id = 1")
+    return bytes(found[0][0]) if found else None
+
+
+def write_mark(database: Database, mark: bytes) -> None:
+    """Write the mark into the file that is there now, even if a different one is open.
+
+    If no file is open, a missing one is created. Raises: ServiceUnavailable, SlowDown, InternalError.
+    """
+    if database.is_open and (database.is_current() or not database.has_table("blobs")):
+        _write(database, mark)
+    else:
+        other = Database(database.path)  # another thread may open or close the first one meanwhile
+        other.open()
+        try:
+            _write(other, mark)
+        finally:
+            other.close()
+    database.had_mark = True
+
+
+def _write(database: Database, mark: bytes) -> None:
+    with database.writing(durable=True) as connection:
+        connection.execute(_TABLE)
+        connection.execute("INSERT OR REPLACE INTO identity (id, mark) VALUES (1, ?)", (mark,))
