@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from bleepstore.auth.credentials import Credential
     from bleepstore.config import Config
     from bleepstore.config.model import Encryption
-    from bleepstore.core.custodian import Custodian
+    from bleepstore.core.encryption.data_keys import Keys
     from bleepstore.core.identities.directory import Identities
-    from bleepstore.core.keys import Keys
+    from bleepstore.core.ownership.monitor import Custodian
     from bleepstore.core.store import Store
     from bleepstore.domain.config.lifecycle import Configuration
     from bleepstore.domain.principals import Principal
@@ -50,9 +50,9 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
     from bleepstore import registry, runtime
     from bleepstore.config.kinds import chosen
     from bleepstore.config.spool_dir import waiting_dir
-    from bleepstore.core.access_logs_spool import Spool
-    from bleepstore.core.custody import Trusting
-    from bleepstore.core.local_clock import LocalClock
+    from bleepstore.core.access_logs.spool import Spool
+    from bleepstore.core.clock.local_clock import LocalClock
+    from bleepstore.core.ownership.delete_gate import Trusting
     from bleepstore.core.placement import Placement, Rule
     from bleepstore.core.store import KnownUsers, Limits, Store, no_identities
 
@@ -111,7 +111,7 @@ def _identities(
     @cache
     def identities() -> Identities:
         from bleepstore.core.identities.directory import Identities, OpenId
-        from bleepstore.core.identities.key import IdentityKey
+        from bleepstore.core.identities.sealing_key import IdentityKey
         from bleepstore.observe.identity_log import identity_log
 
         auth = config.auth
@@ -137,7 +137,7 @@ def _identities(
 
 def _keys(encryption: Encryption) -> Keys:
     """Return the master keys. Raises: ConfigError if a package is missing."""
-    from bleepstore.core.keys import Keys
+    from bleepstore.core.encryption.data_keys import Keys
 
     return Keys(
         _ring(encryption) if encryption.keys else None,
@@ -174,7 +174,7 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
 def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True, records: bool = True) -> None:
     """Compare `encryption.keys` with the keys that the store has used. Its metadata must be open. Raises: S3Error."""
     if config.encryption.keys:
-        from bleepstore.core import key_checks
+        from bleepstore.core.encryption import key_checks
 
         key_checks.check(store.metadata, _ring(config.encryption), may_read_all=may_read_all, records=records)
 
@@ -184,8 +184,8 @@ def _custodian(config: Config, metadata: MetadataStore) -> Custodian:
     import socket
 
     from bleepstore.config.locations import places
-    from bleepstore.core.custodian import Custodian
-    from bleepstore.core.ledger import home_in
+    from bleepstore.core.ownership.marker_store import home_in
+    from bleepstore.core.ownership.monitor import Custodian
 
     seen_as = f"{places(config)['metadata']} on {socket.gethostname()}"
     return Custodian(metadata, partial(home_in, config.data_dir), seen_as=seen_as, adopt=config.storage.adopt)
@@ -307,8 +307,8 @@ def read_lifecycle_rules(document: bytes) -> Configuration:
 
 def _register_scraped(config: Config, store: Store, counters: Metrics) -> None:
     """Register metrics that are read at each scrape instead of counted: the store's contents and the processes."""
-    from bleepstore.core.quarantine import quarantines
-    from bleepstore.core.store_clock import StoreClock
+    from bleepstore.core.clock.store_clock import StoreClock
+    from bleepstore.core.gc.quarantine import quarantines
     from bleepstore.observe.metrics.process_collector import ProcessCollector
     from bleepstore.observe.metrics.store_collector import (
         ClockCollector,
@@ -329,7 +329,7 @@ def ensure_default_buckets(config: Config, store: Store) -> None:
     """Create the missing buckets of `server.default_buckets`. The store's metadata must be open. Raises: S3Error."""
     buckets = config.server.default_buckets
     if buckets:
-        from bleepstore.core import default_buckets
+        from bleepstore.core.buckets import defaults as default_buckets
 
         default_buckets.ensure(store, buckets, root(config).id)
 

@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from typing import Final, NoReturn
 
 from bleepstore.config.storage import Aws
-from bleepstore.core import backup_format
-from bleepstore.core.backup_target import Entry, FileMissing, Target, TargetError
-from bleepstore.core.backup_work import AT_ONCE
+from bleepstore.core.backup import format as backup_format
+from bleepstore.core.backup.repository import Entry, FileMissing, Target, TargetError
+from bleepstore.core.backup.workers import AT_ONCE
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.aws.backend import S3Upstream

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from bleepstore.core.backup_target import Entry, FileMissing, Target, TargetError
+from bleepstore.core.backup.repository import Entry, FileMissing, Target, TargetError
 from bleepstore.util import file_modes
 
 READ_BYTES: Final = 1 << 20

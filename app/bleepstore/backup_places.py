@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.cli.progress import size
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.backup_presence import Presence
-from bleepstore.core.backup_target import BackupError, Target, TargetError
+from bleepstore.core.backup.repo_lock import Presence
+from bleepstore.core.backup.repository import BackupError, Target, TargetError
 from bleepstore.storage.local import files as local_files, temp_dir
 from bleepstore.util import file_modes
 

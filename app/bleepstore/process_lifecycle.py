@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from bleepstore.core.access_logs_spool import Spool
+    from bleepstore.core.access_logs.spool import Spool
+    from bleepstore.core.gc.sweep_steps import Watch
     from bleepstore.core.store import Store
-    from bleepstore.core.sweep_steps import Watch
     from bleepstore.observe.metrics.registry import Metrics
     from bleepstore.observe.traces import Traces
     from bleepstore.s3.short_way import ShortWay
@@ -48,9 +48,9 @@ class Lifecycle:
         import socket
 
         from bleepstore import runtime
-        from bleepstore.core.lifecycle_runner import LifecycleRunner
-        from bleepstore.core.orphans import remember_names
-        from bleepstore.core.sweep import Sweeper
+        from bleepstore.core.gc.orphans import remember_names
+        from bleepstore.core.gc.sweep import Sweeper
+        from bleepstore.core.lifecycle.worker import LifecycleRunner
 
         # Open the metadata in a pool thread. SQLite then allocates from a heap of its own instead of filling gaps in
         # memory pages that are shared with the master.
@@ -117,7 +117,7 @@ def _read_clock(store: Store) -> None:
     """Read the store's clock before the first request. If that fails, the background tasks read it later."""
     from contextlib import suppress
 
-    from bleepstore.core.store_clock import StoreClock
+    from bleepstore.core.clock.store_clock import StoreClock
     from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 
     with suppress(ServiceUnavailable, SlowDown):
@@ -142,6 +142,6 @@ def _deliver_access_logs(store: Store, spool: Spool, holder: str, watch: Watch |
     from bleepstore import runtime
 
     spool.wait_until_used(runtime.sleep)
-    from bleepstore.core.access_logs_delivery import Deliverer
+    from bleepstore.core.access_logs.delivery import Deliverer
 
     Deliverer(store, spool, holder, watch=watch).run_forever()

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from bleepstore.core.identities.holders import INLINE_MAX_CHARS, INLINE_STORED_MAX_CHARS
+from bleepstore.core.identities.attachments import INLINE_MAX_CHARS, INLINE_STORED_MAX_CHARS
 from bleepstore.domain.identities import ManagedPolicy, PolicyVersion
 from bleepstore.metadata.features.identities import IdentityEdit
 from tests.admin.callers import IAM_ARN, Caller, allow, document, done, text

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bleepstore import backup_bucket
-from bleepstore.core import backup_format
+from bleepstore.core.backup import format as backup_format
 from bleepstore.domain.types import BlobRef
 from tests.servers import RunningServer
 

@@ -18,10 +18,10 @@ from typing import Any, Final, NamedTuple
 from bleepstore.admin import minio_call, minio_policies, minio_sealing, minio_tokens
 from bleepstore.admin.call import PAGE_MAX, Paging
 from bleepstore.admin.fields import Fields
+from bleepstore.core.archives.tar_reader import File, TarReader
+from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import Identities, OpenId
-from bleepstore.core.identities.holders import checked
-from bleepstore.core.identities.key import IdentityKey
-from bleepstore.core.tar_reading import File, TarReader
+from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.errors import EntityTooLarge, InvalidRequest, S3Error, S3NotImplemented
 from bleepstore.domain.identity_errors import ExpiredIdentityToken, InvalidIdentityToken
 from bleepstore.domain.policy import identity as identity_policies, parser as policy_reading

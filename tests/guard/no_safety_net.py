@@ -11,7 +11,7 @@ ENVIRON = {"TEST_NO_SAFETY_NET": "1"}
 
 
 def install(replace: Callable[[object, str, object], object] = setattr) -> None:
-    from bleepstore.core.garbage import GarbageCollector
+    from bleepstore.core.gc.garbage import GarbageCollector
 
     assert hasattr(GarbageCollector, "_recheck")
     replace(GarbageCollector, "_recheck", lambda self, row: None)

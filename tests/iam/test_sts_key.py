@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.identities.key import IdentityKey
+from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.iam.conftest import Account, code_of
 from tests.server.test_reload import Configured

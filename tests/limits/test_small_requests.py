@@ -6,7 +6,7 @@ import tarfile
 import tracemalloc
 from contextlib import suppress
 
-from bleepstore.core.tar_reading import EXTENDED_MAX_BYTES, RECORDS_MAX, TarReader
+from bleepstore.core.archives.tar_reader import EXTENDED_MAX_BYTES, RECORDS_MAX, TarReader
 from bleepstore.domain.errors import InvalidRequest
 from bleepstore.s3.views.downloads import LIST_MAX_BYTES, _keys_in
 from tests.limits.conftest import Figure

@@ -24,7 +24,7 @@ from bleepstore import runtime
 from bleepstore.auth import chunked, signature_parser, signer_cache, sigv4
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.payload_mode import HEADER, read_mode
-from bleepstore.core import intake, objects
+from bleepstore.core.objects import ingest, write as objects
 from bleepstore.domain.errors import IncompleteBody, PreconditionFailed
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.principals import Principal
@@ -303,7 +303,7 @@ def aws_chunks_need_no_end() -> None:
 
 def digests_are_not_compared() -> None:
     """R-10."""
-    _put(intake, verify=lambda *_: None)
+    _put(ingest, verify=lambda *_: None)
 
 
 # -- Requests at the same time (R-21 to R-24) --------------------------------------------------------------------

@@ -18,7 +18,10 @@ from typing import Any
 INSTRUMENTED = "tests.reliability.instrumented"
 NO_BACKGROUND = {"TEST_NO_BACKGROUND": "1"}  # only requests write to the disk
 
-BACKGROUND = ("bleepstore.core.background.Background.run_forever", "bleepstore.core.custodian.Custodian.watch_forever")
+BACKGROUND = (
+    "bleepstore.core.background.Background.run_forever",
+    "bleepstore.core.ownership.monitor.Custodian.watch_forever",
+)
 
 
 def killed_at(function: str, call: int) -> dict[str, str]:

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.access_logs_spool import FOLDER
+from bleepstore.core.access_logs.spool import FOLDER
 from tests.s3.access_log_records import Record, delivered, wait_for
 from tests.servers import RunningServer
 from tests.waiting import PATIENCE_S, attempts, eventually

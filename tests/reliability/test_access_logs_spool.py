@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core import access_logs, access_logs_spool as spools
-from bleepstore.core.access_logs_delivery import Deliverer
-from bleepstore.core.access_logs_spool import Spool, Waiting, read, waiting_files
+from bleepstore.core.access_logs import config as access_logs, spool as spools
+from bleepstore.core.access_logs.delivery import Deliverer
+from bleepstore.core.access_logs.spool import Spool, Waiting, read, waiting_files
 from bleepstore.domain import encryption
 from bleepstore.domain.config.access_logs import DOCUMENT, Configuration, Source, dump
 from bleepstore.domain.errors import InvalidTargetBucketForLogging

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import cycle
 from typing import NamedTuple
 
-from bleepstore.core.identities import holders, users
+from bleepstore.core.identities import attachments, users
 from bleepstore.domain.identities import User
 from tests.conftest import StartServer
 from tests.identities import BY, identities_of
@@ -49,7 +49,7 @@ def check_switches(server: RunningServer, count: int = SWITCHES) -> None:
     root.put_object(Bucket="switched", Key="k", Body=b"body")
     with identities_of(server) as identities:
         users.create_user(identities, BY, "ann", 1)
-        holders.attach_policy(identities, BY, User, "ann", "readonly")
+        attachments.attach_policy(identities, BY, User, "ann", "readonly")
         key, secret = users.create_key(identities, BY, "ann", 1)
         keys, asked, is_over = Keys(key.name, secret), [], threading.Event()
         with ThreadPoolExecutor(CLIENTS) as pool:

@@ -26,7 +26,7 @@ from tests.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
 OBJECTS = 80
 BUCKET = "moving"
 GRACE_S = 2
-COPY_BLOB = "bleepstore.core.move.copy_blob"
+COPY_BLOB = "bleepstore.core.maintenance.move_bucket.copy_blob"
 
 
 class Case:

@@ -20,7 +20,7 @@ from tests.signing import Draft, Keys, sign
 from tests.waiting import PATIENCE_S, let_pass
 
 BUCKET = "moving"
-COMMIT = "bleepstore.core.rename_prefix.rename_objects"
+COMMIT = "bleepstore.core.objects.rename_prefix.rename_objects"
 
 
 @pytest.fixture

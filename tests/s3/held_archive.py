@@ -11,7 +11,7 @@ HELD = "held"
 
 if __name__ == "__main__":
     from bleepstore import cli, runtime
-    from bleepstore.core import unpacking
+    from bleepstore.core.archives import extract as unpacking
 
     put = unpacking._attempt
 

@@ -20,7 +20,7 @@ from botocore.auth import S3SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from bleepstore.core.archives import INCOMPLETE
+from bleepstore.core.archives.download import INCOMPLETE
 from bleepstore.s3.views.downloads import KEYS_MAX, LIST_MAX_BYTES
 from tests.process_tree import open_files
 from tests.s3 import raw

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.hard_links import TARGETS_MAX, HardLinks
-from bleepstore.core.tar_reading import File
+from bleepstore.core.archives.hard_links import TARGETS_MAX, HardLinks
+from bleepstore.core.archives.tar_reader import File
 from bleepstore.domain.errors import InvalidRequest
 from tests.components import require
 from tests.conftest import StartServer

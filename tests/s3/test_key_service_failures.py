@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.core.keys import THREAD_WAIT_MAX_S
+from bleepstore.core.encryption.data_keys import THREAD_WAIT_MAX_S
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.keys import aws
 from bleepstore.keys.base import KeyUnavailable, MasterKeys

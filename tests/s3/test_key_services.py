@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.core.keys import Keys
+from bleepstore.core.encryption.data_keys import Keys
 from bleepstore.domain.encryption import SSE_KMS, SSE_S3, Wish
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.keys.base import KeyUnavailable, MasterKeys, Wrapped

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from bleepstore.core.identities import groups, holders, policies, roles, sessions, users
+from bleepstore.core.identities import attachments, groups, policies, roles, sessions, users
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.identities import Group, Role, User
 from bleepstore.domain.names import canonical_id
@@ -73,7 +73,7 @@ def callers(server: RunningServer, identities: Identities) -> dict[str, Caller]:
     def stored(name: str, *managed: str, own: tuple[Document, ...]) -> Caller:
         keys = user(name)
         for policy in managed:
-            holders.attach_policy(identities, BY, User, name, policy)
+            attachments.attach_policy(identities, BY, User, name, policy)
         return Caller(Who(STORE, name, policies=own), keys)
 
     found = {
@@ -86,19 +86,19 @@ def callers(server: RunningServer, identities: Identities) -> dict[str, Caller]:
         "no policy": stored("guest", own=()),
         "a denial": stored("denied", "readwrite", own=(ALL, DENIAL)),
     }
-    holders.put_inline_policy(identities, BY, User, "denied", "denial", json.dumps(DENIAL))
+    attachments.put_inline_policy(identities, BY, User, "denied", "denial", json.dumps(DENIAL))
 
     groups.create_group(identities, BY, "staff", now_ms)
-    holders.attach_policy(identities, BY, Group, "staff", "readwrite")
+    attachments.attach_policy(identities, BY, Group, "staff", "readwrite")
     policies.create_policy(identities, BY, "objects", json.dumps(OBJECTS), now_ms)
     found["a group, with a boundary"] = stored("member", own=(ALL,))
     groups.add_member(identities, BY, "staff", "member")
-    holders.set_boundary(identities, BY, User, "member", "objects")
+    attachments.set_boundary(identities, BY, User, "member", "objects")
     bounded = found["a group, with a boundary"]
     found["a group, with a boundary"] = replace(bounded, who=replace(bounded.who, limits=((OBJECTS,),)))
 
     narrow = user("narrow", policy=json.dumps(READING))
-    holders.attach_policy(identities, BY, User, "narrow", "readwrite")
+    attachments.attach_policy(identities, BY, User, "narrow", "readwrite")
     found["a narrowed key"] = Caller(Who(STORE, "narrow", policies=(ALL,), limits=((READING,),)), narrow)
     key, secret = users.create_key(identities, BY, "root", now_ms, policy=json.dumps(READING))
     found["root's narrowed key"] = Caller(Who(STORE, "root", limits=((READING,),)), Keys(key.name, secret))
@@ -106,7 +106,7 @@ def callers(server: RunningServer, identities: Identities) -> dict[str, Caller]:
     trust = {"Effect": "Allow", "Principal": {"AWS": f"{IAM}:root"}, "Action": "sts:AssumeRole"}
     trusts = json.dumps({"Version": "2012-10-17", "Statement": [trust]})
     roles.create_role(identities, BY, "visitor", trusts, now_ms)
-    holders.attach_policy(identities, BY, Role, "visitor", "readwrite")
+    attachments.attach_policy(identities, BY, Role, "visitor", "readwrite")
     now_s = int(time.time())
     session = sessions.Session(
         until_s=now_s + 3_600, issued_s=now_s, role="visitor", name="one", limits=((json.dumps(SOME),),)

@@ -63,7 +63,7 @@ def main() -> int:
     time.time = lambda: time.time_ns() / 1e9
 
     from bleepstore import cli
-    from bleepstore.core import local_clock
+    from bleepstore.core.clock import local_clock
     from bleepstore.core.identities import issuers
     from bleepstore.s3.rates import Rate
 

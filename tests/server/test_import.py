@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.import_file import ImportRefused, checked
-from bleepstore.core.importing import Importer
-from bleepstore.core.sweep import Sweeper
+from bleepstore.core.export.file_reader import ImportRefused, checked
+from bleepstore.core.export.importer import Importer
+from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.sqlite.store import SqliteStore

@@ -13,7 +13,7 @@ from typing import Any
 import boto3
 import pytest
 
-from bleepstore.core.archives import INCOMPLETE
+from bleepstore.core.archives.download import INCOMPLETE
 from tests.conftest import StartServer
 from tests.s3.naming import fresh_name
 from tests.s3.tars import entry, tar

@@ -10,7 +10,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.cli import main
-from bleepstore.core.store_clock import NOTE, Reading, advanced, dumped
+from bleepstore.core.clock.store_clock import NOTE, Reading, advanced, dumped
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
 from tests.s3 import raw

@@ -19,9 +19,9 @@ from bleepstore.auth import post_policy
 from bleepstore.auth.authz import admin_actions
 from bleepstore.auth.authz.identity_policies import S3_ARN, Rights
 from bleepstore.core.identities import policies, users
+from bleepstore.core.identities.attachments import attach_policy
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.holders import attach_policy
-from bleepstore.core.identities.key import IdentityKey
+from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, MalformedXML
 from bleepstore.domain.identities import Actor, User
 from bleepstore.domain.policy import identity as identity_policies

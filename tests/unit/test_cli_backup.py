@@ -11,7 +11,7 @@ import pytest
 
 from bleepstore.cli import main
 from bleepstore.cli.progress import Display, share_of, size
-from bleepstore.core.backup_work import BackupReport
+from bleepstore.core.backup.workers import BackupReport
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 from bleepstore import build_store
 from bleepstore.cli.shown_config import rendered
 from bleepstore.config import Config, ConfigError, load_config
-from bleepstore.core.identities import key
+from bleepstore.core.identities import sealing_key
 
 
 def loaded(folder: Path, text: str, **environ: str) -> Config:
@@ -89,14 +89,14 @@ def test_data_in_a_folder_with_the_literal_name_are_still_used(tmp_path: Path, e
 def test_an_identity_key_that_the_literal_text_encrypted_opens_once_with_a_warning(
     tmp_path: Path, setting: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(key, "ROUNDS", 1)
+    monkeypatch.setattr(sealing_key, "ROUNDS", 1)
     config = loaded(tmp_path, f"metadata: {{engine: memory}}\nauth:\n  {setting}: ${{SECRET}}", SECRET="real")
     store = build_store(config)
-    sealed = key.IdentityKey(store.metadata, "${SECRET}").seal("of a user", "")
+    sealed = sealing_key.IdentityKey(store.metadata, "${SECRET}").seal("of a user", "")
     assert store.identities().key.unseal(sealed, "") == "of a user"
     assert caplog.messages == ["identity_key.was_literal"]
-    with pytest.raises(key.IdentityKeyUnknown):
-        key.IdentityKey(store.metadata, "${SECRET}").open()
+    with pytest.raises(sealing_key.IdentityKeyUnknown):
+        sealing_key.IdentityKey(store.metadata, "${SECRET}").open()
 
 
 def test_an_empty_variable_does_not_open_the_metrics(tmp_path: Path) -> None:

@@ -22,10 +22,10 @@ from bleepstore.config import Config, Metadata, Storage
 from bleepstore.config.backends import Backend
 from bleepstore.config.keys import MasterKey
 from bleepstore.config.model import Encryption
-from bleepstore.core import content
-from bleepstore.core.access_logs_spool import Spool
+from bleepstore.core.access_logs.spool import Spool
+from bleepstore.core.lifecycle.transitions import follow_restore
+from bleepstore.core.objects import read as content
 from bleepstore.core.store import Store
-from bleepstore.core.transitions import follow_restore
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS, checksum_of
 from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.pipeline import Pipeline, Settings

@@ -14,7 +14,7 @@ import pytest
 from bleepstore.cli import lifecycle
 from bleepstore.config import ConfigError, load_config
 from bleepstore.config.sources import SECRET_FILES
-from bleepstore.core.import_file import ImportRefused, checked, parse
+from bleepstore.core.export.file_reader import ImportRefused, checked, parse
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.worker import _tls_context
 from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret

@@ -11,7 +11,8 @@ import flask
 from bleepstore import runtime
 from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.fields import Fields
-from bleepstore.core import buckets, lookup, quotas
+from bleepstore.core import lookup
+from bleepstore.core.buckets import crud as buckets, quotas
 from bleepstore.domain.quotas import Quota
 from bleepstore.domain.types import Bucket, BucketQuery, BucketUsage
 

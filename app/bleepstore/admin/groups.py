@@ -8,7 +8,7 @@ import flask
 
 from bleepstore.admin import described
 from bleepstore.admin.call import PAGED, Paging, allowed, call
-from bleepstore.core.identities import groups, holders
+from bleepstore.core.identities import attachments, groups
 from bleepstore.domain.identities import Group
 
 bp = flask.Blueprint("groups", __name__, url_prefix="/groups")
@@ -90,7 +90,7 @@ def remove_group_member(name: str, user: str) -> dict[str, Any]:
 @allowed(*described.ATTACHES)
 def attach_group_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(Group, name, added=[policy])
-    holders.attach_policy(call().identities, call().by, Group, name, policy)
+    attachments.attach_policy(call().identities, call().by, Group, name, policy)
     return _described(name)
 
 
@@ -98,7 +98,7 @@ def attach_group_policy(name: str, policy: str) -> dict[str, Any]:
 @allowed(*described.ATTACHES)
 def detach_group_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(Group, name, removed=[policy])
-    holders.detach_policy(call().identities, call().by, Group, name, policy)
+    attachments.detach_policy(call().identities, call().by, Group, name, policy)
     return _described(name)
 
 

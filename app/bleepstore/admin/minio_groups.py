@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bleepstore.admin.minio_call import NO_USER, Call, MinioError, absent, answer, joined, status
-from bleepstore.core.identities import accounts, groups
+from bleepstore.core.identities import groups, minio_users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group
 from bleepstore.domain.identity_errors import DeleteConflict, NoSuchEntity
@@ -20,7 +20,7 @@ def update(call: Call) -> S3Response:
             call.permissions.as_iam("CreateGroup", Group, name)
         call.permissions.as_iam("AddUserToGroup", Group, name)
         try:
-            accounts.add_members(call.identities, call.by, name, members, call.now_ms)
+            minio_users.add_members(call.identities, call.by, name, members, call.now_ms)
         except NoSuchEntity as error:
             raise absent(NO_USER, error.message) from None
         return answer()
@@ -29,7 +29,7 @@ def update(call: Call) -> S3Response:
         call.permissions.as_iam("RemoveUserFromGroup", Group, name)
         call.identities.need(Group, name)
         try:
-            accounts.remove_members(call.identities, call.by, name, members)
+            minio_users.remove_members(call.identities, call.by, name, members)
         except NoSuchEntity as error:
             raise absent(NO_USER, error.message) from None
         return answer()

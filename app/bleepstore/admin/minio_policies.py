@@ -8,7 +8,7 @@ from typing import Any
 
 from bleepstore import runtime
 from bleepstore.admin.minio_call import NO_GROUP, NO_POLICY, BadRequest, Call, Fields, absent, answer
-from bleepstore.core.identities import accounts, policies
+from bleepstore.core.identities import minio_users, policies
 from bleepstore.core.identities.directory import BUILT_IN
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group, Holder, ManagedPolicy, User
@@ -180,7 +180,7 @@ def _change(
         return list(after)
 
     try:
-        return accounts.change_policies(call.identities, call.by, of, name, permitted)
+        return minio_users.change_policies(call.identities, call.by, of, name, permitted)
     except NoSuchEntity as error:
         if of is Group:
             raise absent(NO_GROUP, error.message) from None

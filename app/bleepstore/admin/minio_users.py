@@ -6,7 +6,7 @@ from typing import Any
 
 from bleepstore import runtime
 from bleepstore.admin.minio_call import Call, answer, joined, read_status, status
-from bleepstore.core.identities import accounts, users
+from bleepstore.core.identities import minio_users, users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import User
 from bleepstore.domain.identity_errors import NoSuchEntity
@@ -18,14 +18,16 @@ def add(call: Call) -> S3Response:
     name, fields = call.user_name(call.need("accessKey")), call.sealed_fields()
     is_enabled = read_status(fields.text("status") or "enabled")
     call.permissions.put_account(name, is_enabled=is_enabled)
-    accounts.put_account(call.identities, call.by, name, fields.text("secretKey"), call.now_ms, is_enabled=is_enabled)
+    minio_users.put_account(
+        call.identities, call.by, name, fields.text("secretKey"), call.now_ms, is_enabled=is_enabled
+    )
     return answer()
 
 
 def remove(call: Call) -> S3Response:
     name = call.user_name(call.need("accessKey"))
     call.permissions.delete(User, name)
-    accounts.delete_account(call.identities, call.by, name)
+    minio_users.delete_account(call.identities, call.by, name)
     return answer()
 
 

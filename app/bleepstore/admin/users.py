@@ -11,7 +11,7 @@ import flask
 
 from bleepstore.admin import described
 from bleepstore.admin.call import PAGED, Paging, allowed, call
-from bleepstore.core.identities import accounts, holders, users
+from bleepstore.core.identities import attachments, minio_users, users
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.identities import ROOT, Group, User
 from bleepstore.domain.identity_errors import NoSuchEntity
@@ -38,7 +38,7 @@ def create_user() -> tuple[dict[str, Any], int]:
     permissions.as_iam("CreateUser", User, name, path=path)
     if policies:
         permissions.require(*described.ATTACHES)
-        permissions.change_policies(User, name, added=policies[: holders.POLICIES_MAX], path=path)
+        permissions.change_policies(User, name, added=policies[: attachments.POLICIES_MAX], path=path)
     if groups:
         permissions.require("admin:AddUserToGroup")
         for group in groups[: users.GROUPS_MAX]:  # more are refused anyway
@@ -72,7 +72,7 @@ def update_user(name: str) -> dict[str, Any]:
 def delete_user(name: str) -> tuple[str, int]:
     """Delete a user with his access keys. His buckets and objects belong to the account, and stay."""
     call().permissions.delete(User, name)
-    accounts.delete_account(call().identities, call().by, name)
+    minio_users.delete_account(call().identities, call().by, name)
     return "", 204
 
 
@@ -90,7 +90,7 @@ def revoke_user_sessions(name: str) -> tuple[str, int]:
 @allowed(*described.ATTACHES)
 def attach_user_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(User, name, added=[policy])
-    holders.attach_policy(call().identities, call().by, User, name, policy)
+    attachments.attach_policy(call().identities, call().by, User, name, policy)
     return _described(name)
 
 
@@ -98,7 +98,7 @@ def attach_user_policy(name: str, policy: str) -> dict[str, Any]:
 @allowed(*described.ATTACHES)
 def detach_user_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(User, name, removed=[policy])
-    holders.detach_policy(call().identities, call().by, User, name, policy)
+    attachments.detach_policy(call().identities, call().by, User, name, policy)
     return _described(name)
 
 

@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
     from bleepstore.cli.invocation import Invocation
     from bleepstore.config import Config
-    from bleepstore.core.backup_format import Manifest
-    from bleepstore.core.backup_prune import Pruned
-    from bleepstore.core.backup_work import BackupReport
+    from bleepstore.core.backup.format import Manifest
+    from bleepstore.core.backup.prune import Pruned
+    from bleepstore.core.backup.workers import BackupReport
 
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
@@ -91,9 +91,9 @@ def restore(invocation: Invocation) -> int:
 def _back_up(options: argparse.Namespace, config: Config) -> int:
     from bleepstore.backup_places import opened_target, refuse_own, scratch
     from bleepstore.cli.store import opened
-    from bleepstore.core.backup import Backup
-    from bleepstore.core.backup_prune import prune
-    from bleepstore.core.backup_target import TargetError
+    from bleepstore.core.backup.create import Backup
+    from bleepstore.core.backup.prune import prune
+    from bleepstore.core.backup.repository import TargetError
 
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
@@ -126,8 +126,8 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
 
 def _list(options: argparse.Namespace) -> int:
     from bleepstore.backup_places import opened_target
-    from bleepstore.core import backup_format
-    from bleepstore.core.backup_target import BackupError
+    from bleepstore.core.backup import format as backup_format
+    from bleepstore.core.backup.repository import BackupError
 
     with opened_target(options.place, options.endpoint_url, makes=False) as target:
         snapshots = backup_format.complete(backup_format.snapshot_files(target))
@@ -144,7 +144,7 @@ def _list(options: argparse.Namespace) -> int:
 def _verify(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
     from bleepstore.backup_places import opened_target, seen
-    from bleepstore.core.backup_restore import Reader, find
+    from bleepstore.core.backup.restore import Reader, find
 
     with ExitStack() as stack:
         display = stack.enter_context(Display())
@@ -167,7 +167,7 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
 def _restore(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
     from bleepstore.backup_places import opened_target, seen
-    from bleepstore.core.backup_restore import Restore, find
+    from bleepstore.core.backup.restore import Restore, find
     from bleepstore.server.locks import DataLock
     from bleepstore.server.recovery import run_recovery
     from bleepstore.util import file_modes
@@ -207,7 +207,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
 def _reporting(work: Callable[[], int]) -> int:
     """Return the result of `work`. If it fails, print the reason and return 1."""
     from bleepstore.cli.failures import tell
-    from bleepstore.core.backup_target import BackupError
+    from bleepstore.core.backup.repository import BackupError
     from bleepstore.domain.errors import S3Error
     from bleepstore.server.locks import DataLocked
 
@@ -219,7 +219,7 @@ def _reporting(work: Callable[[], int]) -> int:
 
 def _require_no_metadata(config: Config) -> None:
     """Refuse to restore over existing metadata, before hours of copying end with that error. Raises: BackupError."""
-    from bleepstore.core.backup_target import BackupError
+    from bleepstore.core.backup.repository import BackupError
 
     path = config.metadata.path
     if path and os.path.lexists(path):

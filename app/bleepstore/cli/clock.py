@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from bleepstore.cli.failures import tell
 from bleepstore.cli.invocation import OK
 from bleepstore.cli.store import opened
-from bleepstore.core.store_clock import DIFFERENCE_MAX_MS, StoreClock
+from bleepstore.core.clock.store_clock import DIFFERENCE_MAX_MS, StoreClock
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 

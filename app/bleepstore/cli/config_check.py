@@ -18,8 +18,8 @@ from bleepstore import build_store, check_master_keys, create_app
 from bleepstore.cli import shown_config
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
-from bleepstore.core.custodian import Custodian
-from bleepstore.core.import_state import require_finished
+from bleepstore.core.export.import_state import require_finished
+from bleepstore.core.ownership.monitor import Custodian
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.metadata.base import STORE_NOTE, MetadataDenied, MetadataMissing, MetadataStore
 from bleepstore.metadata.sqlite.connections import SchemaOutdated

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from bleepstore.cli.invocation import Invocation
     from bleepstore.config import Config
-    from bleepstore.core.importing import Report
+    from bleepstore.core.export.importer import Report
     from bleepstore.domain.types import BlobRef
 
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
@@ -59,8 +59,8 @@ def add_commands(add: Add) -> None:
 def export(invocation: Invocation) -> int:
     from bleepstore.cli.failures import tell
     from bleepstore.cli.store import opened
-    from bleepstore.core.exporting import Exporter
-    from bleepstore.core.import_state import require_finished
+    from bleepstore.core.export.exporter import Exporter
+    from bleepstore.core.export.import_state import require_finished
     from bleepstore.domain.errors import S3Error
 
     options, config = invocation.options, invocation.config
@@ -95,8 +95,8 @@ def export(invocation: Invocation) -> int:
 def import_(invocation: Invocation) -> int:
     from bleepstore import registry
     from bleepstore.cli.failures import tell
-    from bleepstore.core.import_file import ImportRefused, checked
-    from bleepstore.core.importing import Importer, abandon, bucket_being_filled
+    from bleepstore.core.export.file_reader import ImportRefused, checked
+    from bleepstore.core.export.importer import Importer, abandon, bucket_being_filled
     from bleepstore.domain.errors import S3Error
     from bleepstore.server.locks import DataLock, DataLocked
     from bleepstore.util import file_modes
@@ -134,7 +134,7 @@ def import_(invocation: Invocation) -> int:
 def _blob_finder(config: Config) -> Callable[[BlobRef], bool]:
     """Return a function that says whether the storage has a blob. Most imports never call it, and need no storage."""
     from bleepstore import registry
-    from bleepstore.core.recognition import is_there
+    from bleepstore.core.ownership.check import is_there
 
     storage = cache(partial(registry.object_storages, config))
 
@@ -169,7 +169,7 @@ def _print(report: Report) -> None:
 
 
 def _sharing(display: Display, step: str) -> Callable[[float], object]:
-    from bleepstore.core.backup_work import BackupReport
+    from bleepstore.core.backup.workers import BackupReport
 
     report = BackupReport()
     report.begin(step)

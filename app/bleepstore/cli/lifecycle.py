@@ -11,7 +11,8 @@ from bleepstore.cli.failures import tell
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.cli.store import opened
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core import lifecycle, walks
+from bleepstore.core import iterate
+from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.config.lifecycle import Action, Verdict, abortion, check
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
@@ -67,7 +68,7 @@ def _deeds(store: Store, bucket: str, rules: Configuration) -> Iterator[tuple[Ve
                 verdict = verdict._replace(due_ms=lock.until_ms + 1)
             is_named = verdict.action in (Action.DELETE_VERSION, Action.DELETE_MARKER)
             yield verdict, f"{version.key} {version.version_id}" if is_named else version.key, bool(lock.legal_hold)
-    for upload in walks.uploads_of(store.metadata, bucket):
+    for upload in iterate.uploads_of(store.metadata, bucket):
         aborted = abortion(rules, upload, day_ms)
         if aborted is not None:
             yield aborted, f"{upload.key} {upload.upload_id}", False

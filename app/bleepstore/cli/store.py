@@ -15,19 +15,19 @@ from bleepstore.cli.failures import reason_of, tell
 from bleepstore.cli.stop import stopping_aside
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths import METADATA_PATHS
-from bleepstore.core.custodian import Custodian
-from bleepstore.core.store_clock import StoreClock
+from bleepstore.core.clock.store_clock import StoreClock
+from bleepstore.core.ownership.monitor import Custodian
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import STORE_NOTE
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
-    from bleepstore.core.fsck import Finding, FsckReport
-    from bleepstore.core.move import MoveReport
-    from bleepstore.core.rename_prefix import RenameReport
-    from bleepstore.core.salvage import SalvageReport
+    from bleepstore.core.gc.sweep_steps import SweepReport
+    from bleepstore.core.maintenance.fsck import Finding, FsckReport
+    from bleepstore.core.maintenance.lost_and_found import SalvageReport
+    from bleepstore.core.maintenance.move_bucket import MoveReport
+    from bleepstore.core.objects.rename_prefix import RenameReport
     from bleepstore.core.store import Store
-    from bleepstore.core.sweep_steps import SweepReport
 
     Report: TypeAlias = FsckReport | SweepReport | MoveReport | SalvageReport | RenameReport
 
@@ -53,7 +53,7 @@ def fsck(config: Config, *, verify_bytes: bool, adopts: bool = False, renews_che
     `renews_checksums` first accepts a database that another program has written. `adopts` then makes objects of
     orphans.
     """
-    from bleepstore.core.fsck import fsck as run
+    from bleepstore.core.maintenance.fsck import fsck as run
 
     if renews_checksums and not _renew_checksums(config):
         return 1
@@ -97,7 +97,7 @@ def _renew_checksums(config: Config) -> bool:
 def _adopt(config: Config, store: Store) -> bool:
     """Make objects of orphans. Returns whether that succeeded."""
     from bleepstore import root
-    from bleepstore.core.salvage import salvage
+    from bleepstore.core.maintenance.lost_and_found import salvage
 
     try:
         report = salvage(store, root(config).id, Progress())
@@ -114,8 +114,8 @@ def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
 
     `confirms_orphans` first ends the suspension that many orphans have caused.
     """
-    from bleepstore.core.quarantine import confirm
-    from bleepstore.core.sweep import Sweeper
+    from bleepstore.core.gc.quarantine import confirm
+    from bleepstore.core.gc.sweep import Sweeper
 
     with opened(config) as store:
         sweeper = Sweeper(store, f"command-{os.getpid()}")
@@ -136,7 +136,7 @@ def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> i
 
     Returns 1 if some are not, because they are damaged or a back end is unavailable.
     """
-    from bleepstore.core.move import Mover
+    from bleepstore.core.maintenance.move_bucket import Mover
 
     with opened(config) as store:
         _check_move(store, backend)
@@ -160,7 +160,7 @@ def move_prefix(config: Config, source: str, target: str, *, overwrites: bool) -
     Raises: ConfigError.
     """
     from bleepstore import root
-    from bleepstore.core.rename_prefix import PrefixRenamer
+    from bleepstore.core.objects.rename_prefix import PrefixRenamer
 
     (bucket, old), (other, new) = _location(source), _location(target)
     if bucket != other:

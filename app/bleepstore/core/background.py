@@ -10,9 +10,9 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 from bleepstore import runtime
+from bleepstore.core.clock.store_clock import Moment, StoreClock
+from bleepstore.core.gc.sweep_steps import Step, Watch
 from bleepstore.core.store import Store
-from bleepstore.core.store_clock import Moment, StoreClock
-from bleepstore.core.sweep_steps import Step, Watch
 from bleepstore.domain.errors import S3Error
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ import secrets
 from collections.abc import Callable
 from typing import Final, Self
 
-from bleepstore.core.recognition import Place, PlaceForeign
-from bleepstore.core.ticks import TICK_S, Ticks
+from bleepstore.core.clock.ticks import TICK_S, Ticks
+from bleepstore.core.ownership.check import Place, PlaceForeign
 from bleepstore.metadata.base import MetadataStore
 
 LEASE: Final = "start"

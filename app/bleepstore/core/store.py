@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
-from bleepstore.core.access_logs_spool import Spool
-from bleepstore.core.custody import Custody, Trusting
-from bleepstore.core.helpers import Helpers
-from bleepstore.core.keys import Keys
-from bleepstore.core.local_clock import LocalClock
+from bleepstore.core.access_logs.spool import Spool
+from bleepstore.core.clock.local_clock import LocalClock
+from bleepstore.core.encryption.data_keys import Keys
+from bleepstore.core.helper_threads import Helpers
+from bleepstore.core.ownership.delete_gate import Custody, Trusting
 from bleepstore.core.placement import Placement
 from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.metadata.base import MetadataStore

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import chain
 
-from bleepstore.core.identities import holders, policies, users
+from bleepstore.core.identities import attachments, policies, users
 from bleepstore.domain.identities import Group, ManagedPolicy, Provider, Record, Role, User
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.policy.identity import IDENTITY_POLICY_MAX_CHARS
@@ -39,8 +39,8 @@ def get_account_summary(call: Call) -> str:
         "VersionsPerPolicyQuota": policies.VERSIONS_MAX,
         "PolicySizeQuota": IDENTITY_POLICY_MAX_CHARS,
         "AssumeRolePolicySizeQuota": IDENTITY_POLICY_MAX_CHARS,
-        **{f"AttachedPoliciesPer{kind}Quota": holders.POLICIES_MAX for kind in ("User", "Group", "Role")},
-        **{f"{kind}PolicySizeQuota": holders.INLINE_MAX_CHARS for kind in ("User", "Group", "Role")},
+        **{f"AttachedPoliciesPer{kind}Quota": attachments.POLICIES_MAX for kind in ("User", "Group", "Role")},
+        **{f"{kind}PolicySizeQuota": attachments.INLINE_MAX_CHARS for kind in ("User", "Group", "Role")},
     }
     entries = (f"<entry><key>{name}</key><value>{number}</value></entry>" for name, number in numbers.items())
     return f"<SummaryMap>{''.join(entries)}</SummaryMap>"

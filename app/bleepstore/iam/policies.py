@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from bleepstore.core.identities import policies
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.drafts import check_name
+from bleepstore.core.identities.transaction import check_name
 from bleepstore.domain.identities import Group, Holder, ManagedPolicy, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity, ValidationError
 from bleepstore.domain.names import shown

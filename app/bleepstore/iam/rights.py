@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from bleepstore.core.identities import holders
+from bleepstore.core.identities import attachments
 from bleepstore.core.identities.condition_keys import BOUNDARY_KEY, POLICY_KEY
 from bleepstore.domain.identities import Group, Holder, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity
@@ -24,12 +24,12 @@ def _for_each(view: Callable[[type[Holder], Call], str | None]) -> tuple[View, V
 
 def _attach(of: type[Holder], call: Call) -> None:
     holder, arn = _with_policy(of, call)
-    holders.attach_policy(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
+    attachments.attach_policy(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
 
 
 def _detach(of: type[Holder], call: Call) -> None:
     holder, arn = _with_policy(of, call)
-    holders.detach_policy(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
+    attachments.detach_policy(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
 
 
 def _with_policy(of: type[Holder], call: Call) -> tuple[Holder, str]:
@@ -53,7 +53,7 @@ def _path_of(call: Call, policy: str) -> str:
 
 def _put(of: type[Holder], call: Call) -> None:
     name, text = call.need("PolicyName"), call.need("PolicyDocument")
-    holders.put_inline_policy(call.identities, call.by, of, _named(of, call).name, name, text)
+    attachments.put_inline_policy(call.identities, call.by, of, _named(of, call).name, name, text)
 
 
 def _get(of: type[Holder], call: Call) -> str:
@@ -65,7 +65,7 @@ def _get(of: type[Holder], call: Call) -> str:
 
 def _delete(of: type[Holder], call: Call) -> None:
     name = call.need("PolicyName")
-    holders.delete_inline_policy(call.identities, call.by, of, _named(of, call).name, name)
+    attachments.delete_inline_policy(call.identities, call.by, of, _named(of, call).name, name)
 
 
 def _list(of: type[Holder], call: Call) -> str:
@@ -82,11 +82,11 @@ def _limit(of: type[User | Role], call: Call) -> None:
     call.need(targets.PARAMETERS[of])
     arn = call.need("PermissionsBoundary")
     holder = targets.target(call, of, {BOUNDARY_KEY: (arn,)})
-    holders.set_boundary(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
+    attachments.set_boundary(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
 
 
 def _free(of: type[User | Role], call: Call) -> None:
-    holders.set_boundary(call.identities, call.by, of, _named(of, call).name, "")
+    attachments.set_boundary(call.identities, call.by, of, _named(of, call).name, "")
 
 
 attach_user_policy, attach_group_policy, attach_role_policy = _for_each(_attach)

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from itertools import chain, count
 
 from bleepstore.auth.authz.identity_policies import Rights
+from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import Identities, tag_values
-from bleepstore.core.identities.holders import checked
 from bleepstore.domain.identities import ARN_PREFIX, ROOT, Group, Role, User
 from bleepstore.domain.identity_errors import InvalidInput, NoSuchEntity
 from bleepstore.domain.names import shown

@@ -12,8 +12,8 @@ from typing import Any, Final, NamedTuple
 from bleepstore.auth.canonical import query_pairs
 from bleepstore.auth.sigv4 import session_token
 from bleepstore.core.identities import sessions
+from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import tag_values
-from bleepstore.core.identities.holders import checked
 from bleepstore.core.identities.policies import policy_by_arn
 from bleepstore.core.identities.sessions import Session, Ties
 from bleepstore.domain.dates import iso_date

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from bleepstore.core.identities import holders
+from bleepstore.core.identities import attachments
 from bleepstore.domain.identities import Record, Role, User
 from bleepstore.iam import answers, targets
 from bleepstore.iam.call import Call
@@ -17,13 +17,13 @@ Find = Callable[[Call, Keys], Record]
 def _tag(find: Find, call: Call) -> None:
     tags = call.tags()
     record = find(call, targets.keys_of_tags(tags))
-    holders.tag(call.identities, call.by, type(record), record.name, tags)
+    attachments.tag(call.identities, call.by, type(record), record.name, tags)
 
 
 def _untag(find: Find, call: Call) -> None:
     names = call.members("TagKeys")
     record = find(call, {targets.TAGS_KEY: tuple(names)})
-    holders.untag(call.identities, call.by, type(record), record.name, names)
+    attachments.untag(call.identities, call.by, type(record), record.name, names)
 
 
 def _list(find: Find, call: Call) -> str:

@@ -14,8 +14,8 @@ from urllib.parse import unquote
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
-from bleepstore.core.access_logs import source_of
-from bleepstore.core.access_logs_spool import Spool, Waiting
+from bleepstore.core.access_logs.config import source_of
+from bleepstore.core.access_logs.spool import Spool, Waiting
 from bleepstore.core.store import Store
 from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Record
 from bleepstore.domain.errors import S3Error

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.core import annotations as core
-from bleepstore.core.objects import NewObject
+from bleepstore.core.objects import annotations as core
+from bleepstore.core.objects.write import NewObject
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Bucket, Version

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.core import buckets
+from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Tags
 from bleepstore.s3.permission import About, is_judged, reauthorise

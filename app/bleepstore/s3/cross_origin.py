@@ -10,7 +10,8 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
-from bleepstore.core import cors, lookup
+from bleepstore.core import lookup
+from bleepstore.core.buckets import cors
 from bleepstore.core.store import Store
 from bleepstore.domain.config.cors import DOCUMENT, Rule, find, of_server
 from bleepstore.domain.errors import NoSuchBucket, S3Error

@@ -8,8 +8,8 @@ import hashlib
 import ipaddress
 from typing import Final
 
-from bleepstore.core import encryption
-from bleepstore.core.objects import NewObject
+from bleepstore.core.encryption import selection as encryption
+from bleepstore.core.objects.write import NewObject
 from bleepstore.domain.encryption import (
     BUCKET_KEY,
     DOCUMENT,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.core import object_lock
+from bleepstore.core.buckets import object_lock
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.object_lock import Lock, check_until
 from bleepstore.domain.types import Version

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from bleepstore.core import cors
+from bleepstore.core.buckets import cors
 from bleepstore.core.store import Store
 from bleepstore.domain.config.cors import METHODS, find, of_server
 from bleepstore.domain.errors import AccessForbidden, BadRequest

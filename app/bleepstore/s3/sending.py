@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from http import HTTPStatus
 
-from bleepstore.core import bodies, content
+from bleepstore.core import bodies
+from bleepstore.core.objects import read as content
 from bleepstore.domain.names import HOST_ID
 from bleepstore.domain.types import Described, FileSpan
 from bleepstore.s3.request import S3Response

@@ -15,7 +15,9 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.core import encryption, object_lock, uploads
+from bleepstore.core.buckets import object_lock
+from bleepstore.core.encryption import selection as encryption
+from bleepstore.core.objects import multipart as uploads
 from bleepstore.domain import acl, names
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.encryption import SSE_S3

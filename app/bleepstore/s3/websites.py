@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
-from bleepstore.core import lookup, website
+from bleepstore.core import lookup
+from bleepstore.core.buckets import website
 from bleepstore.core.store import Store
 from bleepstore.domain.config import cors
 from bleepstore.domain.config.website import Configuration, Redirect, Visited, location

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore import build_store, check_master_keys
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.identities.key import IdentityKeyUnknown
+from bleepstore.core.identities.sealing_key import IdentityKeyUnknown
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataUnavailable
 

@@ -40,8 +40,8 @@ if TYPE_CHECKING:
 # Modules that every worker uses and that nothing has imported before the fork. The master imports them, so that their
 # memory is shared and no worker has to wait for the import.
 WORKERS_NEED = (
-    "bleepstore.core.lifecycle_runner",
-    "bleepstore.core.sweep",
+    "bleepstore.core.lifecycle.worker",
+    "bleepstore.core.gc.sweep",
     "concurrent.futures.thread",
     "gevent.threadpool",
     "gevent.time",

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING
 
 from bleepstore import build_store, check_master_keys, ensure_default_buckets
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.custodian import Custodian
-from bleepstore.core.import_state import require_finished
-from bleepstore.core.recognition import PlaceForeign
+from bleepstore.core.export.import_state import require_finished
+from bleepstore.core.ownership.check import PlaceForeign
+from bleepstore.core.ownership.monitor import Custodian
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.server.locks import DataLock, DataLocked

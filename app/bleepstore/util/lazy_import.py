@@ -3,7 +3,7 @@
 if TYPE_CHECKING:
     from bleepstore.core import cors
 else:
-    cors = Later("bleepstore.core.cors")
+    cors = Later("bleepstore.core.buckets.cors")
 """
 
 from __future__ import annotations

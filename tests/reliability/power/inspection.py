@@ -13,9 +13,9 @@ import apsw
 
 from bleepstore import build_store
 from bleepstore.config import load_config
-from bleepstore.core.content import chunks, open_content
-from bleepstore.core.custodian import Custodian
-from bleepstore.core.fsck import Severity, fsck
+from bleepstore.core.maintenance.fsck import Severity, fsck
+from bleepstore.core.objects.read import chunks, open_content
+from bleepstore.core.ownership.monitor import Custodian
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.server.recovery import run_recovery

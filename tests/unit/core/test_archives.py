@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core import archives
-from bleepstore.core.archives import Tar, Zip
+from bleepstore.core.archives import download as archives
+from bleepstore.core.archives.download import Tar, Zip
 from bleepstore.domain.archives import Member
 
 GIB = 1 << 30

@@ -14,16 +14,17 @@ from pathlib import Path
 import pytest
 
 from bleepstore.backup_folder import FolderTarget
-from bleepstore.core import backup_format, backup_hold
-from bleepstore.core.backup import Backup
-from bleepstore.core.backup_format import Manifest
-from bleepstore.core.backup_presence import LAPSE_S, STALE_S, Presence
-from bleepstore.core.backup_prune import Pruned, prune
-from bleepstore.core.backup_restore import Reader, Restore, find
-from bleepstore.core.backup_target import BackupError, TargetError
-from bleepstore.core.fsck import fsck
+from bleepstore.core.backup import format as backup_format
+from bleepstore.core.backup.create import Backup
+from bleepstore.core.backup.format import Manifest
+from bleepstore.core.backup.prune import Pruned, prune
+from bleepstore.core.backup.repo_lock import LAPSE_S, STALE_S, Presence
+from bleepstore.core.backup.repository import BackupError, TargetError
+from bleepstore.core.backup.restore import Reader, Restore, find
+from bleepstore.core.gc import pins
+from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.maintenance.fsck import fsck
 from bleepstore.core.store import Limits, Store
-from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.sqlite.store import SqliteStore
@@ -225,10 +226,10 @@ def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: Site) -> No
 def test_without_the_hold_another_round_is_made(site: Site, monkeypatch: pytest.MonkeyPatch, why: str) -> None:
     """R-30. A backup that outlasts its hold, and a sweep that asks nobody: the snapshot is of a later moment, and whole."""
     if why == "mutant":
-        monkeypatch.setattr("bleepstore.core.garbage.is_held", lambda *_: False)
-        monkeypatch.setattr("bleepstore.core.backup_hold.Hold.has_lasted", lambda _: False)
+        monkeypatch.setattr("bleepstore.core.gc.garbage.is_held", lambda *_: False)
+        monkeypatch.setattr("bleepstore.core.gc.pins.Hold.has_lasted", lambda _: False)
     else:
-        monkeypatch.setattr("bleepstore.core.backup.HOLD_FIRST_S", 0.0)
+        monkeypatch.setattr("bleepstore.core.backup.create.HOLD_FIRST_S", 0.0)
     for number in range(30):
         site.world.put(f"k{number}", os.urandom(100))
 
@@ -244,8 +245,8 @@ def test_without_the_hold_another_round_is_made(site: Site, monkeypatch: pytest.
 
 def test_the_check_for_deleted_blobs_is_what_keeps_a_backup_whole(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """R-30. The mutant that takes any outcome for a copy makes a backup that is found damaged."""
-    monkeypatch.setattr("bleepstore.core.garbage.is_held", lambda *_: False)
-    monkeypatch.setattr("bleepstore.core.backup.Backup._save", _careless)
+    monkeypatch.setattr("bleepstore.core.gc.garbage.is_held", lambda *_: False)
+    monkeypatch.setattr("bleepstore.core.backup.create.Backup._save", _careless)
     for number in range(30):
         site.world.put(f"k{number}", os.urandom(100))
 
@@ -260,38 +261,38 @@ def test_the_check_for_deleted_blobs_is_what_keeps_a_backup_whole(site: Site, mo
 
 
 def _careless(backup: Backup, blob: object) -> int:
-    from bleepstore.core import backup_bytes
-    from bleepstore.core.backup_snapshot import needed
+    from bleepstore.core.backup import blob_copy
+    from bleepstore.core.backup.snapshot import needed
 
     try:
-        return backup_bytes.save(backup._store.storage, needed(blob), backup._target)
-    except backup_bytes.Damaged:
+        return blob_copy.save(backup._store.storage, needed(blob), backup._target)
+    except blob_copy.Damaged:
         return 0
 
 
 def test_a_killed_backup_holds_garbage_back_for_two_minutes(site: Site) -> None:
     site.world.put("k", b"bytes")
     site.world.delete("k")
-    assert not backup_hold.hold(site.metadata, "killed", site.world.now_ms())
+    assert not pins.hold(site.metadata, "killed", site.world.now_ms())
     assert site.sweep() == 0
-    site.world.later(backup_hold.HOLD_MS / 1_000)
+    site.world.later(pins.HOLD_MS / 1_000)
     assert site.sweep() == 1
 
 
 def test_a_hold_by_a_clock_that_was_ahead_holds_nothing(site: Site) -> None:
-    backup_hold.hold(site.metadata, "ahead", site.world.now_ms() + 86_400_000)
-    assert not backup_hold.is_held(site.metadata, site.world.now_ms())
+    pins.hold(site.metadata, "ahead", site.world.now_ms() + 86_400_000)
+    assert not pins.is_held(site.metadata, site.world.now_ms())
 
 
 def test_holds_of_two_backups_are_kept_apart(site: Site) -> None:
     now_ms = site.world.now_ms()
     for name in ("one", "two"):
-        backup_hold.hold(site.metadata, name, now_ms)
-    backup_hold.release(site.metadata, "one", now_ms)
-    assert backup_hold.is_held(site.metadata, now_ms)
-    assert backup_hold.hold(site.metadata, "two", now_ms + 1)
-    backup_hold.release(site.metadata, "two", now_ms)
-    assert not backup_hold.is_held(site.metadata, now_ms)
+        pins.hold(site.metadata, name, now_ms)
+    pins.release(site.metadata, "one", now_ms)
+    assert pins.is_held(site.metadata, now_ms)
+    assert pins.hold(site.metadata, "two", now_ms + 1)
+    pins.release(site.metadata, "two", now_ms)
+    assert not pins.is_held(site.metadata, now_ms)
 
 
 def test_an_unreadable_object_is_named_and_older_backups_stay(site: Site) -> None:

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from bleepstore import runtime
-from bleepstore.core.custodian import BEATS_MIN, Custodian
-from bleepstore.core.custody import Trusting
-from bleepstore.core.recognition import PlaceForeign, PlaceMissing
+from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.ownership.check import PlaceForeign, PlaceMissing
+from bleepstore.core.ownership.delete_gate import Trusting
+from bleepstore.core.ownership.monitor import BEATS_MIN, Custodian
 from bleepstore.core.store import Limits, Store
-from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.errors import BucketAlreadyOwnedByYou, S3Error
 from bleepstore.domain.types import BlobRef, Content, NewBucket, NewVersion
 from bleepstore.metadata.base import MetadataStore

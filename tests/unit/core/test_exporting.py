@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from bleepstore.core.exporting import PAGE
+from bleepstore.core.export.exporter import PAGE
 from bleepstore.metadata.engines.memory import MemoryStore
 from tests.contract.metadata.exchange import export
 from tests.contract.metadata.scene import OTHER, OWNER, Scene

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.fsck import FsckReport, Severity, fsck
-from bleepstore.core.sweep import Sweeper
+from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.maintenance.fsck import FsckReport, Severity, fsck
 from bleepstore.domain.digests import checksum_of
 from bleepstore.domain.types import BlobRef, Checksum, Content, Manifest, PartRun
 from bleepstore.metadata.base import MetadataStore

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core.sweep import Sweeper
+from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.domain.multipart import runs_of
 from bleepstore.domain.types import Content, Manifest, NewBucket, NewVersion, Part
 from bleepstore.metadata.base import MetadataStore

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.core.identities import users
 from bleepstore.core.identities.directory import REFUSED_MAX, Identities
-from bleepstore.core.identities.key import IdentityKey
+from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.identities import Actor, Kind
 from bleepstore.domain.principals import Principal
 from bleepstore.metadata.engines.memory import MemoryStore

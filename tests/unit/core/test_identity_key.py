@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from bleepstore.core.identities import key
-from bleepstore.core.identities.key import NOTE, RETIRED_MAX, IdentityKey, IdentityKeyUnknown
+from bleepstore.core.identities import sealing_key
+from bleepstore.core.identities.sealing_key import NOTE, RETIRED_MAX, IdentityKey, IdentityKeyUnknown
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
@@ -15,7 +15,7 @@ from bleepstore.metadata.engines.memory import MemoryStore
 
 @pytest.fixture
 def shared(monkeypatch: pytest.MonkeyPatch) -> MetadataStore:
-    monkeypatch.setattr(key, "ROUNDS", 1)
+    monkeypatch.setattr(sealing_key, "ROUNDS", 1)
     return MemoryStore()
 
 

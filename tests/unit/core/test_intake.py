@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from bleepstore import runtime
-from bleepstore.core.helpers import HELPERS_MAX, Helper, Helpers
-from bleepstore.core.intake import TURN_BYTES, Intake, take_in
+from bleepstore.core.helper_threads import HELPERS_MAX, Helper, Helpers
+from bleepstore.core.objects.ingest import TURN_BYTES, Intake, take_in
 from bleepstore.domain.digests import checksum_of
 from bleepstore.domain.errors import BadDigest, EntityTooLarge, IncompleteBody, SlowDown
 from bleepstore.domain.payload import BytesPayload, Expected
@@ -163,7 +163,7 @@ def test_a_writer_that_fails_leaves_nothing(world: World, fail_at: int, tmp_path
 def test_whoever_gave_up_before_a_thread_was_free_is_not_read_for() -> None:
     """Its socket is closed by then, and the descriptor another client's."""
     printed = in_gevent("""
-from bleepstore.core.intake import take_in
+from bleepstore.core.objects.ingest import take_in
 from tests.unit.core.test_intake import MIB, World, arriving, blobs
 world = World()
 payload = arriving(bytes(MIB), [MIB])

@@ -6,9 +6,9 @@ import hashlib
 
 import pytest
 
-from bleepstore.core import key_checks
-from bleepstore.core.key_checks import NOTE, WrongMasterKey, check
-from bleepstore.core.keys import Keys
+from bleepstore.core.encryption import key_checks
+from bleepstore.core.encryption.data_keys import Keys
+from bleepstore.core.encryption.key_checks import NOTE, WrongMasterKey, check
 from bleepstore.domain.encryption import SSE_KMS, SSE_S3, Encryption, Wish
 from bleepstore.keys.ring import KeyRing
 from bleepstore.metadata.base import MetadataStore

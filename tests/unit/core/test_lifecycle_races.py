@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from bleepstore.core import lifecycle, transitions
+from bleepstore.core.lifecycle import rules as lifecycle, transitions
+from bleepstore.core.objects.versions import put_tags
 from bleepstore.core.placement import Placement, Rule as PlacementRule
-from bleepstore.core.versions import put_tags
 from bleepstore.domain.config.lifecycle import Filter, Rule
 from bleepstore.domain.types import Versioning
 from bleepstore.storage.memory.backend import MemoryStorage

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core import lifecycle
-from bleepstore.core.lifecycle_runner import LifecycleRunner
-from bleepstore.core.versions import put_tags
+from bleepstore.core.lifecycle import rules as lifecycle
+from bleepstore.core.lifecycle.worker import LifecycleRunner
+from bleepstore.core.objects.versions import put_tags
 from bleepstore.domain.config.lifecycle import DAY_MS, Configuration, Filter, Rule, chosen
 from bleepstore.domain.types import Removal, Upload, Version, Versioning
 from bleepstore.metadata.base import MetadataStore

@@ -8,15 +8,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from bleepstore.core import copies
-from bleepstore.core.content import open_content
-from bleepstore.core.fsck import fsck
-from bleepstore.core.move import PAUSES_S, Mover, MoveReport
-from bleepstore.core.move_copy import SURE_S
-from bleepstore.core.objects import NewObject
+from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.maintenance.fsck import fsck
+from bleepstore.core.maintenance.move_bucket import PAUSES_S, Mover, MoveReport
+from bleepstore.core.maintenance.move_copy import SURE_S
+from bleepstore.core.objects import copies
+from bleepstore.core.objects.read import open_content
+from bleepstore.core.objects.write import NewObject
 from bleepstore.core.placement import MAIN, Placement, Rule
 from bleepstore.core.store import Limits, Store
-from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.errors import BlobMissing, InternalError, NoSuchBucket, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Content, NewBucket, NewVersion, Version, Versioning, VersionQuery
 from bleepstore.metadata.base import MetadataStore
@@ -364,7 +364,7 @@ def test_a_command_that_stood_still_for_days_copies_once_more(town: Town, monkey
             writer.commit = stopped  # type: ignore[method-assign]
             return writer
 
-    monkeypatch.setattr("bleepstore.core.move_copy.time", SimpleNamespace(monotonic=lambda: clock[0]))
+    monkeypatch.setattr("bleepstore.core.maintenance.move_copy.time", SimpleNamespace(monotonic=lambda: clock[0]))
     stopped = Stopped(now_ms=town.now_ms)
     stopped._blobs = town.cold._blobs
     assert town.move(store=town.use(Places(town.main, {"cold": stopped}))).moved == 1
@@ -378,7 +378,7 @@ def test_it_is_the_doubt_that_saves_them(engine: type[MemoryStore] | None, monke
         monkeypatch.setattr(MemoryStore, "doubts_copies", False)
         second_object_survives_the_first(Town(MemoryStore()))  # it gets a copy of its own
         return
-    monkeypatch.setattr("bleepstore.core.move.NOT_SURE", math.inf)
+    monkeypatch.setattr("bleepstore.core.maintenance.move_bucket.NOT_SURE", math.inf)
     with pytest.raises((AssertionError, BlobMissing, InternalError)):
         second_object_survives_the_first(Town(engine()))
 

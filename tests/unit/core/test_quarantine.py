@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config import load_config
-from bleepstore.core import quarantine, store_clock
-from bleepstore.core.fsck import fsck
-from bleepstore.core.salvage import BUCKET as LOST_AND_FOUND, salvage
+from bleepstore.core.clock import store_clock
+from bleepstore.core.gc import quarantine
+from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.maintenance.fsck import fsck
+from bleepstore.core.maintenance.lost_and_found import BUCKET as LOST_AND_FOUND, salvage
 from bleepstore.core.store import Limits, Store
-from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Content
 from bleepstore.metadata.base import MetadataStore

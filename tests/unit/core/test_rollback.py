@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from bleepstore.core import peers
-from bleepstore.core.custodian import WENT_BACK, Custodian
-from bleepstore.core.ledger import BEATS_MIN
-from bleepstore.core.recognition import PlaceForeign, PlaceMissing
-from bleepstore.core.ticks import SESSIONS_MAX
+from bleepstore.core.clock.ticks import SESSIONS_MAX
+from bleepstore.core.ownership.check import PlaceForeign, PlaceMissing
+from bleepstore.core.ownership.marker_store import BEATS_MIN
+from bleepstore.core.ownership.monitor import WENT_BACK, Custodian
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import Content, NewBucket, NewVersion
 from bleepstore.metadata.base import STORE_NOTE, MetadataStore

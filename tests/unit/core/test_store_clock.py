@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from bleepstore.core import store_clock
-from bleepstore.core.store_clock import (
+from bleepstore.core.clock import store_clock
+from bleepstore.core.clock.store_clock import (
     NOTE,
     SPANS_MAX,
     Moment,
@@ -20,7 +20,7 @@ from bleepstore.core.store_clock import (
     dumped,
     loaded,
 )
-from bleepstore.core.sweep import LEASE, LEASE_TTL_MS, Sweeper
+from bleepstore.core.gc.sweep import LEASE, LEASE_TTL_MS, Sweeper
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Content
 from bleepstore.metadata.base import BlobCondemned, MetadataStore

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.garbage import SLICE_ROWS_MAX
+from bleepstore.core.gc.garbage import SLICE_ROWS_MAX
+from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.gc.sweep_steps import SweepReport
 from bleepstore.core.store import Store
-from bleepstore.core.sweep import Sweeper
-from bleepstore.core.sweep_steps import SweepReport
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Content, NewBucket
 from bleepstore.metadata.base import BlobCondemned, MetadataStore

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.garbage import GarbageCollector
-from bleepstore.core.orphans import OrphanHunt
-from bleepstore.core.permission import LOG_AGAIN_S, Permission
-from bleepstore.core.store_clock import StoreClock
-from bleepstore.core.sweep import LEASE, LEASE_TTL_MS, Sweeper
-from bleepstore.core.sweep_steps import SweepReport
+from bleepstore.core.clock.store_clock import StoreClock
+from bleepstore.core.gc.delete_guard import LOG_AGAIN_S, Permission
+from bleepstore.core.gc.garbage import GarbageCollector
+from bleepstore.core.gc.orphans import OrphanHunt
+from bleepstore.core.gc.sweep import LEASE, LEASE_TTL_MS, Sweeper
+from bleepstore.core.gc.sweep_steps import SweepReport
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Content
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
@@ -115,7 +115,7 @@ def asks_nobody_about_orphans(patch: pytest.MonkeyPatch) -> None:
 
 
 def asks_nobody_about_uploads(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("bleepstore.core.expiry.has_parts_on", lambda *_: False)
+    patch.setattr("bleepstore.core.gc.stale_uploads.has_parts_on", lambda *_: False)
 
 
 @pytest.mark.parametrize(

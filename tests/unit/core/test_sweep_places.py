@@ -7,11 +7,11 @@ import logging
 
 import pytest
 
-from bleepstore.core.fsck import Severity, fsck
+from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.maintenance.fsck import Severity, fsck
 from bleepstore.core.placement import MAIN, Placement, Rule
 from bleepstore.core.store import Store
-from bleepstore.core.sweep import Sweeper
-from bleepstore.core.sweep_steps import SweepReport
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Content, Health
 from bleepstore.metadata.base import MetadataStore

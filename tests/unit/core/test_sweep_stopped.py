@@ -10,8 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from bleepstore.core import garbage
-from bleepstore.core.sweep import Sweeper
+from bleepstore.core.gc import garbage
+from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.engines.memory import MemoryStore

@@ -9,14 +9,14 @@ from collections.abc import Callable
 
 import pytest
 
-from bleepstore.core.tar_reading import (
+from bleepstore.core.archives.extract import TURN_BYTES, _Groups
+from bleepstore.core.archives.tar_reader import (
     COMPRESSED_MAX_BYTES,
     EXTENDED_HEADERS_MAX,
     EXTENDED_MAX_BYTES,
     RECORDS_MAX,
     TarReader,
 )
-from bleepstore.core.unpacking import TURN_BYTES, _Groups
 from bleepstore.domain.errors import EntityTooLarge, IncompleteBody, InvalidRequest
 from tests.s3.tars import entry, tar
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from bleepstore.core import content
-from bleepstore.core.verified import Verified, read_whole
+from bleepstore.core.objects import read as content
+from bleepstore.core.objects.verifying_reader import Verified, read_whole
 from bleepstore.domain import digests
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import BlobRef, Body, Checksum

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.core import versions
+from bleepstore.core.objects import versions
 from bleepstore.domain import acl
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Version, Versioning

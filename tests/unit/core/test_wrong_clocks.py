@@ -12,13 +12,15 @@ from dataclasses import replace
 
 import pytest
 
-from bleepstore.core import lifecycle, object_lock, objects
-from bleepstore.core.lifecycle_runner import LifecycleRunner
-from bleepstore.core.local_clock import LocalClock
-from bleepstore.core.objects import Doomed, NewObject
+from bleepstore.core.buckets import object_lock
+from bleepstore.core.clock.local_clock import LocalClock
+from bleepstore.core.clock.store_clock import ABSENT_AFTER_MS, FORMER_NOTE, LAG_MAX_MS, SLEW, StoreClock
+from bleepstore.core.gc.sweep import Sweeper
+from bleepstore.core.lifecycle import rules as lifecycle
+from bleepstore.core.lifecycle.worker import LifecycleRunner
+from bleepstore.core.objects import write as objects
+from bleepstore.core.objects.write import Doomed, NewObject
 from bleepstore.core.store import Limits, Store
-from bleepstore.core.store_clock import ABSENT_AFTER_MS, FORMER_NOTE, LAG_MAX_MS, SLEW, StoreClock
-from bleepstore.core.sweep import Sweeper
 from bleepstore.domain.config.lifecycle import Configuration, Rule
 from bleepstore.domain.errors import ObjectLocked
 from bleepstore.domain.object_lock import COMPLIANCE, Configuration as LockConfiguration, Lock, Retention

@@ -6,8 +6,17 @@ import hashlib
 import itertools
 from collections.abc import Sequence
 
+from bleepstore.core.clock.store_clock import (
+    NOTE,
+    UNWATCHED_MAX_MS,
+    Reading,
+    StoreClock,
+    advanced,
+    boot_id,
+    dumped,
+    loaded,
+)
 from bleepstore.core.store import Limits, Store
-from bleepstore.core.store_clock import NOTE, UNWATCHED_MAX_MS, Reading, StoreClock, advanced, boot_id, dumped, loaded
 from bleepstore.domain.digests import checksum_of, multipart_etag
 from bleepstore.domain.multipart import runs_of
 from bleepstore.domain.types import (

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from bleepstore.core.ledger import Ledger
-from bleepstore.core.ticks import Ticks
+from bleepstore.core.clock.ticks import Ticks
+from bleepstore.core.ownership.marker_store import Ledger
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import RACES_MAX, MetadataStore
 from bleepstore.metadata.engines.memory import MemoryKeyspace

@@ -18,7 +18,7 @@ from bleepstore.auth.authz.identity import Member
 from bleepstore.auth.authz.identity_policies import Rights
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities import sessions
-from bleepstore.core.identities.key import IdentityKey
+from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.core.identities.sessions import Session, Ties
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from bleepstore.core.identities import holders
+from bleepstore.core.identities import attachments
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.drafts import Draft, change
+from bleepstore.core.identities.transaction import Draft, change
 from bleepstore.core.identities.users import GROUPS_MAX
 from bleepstore.domain.identities import Actor, Group, Kind, User, new_id
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded
@@ -33,7 +33,7 @@ def delete_group(identities: Identities, by: Actor, name: str, *, with_policies:
         group = draft.need(Group, name)
         if group.members or (not with_policies and (group.policies or group.inline)):
             raise DeleteConflict("Cannot delete entity, must remove its users and policies first.")
-        holders.release(draft, group)
+        attachments.release(draft, group)
         draft.drop(group)
 
     change(identities, by, "DeleteGroup", f"group/{name}", edit)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import BUILT_IN, Identities
-from bleepstore.core.identities.drafts import NAME_MAX_CHARS, Draft, change
-from bleepstore.core.identities.holders import checked
+from bleepstore.core.identities.transaction import NAME_MAX_CHARS, Draft, change
 from bleepstore.domain.identities import (
     AccessKey,
     Actor,

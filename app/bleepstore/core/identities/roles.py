@@ -6,9 +6,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from bleepstore.core.identities import holders
+from bleepstore.core.identities import attachments
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.drafts import Draft, change
+from bleepstore.core.identities.transaction import Draft, change
 from bleepstore.domain.identities import Actor, Kind, Provider, Role, new_id
 from bleepstore.domain.identity_errors import DeleteConflict, MalformedPolicyDocument, ValidationError
 from bleepstore.domain.policy import identity as identity_policies
@@ -41,7 +41,7 @@ def create_role(
 
     def edit(draft: Draft) -> Role:
         if boundary:
-            holders.use_boundary(draft, boundary)
+            attachments.use_boundary(draft, boundary)
         draft.add(role)
         return role
 
@@ -85,7 +85,7 @@ def delete_role(identities: Identities, by: Actor, name: str) -> None:
         role = draft.need(Role, name)
         if role.policies or role.inline:
             raise DeleteConflict("Cannot delete entity, must detach all policies first.")
-        holders.release(draft, role)
+        attachments.release(draft, role)
         draft.drop(role)
 
     change(identities, by, "DeleteRole", f"role/{name}", edit)

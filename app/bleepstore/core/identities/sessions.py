@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Final, NamedTuple
 
-from bleepstore.core.identities.key import IdentityKey
+from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.domain.errors import InvalidToken
 from bleepstore.domain.identities import SESSION_KEY_PREFIX, AccessKey, frozen, new_secret, random_id
 from bleepstore.domain.identity_errors import PackedPolicyTooLarge

@@ -6,9 +6,9 @@ import secrets
 from dataclasses import replace
 from typing import Final
 
-from bleepstore.core.identities import holders, inheritance
+from bleepstore.core.identities import attachments, inheritance
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.drafts import Draft, change
+from bleepstore.core.identities.transaction import Draft, change
 from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Kind, User, UserSessions, new_id, new_secret
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded, NoSuchEntity, ValidationError
 from bleepstore.domain.types import Tags
@@ -35,16 +35,16 @@ def create_user(
 
     Raises: EntityAlreadyExists, ValidationError, LimitExceeded, NoSuchEntity (the boundary, a policy or a group).
     """
-    if len(policies) > holders.POLICIES_MAX or len(groups) > GROUPS_MAX:
+    if len(policies) > attachments.POLICIES_MAX or len(groups) > GROUPS_MAX:
         raise LimitExceeded(
-            f"A user has at most {holders.POLICIES_MAX} managed policies and is in at most {GROUPS_MAX} groups."
+            f"A user has at most {attachments.POLICIES_MAX} managed policies and is in at most {GROUPS_MAX} groups."
         )
 
     def edit(draft: Draft) -> User:
         if boundary:
-            holders.use_boundary(draft, boundary)
+            attachments.use_boundary(draft, boundary)
         for policy in policies:
-            holders.use_policy(draft, policy)
+            attachments.use_policy(draft, policy)
         for group in groups:
             draft.need(Group, group)
             draft.count(Group, group, 1)
@@ -73,7 +73,7 @@ def delete_user(identities: Identities, by: Actor, name: str, *, with_all: bool 
             draft.count(Group, group, -1)
         for key in user.keys:
             draft.drop(draft.need(AccessKey, key))
-        holders.release(draft, user)
+        attachments.release(draft, user)
         draft.drop(_sessions_of(draft, user))
         draft.drop(user)
 
@@ -146,7 +146,7 @@ def create_key(
     new_key, new = key_id or new_id(Kind.KEY), secret or new_secret()
     check_key(new_key, new)
     sealed = identities.key.seal(new, new_key)
-    narrowed = holders.checked(policy) if policy else ""
+    narrowed = attachments.checked(policy) if policy else ""
 
     def edit(draft: Draft) -> AccessKey:
         user = _owner(draft, user_name)
@@ -187,7 +187,7 @@ def update_key(
     if secret:
         check_key(key_id, secret)
     sealed = identities.key.seal(secret, key_id) if secret else ""
-    narrowed = holders.checked(policy) if policy else policy
+    narrowed = attachments.checked(policy) if policy else policy
 
     def edit(draft: Draft) -> None:
         key = draft.need(AccessKey, key_id)

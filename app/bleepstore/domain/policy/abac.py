@@ -15,7 +15,7 @@ from bleepstore.domain.policy.condition_keys import BUCKET_TAGS
 DOCUMENT: Final = "abac"  # kind of the bucket's document, which is there while the control is enabled
 DISABLED: Final = "Disabled"
 
-_TAGGING: Final = "tagging"  # kind of the document with the bucket's tags, see `bleepstore.core.buckets`
+_TAGGING: Final = "tagging"  # kind of the document with the bucket's tags, see `bleepstore.core.buckets.crud`
 
 
 def is_bucket_tag(name: str) -> bool:

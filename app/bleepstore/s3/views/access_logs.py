@@ -12,11 +12,11 @@ from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import access_logs
+    from bleepstore.core.access_logs import config as access_logs
     from bleepstore.s3 import log_target
     from bleepstore.s3.xml import access_logs as xml
 else:
-    access_logs = Later("bleepstore.core.access_logs")
+    access_logs = Later("bleepstore.core.access_logs.config")
     log_target = Later("bleepstore.s3.log_target")
     xml = Later("bleepstore.s3.xml.access_logs")
 

@@ -5,7 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from bleepstore.core import encryption, lookup, objects, public_access
+from bleepstore.core import lookup
+from bleepstore.core.buckets import public_access
+from bleepstore.core.encryption import selection as encryption
+from bleepstore.core.objects import write as objects
 from bleepstore.domain.encryption import Wish
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -25,11 +28,11 @@ from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_hea
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import appends
+    from bleepstore.core.objects import appends
     from bleepstore.s3 import stored_headers
 else:
     stored_headers = Later("bleepstore.s3.stored_headers")
-    appends = Later("bleepstore.core.appends")
+    appends = Later("bleepstore.core.objects.appends")
 
 _OFFSET_DIGITS_MAX = 18
 # What describes a new object. An append cannot change it.

@@ -20,8 +20,8 @@ from bleepstore.s3.views.writing import new_object, sealed_headers
 if TYPE_CHECKING:
     from mimetypes import MimeTypes
 
-    from bleepstore.core.objects import NewObject
-    from bleepstore.core.tar_reading import File
+    from bleepstore.core.archives.tar_reader import File
+    from bleepstore.core.objects.write import NewObject
 
 _MINIO: Final = "x-amz-meta-minio-snowball-"
 PREFIX, IGNORE_FOLDERS, IGNORE_ERRORS = f"{_MINIO}prefix", f"{_MINIO}ignore-dirs", f"{_MINIO}ignore-errors"
@@ -32,7 +32,7 @@ _OF_ARCHIVE: Final = frozenset({UNPACK, PREFIX, IGNORE_FOLDERS, IGNORE_ERRORS, "
 
 
 def unpack(request: S3Request) -> S3Response:
-    from bleepstore.core.unpacking import Archive  # imported here, because most servers never need it
+    from bleepstore.core.archives.extract import Archive  # imported here, because most servers never need it
 
     condition = _condition(request)
     ignores_errors = _is_true(request, IGNORE_ERRORS)

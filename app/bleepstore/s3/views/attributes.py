@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.core import content
+from bleepstore.core.objects import read as content
 from bleepstore.domain import multipart
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import InvalidArgument

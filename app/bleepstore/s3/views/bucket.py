@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from bleepstore.core import buckets
-from bleepstore.core.buckets import BucketWish
+from bleepstore.core.buckets import crud as buckets
+from bleepstore.core.buckets.crud import BucketWish
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import shown
 from bleepstore.s3 import xml

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.core import buckets, public_access
+from bleepstore.core.buckets import crud as buckets, public_access
 from bleepstore.s3 import xml
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.request import S3Request, S3Response, xml_response

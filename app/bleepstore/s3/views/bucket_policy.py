@@ -11,9 +11,9 @@ from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import bucket_policy
+    from bleepstore.core.buckets import policy as bucket_policy
 else:
-    bucket_policy = Later("bleepstore.core.bucket_policy")
+    bucket_policy = Later("bleepstore.core.buckets.policy")
 
 bp = S3Blueprint("bucket_policy")
 

@@ -11,10 +11,10 @@ from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import bucket_settings
+    from bleepstore.core.buckets import settings as bucket_settings
     from bleepstore.s3.xml import bucket_settings as xml
 else:
-    bucket_settings = Later("bleepstore.core.bucket_settings")
+    bucket_settings = Later("bleepstore.core.buckets.settings")
     xml = Later("bleepstore.s3.xml.bucket_settings")
 
 bp = S3Blueprint("bucket_settings")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.core import buckets
+from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.tags import BUCKET_TAGS_MAX
 from bleepstore.s3 import bucket_tags, xml
 from bleepstore.s3.blueprint import S3Blueprint

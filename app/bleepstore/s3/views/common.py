@@ -6,7 +6,7 @@ import base64
 import re
 from urllib.parse import quote
 
-from bleepstore.core import lifecycle
+from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, NoSuchKey, NoSuchVersion
 from bleepstore.domain.types import Tags, Upload, Version, Versioning

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.core import copies
+from bleepstore.core.objects import copies
 from bleepstore.domain import conditions, encryption
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Lookup, Version, Versioning

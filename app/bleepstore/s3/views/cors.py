@@ -12,10 +12,10 @@ from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import cors
+    from bleepstore.core.buckets import cors
     from bleepstore.s3.xml import cors as xml
 else:
-    cors = Later("bleepstore.core.cors")
+    cors = Later("bleepstore.core.buckets.cors")
     xml = Later("bleepstore.s3.xml.cors")
 
 bp = S3Blueprint("cors")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from bleepstore.auth.authz.resource import With
-from bleepstore.core import objects
-from bleepstore.core.objects import Doomed
+from bleepstore.core.objects import write as objects
+from bleepstore.core.objects.write import Doomed
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, NoSuchVersion, S3Error
 from bleepstore.domain.names import check_key, is_version_id

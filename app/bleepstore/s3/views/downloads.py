@@ -12,7 +12,8 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
-from bleepstore.core import lookup, versions
+from bleepstore.core import lookup
+from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchKey
 from bleepstore.domain.names import check_key
@@ -28,9 +29,9 @@ from bleepstore.s3.subresources import ARCHIVE
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import archives
+    from bleepstore.core.archives import download as archives
 else:
-    archives = Later("bleepstore.core.archives")
+    archives = Later("bleepstore.core.archives.download")
 
 bp = S3Blueprint("downloads")
 

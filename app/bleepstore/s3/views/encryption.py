@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.core import encryption
+from bleepstore.core.encryption import selection as encryption
 from bleepstore.domain.errors import ServerSideEncryptionConfigurationNotFoundError
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.body import read_all

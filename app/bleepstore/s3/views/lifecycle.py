@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.core import lifecycle
+from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.config.lifecycle import ALL_CLASSES, BY_CLASS
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.s3.blueprint import S3Blueprint

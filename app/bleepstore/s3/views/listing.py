@@ -5,7 +5,7 @@ A page has at most 1,000 rows, which can be rendered in a few milliseconds. Sour
 
 from __future__ import annotations
 
-from bleepstore.core import versions
+from bleepstore.core.objects import versions
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import is_version_id
 from bleepstore.domain.types import ListQuery, VersionQuery

@@ -5,7 +5,8 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from bleepstore.core import copies, object_lock, uploads
+from bleepstore.core.buckets import object_lock
+from bleepstore.core.objects import copies, multipart as uploads
 from bleepstore.domain import ranges
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchUpload
 from bleepstore.domain.types import Checksum, Upload, UploadQuery

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from bleepstore.core import content, lookup, objects
+from bleepstore.core import lookup
+from bleepstore.core.objects import read as content, write as objects
 from bleepstore.domain import conditions, multipart, ranges
 from bleepstore.domain.errors import (
     BlobMissing,

@@ -28,10 +28,10 @@ from bleepstore.s3.views.writing import checksum_headers
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import annotations as core
+    from bleepstore.core.objects import annotations as core
     from bleepstore.s3.xml import annotations as xml
 else:
-    core = Later("bleepstore.core.annotations")
+    core = Later("bleepstore.core.objects.annotations")
     xml = Later("bleepstore.s3.xml.annotations")
 
 bp = S3Blueprint("object_annotations")

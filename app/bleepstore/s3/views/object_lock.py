@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.core import object_lock
+from bleepstore.core.buckets import object_lock
 from bleepstore.domain.errors import NoSuchObjectLockConfiguration, ObjectLockConfigurationNotFoundError
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import Version

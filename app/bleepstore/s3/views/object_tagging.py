@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.core import versions
+from bleepstore.core.objects import versions
 from bleepstore.domain.tags import OBJECT_TAGS_MAX
 from bleepstore.domain.types import Tags
 from bleepstore.s3 import xml

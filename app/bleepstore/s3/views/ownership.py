@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.core import buckets
+from bleepstore.core.buckets import crud as buckets
 from bleepstore.s3 import xml
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.body import read_all

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 from urllib.parse import quote, urlencode, urlsplit
 
-from bleepstore.core import objects
+from bleepstore.core.objects import write as objects
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import check_key, shown
 from bleepstore.domain.principals import Principal

@@ -11,10 +11,10 @@ from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import public_access
+    from bleepstore.core.buckets import public_access
     from bleepstore.s3.xml import public_access as xml
 else:
-    public_access = Later("bleepstore.core.public_access")
+    public_access = Later("bleepstore.core.buckets.public_access")
     xml = Later("bleepstore.s3.xml.public_access")
 
 bp = S3Blueprint("public_access")

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote, unquote_to_bytes
 
 from bleepstore.auth.authz.resource import may_list
-from bleepstore.core import lookup, public_access
+from bleepstore.core import lookup
+from bleepstore.core.buckets import public_access
 from bleepstore.domain import conditions
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -31,12 +32,12 @@ from bleepstore.s3.views.writing import version_id_header
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import renames
+    from bleepstore.core.objects import renames
     from bleepstore.s3 import annotations as annotating, stored_headers
 else:
     annotating = Later("bleepstore.s3.annotations")
     stored_headers = Later("bleepstore.s3.stored_headers")
-    renames = Later("bleepstore.core.renames")
+    renames = Later("bleepstore.core.objects.renames")
 
 bp = S3Blueprint("rename")
 

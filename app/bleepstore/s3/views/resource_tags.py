@@ -5,7 +5,7 @@ Unlike PutBucketTagging, TagResource keeps the tags that it does not name. The t
 
 from __future__ import annotations
 
-from bleepstore.core import buckets
+from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.errors import NoSuchTagSet
 from bleepstore.s3 import bucket_tags
 from bleepstore.s3.blueprint import S3Blueprint

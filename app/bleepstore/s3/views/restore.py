@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from bleepstore.core import lookup, transitions
+from bleepstore.core import lookup
+from bleepstore.core.lifecycle import transitions
 from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.s3 import xml
 from bleepstore.s3.blueprint import S3Blueprint

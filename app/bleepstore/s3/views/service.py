@@ -6,7 +6,8 @@ from dataclasses import replace
 
 from bleepstore import runtime
 from bleepstore.auth.authz import resource as access
-from bleepstore.core import buckets, lookup
+from bleepstore.core import lookup
+from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.errors import AccessDenied, NoSuchBucket
 from bleepstore.domain.types import Bucket, BucketQuery
 from bleepstore.s3 import xml

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.core import buckets
+from bleepstore.core.buckets import crud as buckets
 from bleepstore.s3 import xml
 from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.body import read_all
@@ -12,10 +12,10 @@ from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import bucket_settings
+    from bleepstore.core.buckets import settings as bucket_settings
     from bleepstore.s3.xml import bucket_settings as settings_xml
 else:
-    bucket_settings = Later("bleepstore.core.bucket_settings")
+    bucket_settings = Later("bleepstore.core.buckets.settings")
     settings_xml = Later("bleepstore.s3.xml.bucket_settings")
 
 bp = S3Blueprint("versioning")

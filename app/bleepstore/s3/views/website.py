@@ -12,10 +12,10 @@ from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.core import website
+    from bleepstore.core.buckets import website
     from bleepstore.s3.xml import website as xml
 else:
-    website = Later("bleepstore.core.website")
+    website = Later("bleepstore.core.buckets.website")
     xml = Later("bleepstore.s3.xml.website")
 
 bp = S3Blueprint("website")

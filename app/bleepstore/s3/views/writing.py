@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.core import object_lock, public_access
-from bleepstore.core.objects import NewObject
+from bleepstore.core.buckets import object_lock, public_access
+from bleepstore.core.objects.write import NewObject
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import AccessControlListNotSupported
 from bleepstore.domain.tags import parse_tagging_header

@@ -1,0 +1,144 @@
+"""The configuration of a bucket's access logs, and the checks of the bucket that receives them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from bleepstore.auth.authz import resource as access
+from bleepstore.core.access_logs.spool import Waiting
+from bleepstore.core.buckets import object_lock, public_access
+from bleepstore.core.buckets.crud import check_grants
+from bleepstore.core.encryption import selection as encryption
+from bleepstore.core.store import Store
+from bleepstore.domain.acl import Acl, private
+from bleepstore.domain.config import access_logs
+from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Configuration, Record, Source
+from bleepstore.domain.config.public_access import block_of
+from bleepstore.domain.encryption import Encryption, Wish
+from bleepstore.domain.errors import (
+    AccessControlListNotSupported,
+    InternalError,
+    InvalidTargetBucketForLogging,
+    NoSuchBucket,
+    S3NotImplemented,
+)
+from bleepstore.domain.names import HOST_ID, check_key, new_op_id, new_request_id
+from bleepstore.domain.types import Bucket, Version
+
+UNIQUE_LENGTH = 16
+ITSELF = "AmazonS3"  # the requester of what the server does by itself, as AWS calls it
+
+
+def configuration(bucket: Bucket) -> Configuration | None:
+    """Raises: InternalError if it cannot be read."""
+    text = bucket.documents.get(DOCUMENT)
+    if text is None:
+        return None
+    try:
+        return access_logs.load(text)
+    except (ValueError, TypeError) as error:
+        raise InternalError("The bucket's logging configuration cannot be read.") from error
+
+
+def put_configuration(
+    store: Store, bucket: Bucket, new: Configuration | None, permit: Callable[[Bucket, Version], None] | None = None
+) -> None:
+    """Replace the bucket's configuration. None switches its access logs off.
+
+    `permit` is given the target bucket and an example of a log object, and may refuse them.
+    Raises: InvalidTargetBucketForLogging, AccessControlListNotSupported, AccessDenied, InvalidArgument, KeyTooLongError,
+    S3NotImplemented (the server has no directory for records that wait for their delivery), NoSuchBucket.
+    """
+    text = None
+    if new is not None:
+        if store.access_logs is None:
+            raise S3NotImplemented(
+                "This server has no data directory, so it cannot keep access logs until they are delivered."
+            )
+        text = access_logs.dump(new)
+        source = source_of(bucket, text)
+        now_ms = store.now_ms()
+        key = access_logs.object_key(source, new, now_ms, now_ms, "0" * UNIQUE_LENGTH)
+        check_key(key)
+        target = target_for(store, source, new)
+        if new.grants and access.is_enforced(target):
+            raise AccessControlListNotSupported("The target bucket does not allow ACLs, so it takes no TargetGrants.")
+        check_grants(Acl(target.owner_id, new.grants), store.directory)
+        public_access.refuse_public_acl(target, Acl(target.owner_id, new.grants))
+        if permit is not None:
+            wish = encryption_for(store, target)
+            sealed = None if wish is None else Encryption(wish.kind, "", wish.key_id)
+            acl = acl_for(target, new)
+            permit(
+                target,
+                Version(target.name, key, "", 0, True, False, target.owner_id, now_ms, acl=acl, encryption=sealed),
+            )
+    store.metadata.put_document(bucket.name, DOCUMENT, text, new_op_id())
+
+
+def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_id: str | None = None) -> None:
+    """Keep a record of what the server has done by itself, such as S3.EXPIRE.OBJECT, if the bucket has access logs."""
+    text, spool = bucket.documents.get(DOCUMENT), store.access_logs
+    if text is None or spool is None:
+        return
+    record = Record(
+        bucket.owner_id,
+        bucket.name,
+        store.now_ms(),
+        None,
+        ITSELF,
+        new_request_id(),
+        operation,
+        key,
+        request_uri=ABSENT,
+        referer=ABSENT,
+        user_agent=ABSENT,
+        version_id=version_id,
+        host_id=HOST_ID,
+        source_region=bucket.region,
+    )
+    spool.add([Waiting(source_of(bucket, text), record.time_ms, record.request_id, record.line())])
+
+
+def source_of(bucket: Bucket, text: str) -> Source:
+    """Return what the records of a bucket say about it. `text` is its configuration's document."""
+    return Source(bucket.name, bucket.owner_id, bucket.region, text)
+
+
+def target_for(store: Store, source: Source, wanted: Configuration) -> Bucket:
+    """Return the bucket that receives the records. Raises: InvalidTargetBucketForLogging, InternalError."""
+    name = wanted.target_bucket
+    try:
+        target = store.metadata.bucket(name)
+    except NoSuchBucket:
+        raise _unusable("The target bucket for logging does not exist", name) from None
+    if target.owner_id != source.owner_id:
+        raise _unusable("The owner for the bucket to be logged and the target bucket must be the same.", name)
+    lock = object_lock.configuration(target)
+    if lock is not None and lock.retention is not None:
+        raise _unusable("The target bucket for logging must not have a default retention of Object Lock.", name)
+    if access.REQUEST_PAYMENT_DOCUMENT in target.documents:
+        raise _unusable("The target bucket for logging must not have Requester Pays enabled.", name)
+    wish = encryption_for(store, target)
+    if wish is not None and not store.keys.has(wish.kind):
+        raise _unusable("The target bucket for logging has a default encryption that this server has no key for.", name)
+    return target
+
+
+def encryption_for(store: Store, target: Bucket) -> Wish | None:
+    return encryption.wish_for(store, target, None)
+
+
+def acl_for(target: Bucket, wanted: Configuration) -> Acl | None:
+    """Return the ACL of log objects. Public grants are left out if the bucket has come to block them."""
+    if not wanted.grants or access.is_enforced(target):
+        return None
+    acl = Acl(target.owner_id, (*private(target.owner_id).grants, *wanted.grants))
+    return acl.without_public_grants() if block_of(target.documents).blocks_public_acls else acl
+
+
+def _unusable(message: str, name: str) -> InvalidTargetBucketForLogging:
+    return InvalidTargetBucketForLogging(message, TargetBucket=name)
+
+
+__all__ = ["acl_for", "configuration", "encryption_for", "log_action", "put_configuration", "source_of", "target_for"]

@@ -1,0 +1,229 @@
+"""Delivers the records that wait in the spool to the buckets that want them.
+
+One process of the server does it for all: the one that holds the lock `DIRECTORY/.lock`. A file is deleted when the
+objects with its records are stored. If the process is killed in between, they are delivered once more.
+
+Records whose target bucket takes none now are tried again, for KEEP_S or until the spool is full. Then they are dropped,
+counted, and reported in the log. Deliveries are no requests, so they leave no records in a log themselves.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import logging
+import os
+import secrets
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Final, NamedTuple
+
+from bleepstore import runtime
+from bleepstore.core.access_logs import spool as spools
+from bleepstore.core.access_logs.config import UNIQUE_LENGTH, acl_for, encryption_for, target_for
+from bleepstore.core.access_logs.spool import Spool, Waiting, WaitingFile
+from bleepstore.core.background import LEASE_EVERY_S, Background
+from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.gc.sweep_steps import Step, Watch
+from bleepstore.core.objects import write as objects
+from bleepstore.core.objects.write import NewObject
+from bleepstore.core.store import Store
+from bleepstore.domain.config import access_logs
+from bleepstore.domain.config.access_logs import Configuration, Source
+from bleepstore.domain.errors import InternalError, S3Error
+from bleepstore.domain.payload import BytesPayload
+from bleepstore.domain.types import Attributes
+from bleepstore.util import file_modes
+
+NAME: Final = "access_logs"
+KEEP_S: Final = 86_400.0
+RETRY_MAX_S: Final = 3_600.0
+BATCH_MAX_BYTES: Final = 8 << 20  # of files that are read together
+TICKS: Final = 20  # looks for new files in one interval
+SETTLE_MAX_S: Final = 1.0  # the workers seal their files at the same time, and need a moment for it
+ATTRIBUTES: Final = Attributes(headers=(("Content-Type", "text/plain"),))
+
+_log = logging.getLogger("bleepstore.access_logs")
+
+
+@dataclass(slots=True)
+class DeliveryReport:
+    """Counts what was delivered so far."""
+
+    records_delivered: int = 0
+    objects_delivered: int = 0
+
+
+class Group(NamedTuple):
+    """Records that go into one log object. `configuration` is None if this version cannot read it."""
+
+    source: Source
+    configuration: Configuration | None
+    records: list[Waiting]
+
+
+class Deliverer(Background):
+    """Use by one thread or greenlet at a time. `keep_s`: how long undeliverable records are kept."""
+
+    def __init__(
+        self,
+        store: Store,
+        spool: Spool,
+        holder: str,
+        *,
+        keep_s: float = KEEP_S,
+        monotonic: Callable[[], float] = time.monotonic,
+        sleep: Callable[[float], object] = runtime.sleep,
+        watch: Watch | None = None,
+    ) -> None:
+        self.report = DeliveryReport()
+        super().__init__(NAME, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
+        self._spool = spool
+        self._keep_ms = int(keep_s * 1_000)
+        self._lock_fd = -1
+        self._retried: list[WaitingFile] = []  # of the present round over records that were kept
+        self._delivered_before = 0
+        if watch is not None:
+            spool.count_lost = partial(watch.did, "records_dropped")
+        every_s = spool.interval_s / TICKS
+        self.lease_every_s = min(LEASE_EVERY_S, every_s)
+        self._settle_ms = int(min(SETTLE_MAX_S, every_s) * 1_000)
+        self._retry = Step("kept", self._deliver_kept, spool.interval_s)
+        self.steps = (Step("new", self._deliver_new, every_s), self._retry)
+
+    def _look(self) -> Moment:
+        return Moment(int(self._monotonic() * 1_000), self._store.now_ms(), ())
+
+    def _take_lease(self, now: Moment) -> bool:
+        """Take the lock. It is free again when this process has ended, however that happens."""
+        if self._lock_fd >= 0:
+            return True
+        if not os.path.isdir(self._spool.directory):
+            return False  # no bucket has had access logs so far
+        fd = file_modes.open_file(os.path.join(self._spool.directory, ".lock"), os.O_RDWR)
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError as error:
+            os.close(fd)
+            if isinstance(error, BlockingIOError):
+                return False
+            raise
+        self._lock_fd = fd
+        return True
+
+    # -- steps: each runs one slice, and returns whether there may be more ----------------------------------------
+
+    def _deliver_new(self, now: Moment) -> bool:
+        files = [file for file in self._waiting() if not file.is_kept]
+        if not files or 0 <= now.wall_ms - files[0].sealed_ms < self._settle_ms:
+            return False
+        batch = _first(files)
+        self._deliver(batch, now)
+        return len(batch) < len(files)
+
+    def _deliver_kept(self, now: Moment) -> bool:
+        """Try once more what could not be delivered. After a round without success, the next one comes later."""
+        if not self._retried:
+            self._retried = [file for file in self._waiting() if file.is_kept]
+            self._delivered_before = self.report.records_delivered
+        batch = _first(self._retried)
+        if batch:
+            self._deliver(batch, now)
+            del self._retried[: len(batch)]
+        if self._retried:
+            return True
+        is_fruitless = bool(batch) and self.report.records_delivered == self._delivered_before
+        self._retry.every_s = min(self._retry.every_s * 2, RETRY_MAX_S) if is_fruitless else self._spool.interval_s
+        return False
+
+    def _waiting(self) -> list[WaitingFile]:
+        return runtime.offload(spools.waiting_files, self._spool.directory)
+
+    # -- one batch of files ----------------------------------------------------------------------------------------
+
+    def _deliver(self, files: Sequence[WaitingFile], now: Moment) -> None:
+        kept: list[Waiting] = []
+        for group in runtime.offload_scan(grouped, files):
+            try:
+                self._store_object(group)
+            except (S3Error, OSError) as error:
+                kept += self._postponed(group, now, error)
+        if kept:
+            runtime.offload(spools.keep, self._spool.directory, kept, files[0].sealed_ms)
+        runtime.offload(_delete, files)
+
+    def _store_object(self, group: Group) -> None:
+        """Raises: InvalidTargetBucketForLogging, InternalError, and what `put_object` raises."""
+        store, (source, configuration, records) = self._store, group
+        if configuration is None:
+            raise InternalError("The bucket's logging configuration cannot be read.")
+        target = target_for(store, source, configuration)
+        unique = secrets.token_hex(UNIQUE_LENGTH // 2).upper()
+        wish = encryption_for(store, target)
+        new = NewObject(
+            target.name,
+            access_logs.object_key(source, configuration, records[0].time_ms, store.now_ms(), unique),
+            target.owner_id,
+            ATTRIBUTES,
+            acl=acl_for(target, configuration),
+            data_key=None if wish is None else store.keys.make(wish),
+        )
+        objects.put_object(store, new, BytesPayload(_text(records)), None)
+        self.report.objects_delivered += 1
+        self.report.records_delivered += len(records)
+
+    def _postponed(self, group: Group, now: Moment, error: Exception) -> list[Waiting]:
+        """Return the records of a group that may still be delivered later. The others are dropped."""
+        young = [record for record in group.records if now.wall_ms - record.time_ms < self._keep_ms]
+        fields = {"bucket": group.source.bucket, "reason": str(error), **getattr(error, "fields", {})}
+        _log.warning("access_logs.undeliverable", extra={**fields, "records": len(group.records), "kept": len(young)})
+        if len(young) < len(group.records):
+            self._spool.lose(len(group.records) - len(young), f"{group.source.bucket}: {error}")
+        return young
+
+
+def grouped(files: Sequence[WaitingFile]) -> list[Group]:
+    """Return the records of these files by log object, each group in the order in which they were written."""
+    groups: dict[tuple[Source, int], Group] = {}
+    configurations: dict[Source, Configuration | None] = {}
+    for file in files:
+        for record in spools.read(file.path):
+            source = record.source
+            if source not in configurations:
+                configurations[source] = _configuration(source)
+            configuration = configurations[source]
+            day = 0 if configuration is None else access_logs.event_day(configuration, record.time_ms)
+            groups.setdefault((source, day), Group(source, configuration, [])).records.append(record)
+    return list(groups.values())
+
+
+def _configuration(source: Source) -> Configuration | None:
+    try:
+        return access_logs.load(source.configuration)
+    except (ValueError, TypeError):
+        return None  # a later version has written it
+
+
+def _first(files: Sequence[WaitingFile]) -> Sequence[WaitingFile]:
+    """Return the first files that may be read together, at least one if there are any."""
+    size_bytes = 0
+    for count, file in enumerate(files):
+        size_bytes += file.size_bytes
+        if count and size_bytes > BATCH_MAX_BYTES:
+            return files[:count]
+    return files[:]
+
+
+def _text(records: Sequence[Waiting]) -> bytes:
+    return "".join([f"{record.line}\n" for record in records]).encode("ascii")
+
+
+def _delete(files: Sequence[WaitingFile]) -> None:
+    for file in files:
+        with suppress(FileNotFoundError):
+            os.unlink(file.path)
+
+
+__all__ = ["KEEP_S", "Deliverer", "DeliveryReport", "grouped"]

@@ -1,0 +1,277 @@
+"""Stores each file of a tar as an object.
+
+The archive is received whole and verified before anything in it is looked at, and all its names are checked before the
+first object is published. So an archive that is damaged, cut off or not permitted changes nothing. Until it is unpacked
+it is a blob to which no row refers: if the process dies, the sweep deletes it like any orphan. Source: specs/archives.md.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from typing import Final, NamedTuple
+
+from bleepstore import runtime
+from bleepstore.core.archives.hard_links import HardLinks, Write
+from bleepstore.core.archives.tar_reader import File, TarReader
+from bleepstore.core.objects import ingest, read as content, write as objects
+from bleepstore.core.objects.write import NewObject
+from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
+from bleepstore.domain.errors import IncompleteBody, InvalidRequest, S3Error
+from bleepstore.domain.payload import BytesPayload, Expected, Payload
+from bleepstore.domain.types import Condition, Version
+
+IN_MEMORY_MAX_BYTES: Final = 1 << 18  # longer archives wait in a blob
+FILES_MAX: Final = 1_000_000
+UNPACKED_MAX_BYTES: Final = 20 * SINGLE_PUT_MAX_BYTES  # a small compressed archive can hold any number of zeros
+SMALL_MAX_BYTES: Final = 1 << 18  # files up to this size are read several at a time, and stored at the same time
+BATCH_MAX: Final = 256
+TURN_BYTES: Final = 8 << 20  # of `TarReader.work_bytes`, after which a thread turns to another archive
+READ_MAX_BYTES: Final = 1 << 20  # of a large file at a time
+
+# A small archive can take minutes to decompress, so archives do not take the disk threads that other uploads need.
+_THREADS: Final = runtime.Threads(2)
+
+# Returns the object that a file becomes, or None to leave it out. Raises: the S3 error for which it cannot be one.
+Place = Callable[[File], NewObject | None]
+
+
+class Unpacked(NamedTuple):
+    """`etag` is the MD5 of the archive. `left_out` counts files that could not be stored, where that is no error."""
+
+    etag: str
+    size_bytes: int
+    objects: int
+    left_out: int
+
+
+class Archive:
+    """An archive that was received whole and is not unpacked yet. Call `close` at the end."""
+
+    def __init__(self, store: Store, like: NewObject, payload: Payload, require_client: Callable[[], None]) -> None:
+        """Receive and verify it. It is stored like the objects: encrypted if they are, and on the same back end.
+
+        `require_client` is called between the steps of long work, and ends it by raising an S3 error.
+        Raises: what `intake.take_in` raises.
+        """
+        received = ingest.take_in(
+            store,
+            store.storage_for(like.bucket, like.attributes.storage_class),
+            payload,
+            max_bytes=min(SINGLE_PUT_MAX_BYTES, store.limits.max_object_size_bytes),
+            inline_max_bytes=IN_MEMORY_MAX_BYTES,
+            algorithm=None,
+            data_key=None if like.data_key is None else like.data_key.key,
+        )
+        self._store = store
+        self._require_client = require_client
+        self._data_key = None if like.data_key is None else like.data_key.key
+        self._links = HardLinks(store)
+        self._version = Version(
+            bucket=like.bucket,
+            key=like.key,
+            version_id="",
+            sequence=0,
+            is_current=False,
+            is_delete_marker=False,
+            owner_id=like.owner_id,
+            modified_ms=0,
+            size_bytes=received.size_bytes,
+            etag=received.md5_hex,
+            content=received.content,
+            checksum=received.checksum,
+            encryption=None if like.data_key is None else like.data_key.encryption._replace(seal=received.seal),
+        )
+
+    def close(self) -> None:
+        ingest.give_up(self._store, self._version.content.blob)
+
+    def check(self, place: Place, *, ignores_errors: bool) -> None:
+        """Read all headers and, unless it `ignores_errors`, ask `place` about each file. Call this before `unpack`.
+
+        Raises: what `place` raises; InvalidRequest, EntityTooLarge.
+        """
+        max_bytes = min(SINGLE_PUT_MAX_BYTES, self._store.limits.max_object_size_bytes)
+        for count, file in enumerate(self._headers(), 1):
+            if count > FILES_MAX:
+                raise InvalidRequest(f"An archive may have at most {FILES_MAX} files.")
+            if not ignores_errors and place(file) is not None and file.size_bytes > max_bytes:
+                raise ingest.too_large(file.size_bytes, max_bytes)
+            self._links.expect(file)
+        if self._links and not ignores_errors:
+            self._links.check(self._headers())
+
+    def unpack(self, place: Place, condition: Condition | None, *, ignores_errors: bool) -> Unpacked:
+        """Store the files. If two have the same name, the later one is stored later.
+
+        Raises: the first error, with the number of objects stored by then, unless it `ignores_errors`.
+        """
+        stored = left_out = 0
+        for files in self._groups(_Groups.contents):
+            for jobs in self._jobs(files, place, condition):
+                errors = [
+                    error for error in runtime.gather(jobs, self._store.metadata.writes_at_once) if error is not None
+                ]
+                stored += len(jobs) - len(errors)
+                left_out += len(errors)
+                if errors and not ignores_errors:
+                    errors[0].fields["ObjectsStored"] = str(stored)
+                    raise errors[0]
+        return Unpacked(self._version.etag, self._version.size_bytes, stored, left_out)
+
+    def _jobs(self, files: Files, place: Place, condition: Condition | None) -> Iterator[list[Job]]:
+        """Yield jobs that may run at the same time, because none writes a key that another one writes or copies."""
+        jobs: dict[str, Job] = {}
+        copied: set[str] = set()
+        for file, payload in runtime.paced(files):
+            try:
+                new = place(file)
+            except S3Error as error:
+                jobs[f"\0{len(jobs)}"] = partial(_refuse, error)  # no key, so it waits for nobody
+                continue
+            if new is None:
+                continue
+            source = self._links.key_of(file)
+            if source == new.key:
+                continue  # tar writes a file that it meets twice as a link to itself
+            if new.key in jobs or new.key in copied or source in jobs:
+                yield list(jobs.values())
+                jobs, copied = {}, set()
+            if source is not None:
+                copied.add(source)
+            if file.same_as is None:
+                write: Write = partial(objects.put_object, self._store, new, payload, condition)
+            else:
+                write = self._links.copying(file, new, condition)
+            jobs[new.key] = partial(_attempt, new.key, self._links.noting(file, new.key, write))
+        yield list(jobs.values())
+
+    def _headers(self) -> Iterator[File]:
+        for files in self._groups(_Groups.headers):
+            yield from (file for file, _ in runtime.paced(files))
+
+    def _groups(self, read: Callable[[_Groups], Files | None]) -> Iterator[Files]:
+        """Yield the files group by group. `read` gets the next group in a thread, or None at the end."""
+        version = self._version
+        blob = version.content.blob
+        threads = runtime.DISK if blob is None else self._store.storage.holder(blob).threads
+        if threads is runtime.DISK:
+            threads = _THREADS
+        body = content.open_content(self._store, version, 0, version.size_bytes, self._data_key)
+        groups = _Groups(threads.offload(TarReader, body, UNPACKED_MAX_BYTES), self._require_client)
+        try:
+            while (files := threads.offload(read, groups)) is not None:
+                groups.require_client()
+                yield files
+        finally:
+            threads.offload(groups.reader.close)
+
+
+Files = list[tuple[File, Payload]]
+Job = Callable[[], S3Error | None]
+
+
+class _Groups:
+    """Reads an archive's files group by group, so that no thread is held for long."""
+
+    def __init__(self, reader: TarReader, require_client: Callable[[], None]) -> None:
+        self.reader = reader
+        self._require_client = require_client
+        self._next: File | None = None  # the large file at which the last group ended
+        self._is_ended = False
+
+    def require_client(self) -> None:
+        """Short work is always finished: a client may have closed only its sending half, and wait for the answer."""
+        if self.reader.work_bytes > TURN_BYTES:
+            self._require_client()
+
+    def headers(self) -> Files | None:
+        """Return the next files without their bytes. The list is empty while the bytes of a large one are skipped."""
+        return None if self._is_ended else [(file, _NOTHING) for file in self._turn()]
+
+    def contents(self) -> Files | None:
+        """Return the next small files with their bytes, or one large file that is read while it is stored."""
+        if self._next is not None:
+            file, self._next = self._next, None
+            return [(file, _FilePayload(self, file.size_bytes))]
+        if self._is_ended:
+            return None
+        files: Files = []
+        for file in self._turn():
+            if file.size_bytes > SMALL_MAX_BYTES:
+                self._next = file
+                break
+            files.append((file, BytesPayload(self.reader.read_file())))
+        return files
+
+    def _turn(self) -> Iterator[File]:
+        """Yield the next entries, until there are BATCH_MAX of them or TURN_BYTES have been read."""
+        reader = self.reader
+        until_bytes = reader.work_bytes + TURN_BYTES
+        for _ in range(BATCH_MAX):
+            if reader.work_bytes >= until_bytes or not reader.pass_over(until_bytes - reader.work_bytes):
+                return
+            file = reader.next_file()
+            if file is None:
+                self._is_ended = reader.pass_over(until_bytes - reader.work_bytes)
+                return
+            yield file
+
+
+_NOTHING: Final = BytesPayload(b"")
+
+
+class _FilePayload:
+    """A large file in an archive, as the body of an upload."""
+
+    expected = Expected()
+    is_held_back = False
+
+    def __init__(self, groups: _Groups, size_bytes: int) -> None:
+        self.size_bytes: int | None = size_bytes
+        self._groups = groups
+        self._left_bytes = size_bytes
+
+    @property
+    def is_ended(self) -> bool:
+        return self._left_bytes == 0
+
+    @property
+    def is_whole(self) -> bool:
+        return self.is_ended
+
+    def receive(self, max_bytes: int) -> bytes:
+        room = bytearray(min(max_bytes, self._left_bytes))
+        count = runtime.offload(self.read_into, memoryview(room))
+        return bytes(room[: count or 0])
+
+    def decode(self, received: bytes) -> bytes:
+        return received
+
+    def wait(self) -> bool:
+        self._groups.require_client()
+        return not self.is_ended
+
+    def read_into(self, room: memoryview) -> int | None:
+        count = self._groups.reader.read_into(room[:READ_MAX_BYTES])
+        self._left_bytes -= count
+        return count or None
+
+    def finish(self) -> Mapping[str, str]:
+        if not self.is_ended:
+            raise IncompleteBody
+        return {}
+
+
+def _attempt(key: str, write: Write) -> S3Error | None:
+    """Store one object. An error is returned and not raised, because `gather` would abandon the others."""
+    try:
+        write()
+    except S3Error as error:
+        error.fields.setdefault("Key", key)
+        return error
+    return None
+
+
+def _refuse(error: S3Error) -> S3Error:
+    return error

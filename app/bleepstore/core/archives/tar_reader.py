@@ -1,0 +1,324 @@
+"""Reads a tar from a stream, compressed or not, with bounded memory and bounded work in each call. Works in threads.
+
+The standard library's `TarFile` takes a damaged header for the end of the archive, and reads headers of any length into
+memory. So only its parser of header blocks is used here. Source: "pax Interchange Format", POSIX.1-2017.
+"""
+
+from __future__ import annotations
+
+import bz2
+import gzip
+import io
+import os
+import tarfile
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from itertools import islice
+from typing import IO, Any, Final, NamedTuple
+
+from bleepstore.core.objects import read as content
+from bleepstore.core.objects.read import Chunks
+from bleepstore.domain.errors import EntityTooLarge, InternalError, InvalidRequest, S3NotImplemented
+from bleepstore.domain.names import shown
+from bleepstore.domain.types import Body, FileSpan
+
+BUFFER_BYTES: Final = 1 << 18
+EXTENDED_MAX_BYTES: Final = 1 << 20  # of an extended header, which holds a long name
+EXTENDED_HEADERS_MAX: Final = 8  # before one entry; a long name, a long link and both kinds of pax header are four
+RECORDS_MAX: Final = 4_096  # in the extended headers of one entry; each extended attribute takes one or two
+# Of compressed input for one read. bzip2's largest block has 900 KB; only padding and empty streams can be longer.
+COMPRESSED_MAX_BYTES: Final = 4 << 20
+_BLOCK: Final = tarfile.BLOCKSIZE
+
+_REGULAR: Final = (tarfile.REGTYPE, tarfile.AREGTYPE, tarfile.CONTTYPE)
+_PAX: Final = (tarfile.XHDTYPE, tarfile.SOLARIS_XHDTYPE)
+_LONG_NAMES: Final = {tarfile.GNUTYPE_LONGNAME: b"path", tarfile.GNUTYPE_LONGLINK: b"linkpath"}  # as pax calls them
+_ABOUT_ARCHIVE: Final = (tarfile.XGLTYPE, b"V")  # a global header and GNU's volume label: no object keeps what they say
+_LISTED_FOLDER: Final = b"D"  # in GNU's incremental archives: a folder whose bytes list its files
+
+_COMPRESSED: Final[tuple[tuple[bytes, Callable[[IO[bytes]], Any]], ...]] = (
+    (b"\x1f\x8b", lambda file: gzip.GzipFile(fileobj=file)),
+    (b"BZh", bz2.BZ2File),
+)
+_UNREADABLE: Final = (
+    (b"\x28\xb5\x2f\xfd", "Zstandard"),
+    (b"\xfd7zXZ", "xz"),
+    (b"\xff\x06\x00\x00", "Snappy or S2"),
+    (b"PK\3\4", "ZIP"),
+)
+
+
+class File(NamedTuple):
+    """An entry. `is_regular` is false for links, devices and sparse files. A folder has no bytes.
+
+    `same_as` is set for a hard link: the name of the earlier entry that has its bytes.
+    """
+
+    name: str
+    size_bytes: int
+    is_folder: bool
+    is_regular: bool
+    same_as: str | None = None
+
+
+class TarReader:
+    """Gives the entries of a tar in order. The bytes of one can be read until `next_file` is called again.
+
+    Every method raises InvalidRequest if the archive is damaged or ends too early. The archive is known to be whole
+    only when `pass_over` has returned True after the last entry.
+    """
+
+    def __init__(self, body: Body, max_bytes: int) -> None:
+        """Take over an archive's body, which may have up to `max_bytes` without its compression.
+
+        Raises: S3NotImplemented for other formats.
+        """
+        self._max_bytes = max_bytes
+        self._raw = _Span(body) if isinstance(body, FileSpan) else _Stream(content.chunks(body))
+        buffered = io.BufferedReader(self._raw, BUFFER_BYTES)
+        start = buffered.peek(_BLOCK)[:_BLOCK]
+        with suppress(tarfile.HeaderError):
+            _header(start)
+            start = b""  # a plain tar begins with a file's name, which may look like any magic number
+        for magic, name in _UNREADABLE:
+            if start.startswith(magic):
+                raise S3NotImplemented(
+                    f"The archive must be a tar, plain or compressed by gzip or bzip2. This one is {name}."
+                )
+        opener = next((opener for magic, opener in _COMPRESSED if start.startswith(magic)), None)
+        self._file: IO[bytes] = buffered if opener is None else opener(buffered)
+        self._can_skip = opener is None and isinstance(self._raw, _Span)
+        self._left_bytes = 0  # of the present file
+        self._padding_bytes = 0  # behind it
+        self._is_ended = False
+        self.read_bytes = 0  # without compression
+
+    @property
+    def work_bytes(self) -> int:
+        """The bytes read so far, with and without compression together. Either number can be far above the other."""
+        return self._raw.read_bytes + self.read_bytes
+
+    def next_file(self) -> File | None:
+        """Return the next entry, or None at the end. Call `pass_over` first to skip a large file in bounded steps."""
+        if self._is_ended:
+            return None
+        self.pass_over(self._max_bytes)
+        info, records = self._next_header()
+        if info is None:
+            self._is_ended = True
+            return None
+        name = _text(records.get(b"path")) or info.name
+        if info.type == tarfile.GNUTYPE_SPARSE:
+            raise InvalidRequest(f"{shown(name)} in the archive is a sparse file. Pack it without --sparse.")
+        is_folder = info.isdir() or info.type == _LISTED_FOLDER
+        is_regular = info.type in _REGULAR and not any(key.startswith(b"GNU.sparse.") for key in records)
+        if info.isreg() or info.type not in tarfile.SUPPORTED_TYPES:
+            size_bytes = _number(records.get(b"size"), info.size)
+            self._require_room(size_bytes)
+            self._left_bytes = 0 if is_folder else size_bytes
+            self._padding_bytes = size_bytes - self._left_bytes + -size_bytes % _BLOCK
+        same_as = (_text(records.get(b"linkpath")) or info.linkname) if info.islnk() else None
+        return File(name, self._left_bytes, is_folder, is_regular, same_as)
+
+    def _next_header(self) -> tuple[tarfile.TarInfo | None, dict[bytes, bytes]]:
+        """Return the next entry's header, or None at the end, and the records of the extended headers before it."""
+        records: dict[bytes, bytes] = {}
+        records_left = RECORDS_MAX
+        for _ in range(EXTENDED_HEADERS_MAX + 1):
+            block = self._read(_BLOCK)
+            if block.count(0) == _BLOCK:
+                return None, records
+            try:
+                info = _header(block)
+            except tarfile.HeaderError as error:
+                raise _damaged(str(error)) from None
+            if info.size < 0:
+                raise _damaged("negative size")
+            if info.type in _PAX:
+                listed = list(islice(_records(self._extended(info.size)), records_left + 1))
+                records_left -= len(listed)
+                if records_left < 0:
+                    raise InvalidRequest(f"A file in the archive has more than {RECORDS_MAX} extended header records.")
+                records.update(listed)
+            elif info.type in _LONG_NAMES:
+                records[_LONG_NAMES[info.type]] = self._extended(info.size).partition(b"\0")[0]
+            elif info.type in _ABOUT_ARCHIVE:
+                self._extended(info.size)
+            else:
+                return info, records
+        raise InvalidRequest(f"A file in the archive has more than {EXTENDED_HEADERS_MAX} extended headers.")
+
+    def read_file(self) -> bytes:
+        """Return the rest of the present file's bytes."""
+        count, self._left_bytes = self._left_bytes, 0
+        return self._read(count)
+
+    def read_into(self, room: memoryview) -> int:
+        """Put the next bytes of the present file into `room`, and return their number; 0 at its end."""
+        count = min(len(room), self._left_bytes)
+        if count:
+            room[:count] = self._read(count)
+            self._left_bytes -= count
+        return count
+
+    def pass_over(self, max_bytes: int) -> bool:
+        """Skip the rest of the present file, or about `max_bytes` of work. Return whether nothing of it is left.
+
+        After the last file, this reads what follows the tar, which verifies the checksum of a compressed one.
+        """
+        until_bytes = self.work_bytes + max_bytes
+        if self._is_ended:
+            while not self._can_skip and self._some(BUFFER_BYTES):
+                if self.work_bytes >= until_bytes:
+                    return False
+            return True
+        left_bytes = self._left_bytes + self._padding_bytes
+        if left_bytes > BUFFER_BYTES and self._can_skip:
+            self._file.seek(left_bytes - 1, os.SEEK_CUR)
+            left_bytes = 1  # read the last byte, because the archive may be cut off before it
+        while left_bytes and self.work_bytes < until_bytes:
+            count = min(left_bytes, BUFFER_BYTES)
+            self._read(count)
+            left_bytes -= count
+        self._left_bytes, self._padding_bytes = left_bytes, 0
+        return not left_bytes
+
+    def close(self) -> None:
+        self._raw.close()
+
+    def _extended(self, size_bytes: int) -> bytes:
+        if size_bytes > EXTENDED_MAX_BYTES:
+            raise _damaged("a header is too long")
+        return self._read(size_bytes + -size_bytes % _BLOCK)[:size_bytes]
+
+    def _read(self, count: int) -> bytes:
+        pieces = []
+        while count:
+            piece = self._some(count)
+            if not piece:
+                raise _damaged("it ends too early")
+            pieces.append(piece)
+            count -= len(piece)
+        return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+
+    def _some(self, count: int) -> bytes:
+        self._raw.until_bytes = self._raw.read_bytes + count + COMPRESSED_MAX_BYTES
+        try:
+            piece = self._file.read(count)
+        except (OSError, EOFError, zlib.error) as error:  # of the compression; the raw files raise S3 errors
+            raise _damaged(str(error)) from None
+        self.read_bytes += len(piece)
+        self._require_room(0)
+        return piece
+
+    def _require_room(self, more_bytes: int) -> None:
+        if self.read_bytes + more_bytes > self._max_bytes:
+            raise EntityTooLarge("The archive is too long when it is unpacked.", MaxSizeAllowed=str(self._max_bytes))
+
+
+class _Raw(io.RawIOBase):
+    """The archive as it was sent. Decompressors read on until they have output, so the limit on that is enforced here."""
+
+    read_bytes = 0
+    until_bytes = COMPRESSED_MAX_BYTES
+
+    def readable(self) -> bool:
+        return True
+
+    def _counted(self, count: int) -> int:
+        self.read_bytes += count
+        if self.read_bytes > self.until_bytes:
+            raise _damaged(f"more than {COMPRESSED_MAX_BYTES} compressed bytes in a row hold no data")
+        return count
+
+
+class _Span(_Raw):
+    """The range of a file. Closes the file."""
+
+    def __init__(self, span: FileSpan) -> None:
+        self._span = span
+        self._at = 0
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        self._at = offset + {os.SEEK_SET: 0, os.SEEK_CUR: self._at, os.SEEK_END: self._span.length}[whence]
+        return self._at
+
+    def tell(self) -> int:
+        return self._at
+
+    def readinto(self, room: Any) -> int:
+        span = self._span
+        with memoryview(room) as view:
+            count = max(0, min(len(view), span.length - self._at))
+            try:
+                read = os.preadv(span.fd, [view[:count]], span.offset + self._at) if count else 0
+            except OSError as error:
+                raise InternalError(f"The archive cannot be read: {error.strerror}") from error
+        self._at += read
+        return self._counted(read)
+
+    def close(self) -> None:
+        if not self.closed:
+            os.close(self._span.fd)
+        super().close()
+
+
+class _Stream(_Raw):
+    def __init__(self, chunks: Chunks) -> None:
+        self._chunks = chunks
+        self._rest = memoryview(b"")
+
+    def readinto(self, room: Any) -> int:
+        if not self._rest:
+            self._rest = memoryview(next(self._chunks, b""))
+        with memoryview(room) as view:
+            count = min(len(view), len(self._rest))
+            view[:count] = self._rest[:count]
+        self._rest = self._rest[count:]
+        return self._counted(count)
+
+    def close(self) -> None:
+        if not self.closed:
+            self._chunks.close()
+        super().close()
+
+
+def _header(block: bytes) -> tarfile.TarInfo:
+    """Parse a header block. Raises: tarfile.HeaderError."""
+    info = tarfile.TarInfo.frombuf(block, "utf-8", "surrogateescape")
+    if block[257:265] == tarfile.GNU_MAGIC:  # GNU keeps times where POSIX has the beginning of a long name
+        info.name = block[:100].partition(b"\0")[0].decode("utf-8", "surrogateescape")
+    return info
+
+
+def _records(text: bytes) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the records of an extended header: "length key=value\\n", where the length is that of the whole record."""
+    at = 0
+    while at < len(text) and text[at]:
+        length, blank, _ = text[at : at + 20].partition(b" ")
+        end = at + (int(length) if blank and length.isdigit() else 0)
+        key, equals, value = text[at + len(length) + 1 : end].partition(b"=")
+        if not equals or not value.endswith(b"\n") or end > len(text):
+            raise _damaged("an extended header is wrong")
+        yield key, value[:-1]
+        at = end
+
+
+def _text(value: bytes | None) -> str | None:
+    return None if value is None else value.decode("utf-8", "surrogateescape")
+
+
+def _number(value: bytes | None, present: int) -> int:
+    if value is None:
+        return present
+    if not value.isdigit() or len(value) > 18:
+        raise _damaged("a size is wrong")
+    return int(value)
+
+
+def _damaged(reason: str) -> InvalidRequest:
+    return InvalidRequest(f"The body is not a whole tar archive: {reason}.")

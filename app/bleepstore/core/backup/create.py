@@ -1,0 +1,180 @@
+"""Backs up a store while it is in use. A snapshot has everything that the store held at one moment.
+
+First the metadata are copied, which fixes the moment; then every blob to which that copy refers, unless the target has
+it; then the copy itself; last the manifest, without which there is no snapshot.
+
+A blob may lose its last reference after that moment, and be deleted before it is copied. So the sweep holds garbage
+back meanwhile (backup_hold.py), but not for days: after HOLD_FIRST_S it goes on. If a blob is gone by then, another
+round begins with a fresh copy of the metadata. Each round has less to copy than the one before, and may hold garbage
+back for twice as long, so one of them succeeds.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+
+from bleepstore.core.backup import blob_copy, format as backup_format
+from bleepstore.core.backup.blob_copy import Damaged, Gone
+from bleepstore.core.backup.format import Manifest
+from bleepstore.core.backup.repo_lock import Presence
+from bleepstore.core.backup.repository import BackupError, Entry, Target
+from bleepstore.core.backup.snapshot import Origin, SnapshotWriter, needed
+from bleepstore.core.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
+from bleepstore.core.export.import_state import require_finished
+from bleepstore.core.gc.pins import Hold
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import S3Error
+from bleepstore.metadata.base import STORE_NOTE, CopiedBlob, MetadataCopy
+
+HOLD_FIRST_S: Final = 600.0
+ROUNDS_MAX: Final = 10
+
+
+class Backup:
+    """One run. Use by one thread.
+
+    `scratch` is a directory for temporary files (own_directory.py), with room for a copy of the metadata.
+    """
+
+    def __init__(self, store: Store, target: Target, scratch: str, progress: Progress) -> None:
+        self.report = BackupReport()
+        self._store = store
+        self._target = target
+        self._scratch = scratch
+        self._progress = progress
+        run = f"{store.now_ms():x}-{secrets.token_hex(8)}"
+        self.presence = Presence(target, run)
+        self._hold = Hold(store, run)
+
+    def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> Manifest:
+        """Make a snapshot, and return its manifest. Without `has_objects` it has the metadata alone.
+
+        Raises: BackupError, S3Error.
+        """
+        require_finished(self._store.metadata)  # a snapshot of half a store could displace a whole one
+        owner = self._store.metadata.note(STORE_NOTE) or ""
+        backup_format.claim(self._target, owner)
+        self.presence.enter(lambda: self._begin("waiting while another backup removes old snapshots"))
+        for number in range(ROUNDS_MAX):
+            self._begin("copying the metadata")
+            if has_objects:
+                self._hold.begin(HOLD_FIRST_S * 2**number)
+            moment_ms = self._store.now_ms()
+            try:
+                with self._store.metadata.copy(
+                    os.path.join(self._scratch, secrets.token_hex(16)), self._copied
+                ) as copy:
+                    damaged = self._save_objects(copy) if has_objects else {}
+                    if damaged is None:
+                        continue
+                    self._hold.end()
+                    self._judge(damaged, skips_damaged=skips_damaged)
+                    self._begin("saving the metadata")
+                    writer = SnapshotWriter(self._target, self._scratch, self.report, self.tick)
+                    origin = Origin(owner, self._store.metadata.name, moment_ms, self.presence.suffix)
+                    return writer.write(copy, origin, damaged.keys() if has_objects else None)
+            finally:
+                self._hold.end()
+        raise BackupError(
+            f"No backup was made: objects were deleted before they could be copied to {self._target.place}."
+        )
+
+    def tick(self) -> None:
+        """Renew the hold and this run's presence if that is due, and report progress. Call this about every second."""
+        self.presence.renew()
+        self._hold.renew()
+        self._progress(self.report)
+
+    def _begin(self, step: str) -> None:
+        self.report.begin(step)
+        self.tick()
+
+    def _copied(self, share: float) -> None:
+        self.report.share = share
+        self.tick()
+
+    # -- objects -------------------------------------------------------------------------------------------------
+
+    def _save_objects(self, copy: MetadataCopy) -> dict[str, str] | None:
+        """Copy the blobs that the target does not have.
+
+        Return the problems by the blob's name, or None if blobs were deleted meanwhile and another round is needed.
+        """
+        self._begin("copying objects")
+        self.report.blobs_total, self.report.total_bytes = copy.total()
+        problems: dict[str, str] = {}
+        gone: dict[str, str] = {}
+
+        def done(blob: CopiedBlob, outcome: int | Damaged) -> None:
+            self._looked_at(blob.size_bytes)
+            if isinstance(outcome, int):
+                self.report.copied += 1
+                self.report.copied_bytes += outcome
+                return
+            found = gone if isinstance(outcome, Gone) else problems
+            if len(found) < PROBLEMS_MAX:  # further ones say nothing new
+                found[needed(blob).name] = f"{copy.name_of(blob.ref)}: {outcome} (blob {blob.ref})"
+            if len(problems) == PROBLEMS_MAX:
+                self._judge(problems, skips_damaged=True)  # stop here: each problem may have cost half a minute
+
+        with Workers(self.tick) as workers:
+            for blob, is_there in self._blobs(copy):
+                if is_there:
+                    self._looked_at(blob.size_bytes)
+                else:
+                    workers.submit(partial(self._save, blob), partial(done, blob))
+            workers.finish()
+        if gone and not self._hold.has_lasted():
+            self.report.problems = list(gone.values())
+            return None
+        return problems | gone
+
+    def _blobs(self, copy: MetadataCopy) -> Iterator[tuple[CopiedBlob, bool]]:
+        """Yield each blob that is needed, and whether the target has it."""
+        for folder, backend in backup_format.in_order(copy.backends()):
+            there = _Listing(self._target.list(folder))
+            for blob in copy.blobs(backend):
+                self.tick()
+                yield blob, there.size_of(needed(blob).name) == blob.size_bytes
+
+    def _save(self, blob: CopiedBlob) -> int | Damaged:
+        try:
+            return blob_copy.save(self._store.storage, needed(blob), self._target)
+        except Damaged as problem:
+            return problem
+        except S3Error as error:
+            return Damaged(f"its bytes cannot be read: {error.message}")
+
+    def _looked_at(self, size_bytes: int) -> None:
+        self.report.blobs += 1
+        self.report.size_bytes += size_bytes
+
+    def _judge(self, damaged: dict[str, str], *, skips_damaged: bool) -> None:
+        self.report.problems = list(damaged.values())
+        if len(damaged) >= PROBLEMS_MAX:
+            raise BackupError("There is no new backup: too many objects of the store cannot be read.")
+        if damaged and not skips_damaged:
+            raise BackupError(
+                f"There is no new backup: {len(damaged)} objects of the store cannot be read. "
+                "With --skip-damaged a backup is made without them."
+            )
+
+
+class _Listing:
+    """A listing of files in the order of their names. `size_of` must be called in the same order."""
+
+    def __init__(self, entries: Iterator[Entry]) -> None:
+        self._entries = entries
+        self._next = next(entries, None)
+
+    def size_of(self, name: str) -> int | None:
+        while self._next is not None and self._next.name < name:
+            self._next = next(self._entries, None)
+        return self._next.size_bytes if self._next is not None and self._next.name == name else None
+
+
+__all__ = ["Backup"]

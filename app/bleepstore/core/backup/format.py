@@ -1,0 +1,258 @@
+"""The layout of a place with backups. specs/backup.md describes it for users.
+
+bleepstore-backup.json              the store that owns the backups
+objects/main/4f/4f0c…               a blob, by its back end and reference; shared by all snapshots
+metadata/ab/ab12…                   a piece of metadata, named by its SHA-256; shared too
+snapshots/2026-12-18T163000Z-1a2b/
+    metadata.txt                    the pieces of the metadata, in order
+    objects.txt.gz                  every blob that the snapshot needs: name, size, digest
+    manifest.json                   written last: without it there is no snapshot
+running/…                           the runs that use this place now
+"""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import io
+import json
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import asdict, dataclass, fields
+from datetime import UTC, datetime
+from typing import Any, Final, NamedTuple, Self
+from urllib.parse import quote, unquote
+
+from bleepstore.core.backup.repository import BackupError, FileMissing, Target
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.base import MAIN, name_in
+
+FORMAT: Final = 1
+OWNER: Final = "bleepstore-backup.json"
+PIECE_BYTES: Final = 1 << 20
+METADATA_LIST: Final = "metadata.txt"
+OBJECT_LIST: Final = "objects.txt.gz"
+MANIFEST: Final = "manifest.json"
+SMALL_MAX_BYTES: Final = 64 << 20  # of a file that is read as a whole
+
+_SNAPSHOT = re.compile(r"snapshots/(\d{4}-\d\d-\d\dT\d{6}Z-[0-9a-f]{4})/([a-z.]+)", re.ASCII)
+_PIECE = re.compile(r"metadata/([0-9a-f]{2})/(\1[0-9a-f]{62})", re.ASCII)
+_OBJECT = re.compile(r"objects/([a-z][a-z0-9-]{0,31})/([^/]{1,6})/([^/]+)", re.ASCII)
+_ID_TIME = "%Y-%m-%dT%H%M%SZ"
+
+
+class Needed(NamedTuple):
+    """A blob that a snapshot needs, by its name in the target.
+
+    `digest` is the MD5 of its bytes in hexadecimal digits, or `CRC64NVME:` with that checksum in base64, or empty if none
+    is known.
+    """
+
+    name: str
+    size_bytes: int
+    digest: str
+
+
+@dataclass(frozen=True, slots=True)
+class Manifest:
+    """What a snapshot has. `has_objects` is false for metadata alone. Digests are SHA-256, of the files as stored."""
+
+    id: str
+    store: str
+    version: str  # of the program
+    engine: str
+    metadata_bytes: int
+    metadata_sha256: str  # of the list of pieces
+    blobs: int
+    blobs_bytes: int
+    blobs_sha256: str  # of the list
+    backends: tuple[str, ...]
+    has_objects: bool = True
+    damaged: int = 0  # objects that could not be read when the backup was made, and are not in it
+    format: int = FORMAT
+
+    def dump(self) -> bytes:
+        return json.dumps(asdict(self), indent=1).encode() + b"\n"
+
+    @classmethod
+    def load(cls, text: bytes, place: str) -> Self:
+        """Raises: BackupError."""
+        try:
+            found: dict[str, Any] = json.loads(text)
+            if found["format"] > FORMAT:
+                raise BackupError(f"{place} was written by a newer version of BleepStore ({found.get('version')}).")
+            known = {each.name: found[each.name] for each in fields(cls)}
+            return cls(**(known | {"backends": tuple(known["backends"])}))
+        except (ValueError, KeyError, TypeError) as error:
+            raise BackupError(f"{place} is damaged: {type(error).__name__} {error}") from error
+
+
+# -- Names -------------------------------------------------------------------------------------------------------
+
+
+def new_id(now_ms: int, others: Iterable[str], suffix: str) -> str:
+    """Return an id that sorts after all others, whatever the clock says."""
+    latest_s = max(
+        (int(datetime.strptime(each[:18], _ID_TIME).replace(tzinfo=UTC).timestamp()) for each in others), default=0
+    )
+    return datetime.fromtimestamp(max(now_ms // 1_000, latest_s + 1), UTC).strftime(_ID_TIME) + f"-{suffix}"
+
+
+def in_snapshot(snapshot: str, file: str) -> str:
+    return f"snapshots/{snapshot}/{file}"
+
+
+def name_of_object(ref: BlobRef) -> str:
+    bare = ref.rpartition(":")[2]
+    return f"objects/{name_in(ref)}/{quote(bare[:2], safe='')}/{quote(bare, safe='')}"
+
+
+def in_order(backends: Iterable[str]) -> list[tuple[str, str | None]]:
+    """Return each back end's folder, and its name as `MetadataCopy.blobs` takes it, in the order of the folders."""
+    names: list[tuple[str, str | None]] = [(MAIN, None), *((name, name) for name in backends)]
+    return sorted(((f"objects/{name}/", backend) for name, backend in names), key=lambda each: each[0])
+
+
+def ref_of(name: str) -> BlobRef:
+    """Return the reference of the blob with this name. Raises: BackupError if it is not the name of a blob."""
+    found = _OBJECT.fullmatch(name)
+    if found is None:
+        raise BackupError(f"{name!r} is not the name of an object's bytes")
+    backend, _, bare = found.groups()
+    return BlobRef(unquote(bare) if backend == MAIN else f"{backend}:{unquote(bare)}")
+
+
+def name_of_piece(sha256: str) -> str:
+    return f"metadata/{sha256[:2]}/{sha256}"
+
+
+def is_object(name: str) -> bool:
+    return _OBJECT.fullmatch(name) is not None and name_of_object(ref_of(name)) == name
+
+
+def is_large(name: str) -> bool:
+    """Return whether the file may be so large that it is uploaded in parts."""
+    return is_object(name) or _SNAPSHOT.fullmatch(name) is not None
+
+
+def is_piece(name: str) -> bool:
+    return _PIECE.fullmatch(name) is not None
+
+
+def snapshot_files(target: Target) -> dict[str, set[str]]:
+    """Return the files of every snapshot by its id, ascending. Those without a MANIFEST are not complete."""
+    found: dict[str, set[str]] = {}
+    for entry in target.list("snapshots/"):
+        match = _SNAPSHOT.fullmatch(entry.name)
+        if match is not None and match[2] in (METADATA_LIST, OBJECT_LIST, MANIFEST):
+            found.setdefault(match[1], set()).add(match[2])
+    return found
+
+
+def complete(files: dict[str, set[str]]) -> list[str]:
+    return [snapshot for snapshot, names in files.items() if MANIFEST in names]
+
+
+# -- Files -------------------------------------------------------------------------------------------------------
+
+
+def read_small(target: Target, name: str) -> bytes:
+    """Raises: FileMissing, TargetError, BackupError."""
+    data = bytearray()
+    for piece in target.get(name):
+        data += piece
+        if len(data) > SMALL_MAX_BYTES:
+            raise BackupError(f"{name} in {target.place} is longer than any that BleepStore writes")
+    return bytes(data)
+
+
+def read_manifest(target: Target, snapshot: str) -> Manifest:
+    """Raises: BackupError."""
+    name = in_snapshot(snapshot, MANIFEST)
+    manifest = Manifest.load(read_small(target, name), f"{name} in {target.place}")
+    if manifest.id != snapshot:
+        raise BackupError(f"{name} in {target.place} is the manifest of another snapshot, {manifest.id}")
+    return manifest
+
+
+def read_pieces(target: Target, manifest: Manifest) -> list[str]:
+    """Return the SHA-256 of the pieces of a snapshot's metadata, in order. Raises: BackupError."""
+    name = in_snapshot(manifest.id, METADATA_LIST)
+    text = read_small(target, name)
+    if hashlib.sha256(text).hexdigest() != manifest.metadata_sha256:
+        raise BackupError(f"{name} in {target.place} is damaged")
+    return text.decode().split()
+
+
+def read_needed(target: Target, manifest: Manifest) -> Iterator[Needed]:
+    """Yield the blobs that a snapshot needs, by ascending name.
+
+    Raises: BackupError. That the list is damaged may be found only at its end.
+    """
+    name = in_snapshot(manifest.id, OBJECT_LIST)
+    damaged = BackupError(f"{name} in {target.place} is damaged")
+    stream = _Hashed(target.get(name))
+    try:
+        with gzip.open(io.BufferedReader(stream, 1 << 16)) as lines:
+            for line in lines:
+                blob, size_bytes, digest = line.decode().rstrip("\n").split("\t")
+                yield Needed(blob, int(size_bytes), digest)
+        while stream.readinto(memoryview(bytearray(1 << 16))):
+            pass
+    except (ValueError, EOFError, gzip.BadGzipFile, gzip.zlib.error) as error:  # type: ignore[attr-defined]
+        raise damaged from error
+    if stream.digest.hexdigest() != manifest.blobs_sha256:
+        raise damaged
+
+
+class _Hashed(io.RawIOBase):
+    """Pieces of bytes as a file. `digest` is updated while it is read."""
+
+    def __init__(self, pieces: Iterator[bytes]) -> None:
+        self.digest = hashlib.sha256()
+        self._pieces = pieces
+        self._rest = memoryview(b"")
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        while not self._rest:
+            piece = next(self._pieces, None)
+            if piece is None:
+                return 0
+            self.digest.update(piece)
+            self._rest = memoryview(piece)
+        count = min(len(buffer), len(self._rest))
+        buffer[:count] = self._rest[:count]
+        self._rest = self._rest[count:]
+        return count
+
+
+# -- The owner ---------------------------------------------------------------------------------------------------
+
+
+def claim(target: Target, store: str) -> bool:
+    """Make a store the place's owner; return whether the place was new. Raises: BackupError if it has another owner."""
+    owner = owner_of(target)
+    if owner is None:
+        text = json.dumps({"format": FORMAT, "store": store}, indent=1).encode() + b"\n"
+        target.put(OWNER, [text], len(text))
+    elif owner != store:
+        raise BackupError(
+            f"{target.place} has the backups of another store ({owner}). Name another folder or prefix for this one."
+        )
+    return owner is None
+
+
+def owner_of(target: Target) -> str | None:
+    """Return the id of the store whose backups are here, or None if the place is new. Raises: BackupError."""
+    try:
+        found = json.loads(read_small(target, OWNER))
+        if found["format"] > FORMAT:
+            raise BackupError(f"{target.place} is used by a newer version of BleepStore")
+        return str(found["store"])
+    except FileMissing:
+        return None
+    except (ValueError, KeyError, TypeError) as error:
+        raise BackupError(f"{OWNER} in {target.place} is damaged") from error

@@ -1,0 +1,98 @@
+"""Removes old snapshots, and then the files that none of the kept snapshots needs.
+
+A snapshot's manifest is deleted first, so an interrupted removal leaves files but no snapshot, and the next run removes
+them. Only files with names that BleepStore gives are ever deleted. The lists of the kept snapshots say which files they
+need, and each list is compared with its digest. If one cannot be read, nothing is deleted.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
+
+from bleepstore.core.backup import format as backup_format
+from bleepstore.core.backup.format import MANIFEST, in_snapshot
+from bleepstore.core.backup.repo_lock import Presence
+from bleepstore.core.backup.repository import Target
+from bleepstore.core.backup.workers import Workers
+
+
+@dataclass(slots=True)
+class Pruned:
+    """What was removed. `must_wait`: nothing, because another backup is at work in this place."""
+
+    snapshots: int = 0
+    files: int = 0
+    size_bytes: int = 0
+    must_wait: bool = False
+
+
+def prune(
+    target: Target, presence: Presence, keep: int, tick: Callable[[], object], *, has_objects: bool = True
+) -> Pruned:
+    """Keep the newest `keep` whole snapshots of a kind (with objects, or of metadata alone), and all later ones.
+
+    A snapshot that lacks damaged objects is not whole. Raises: BackupError.
+    """
+    assert keep > 0, "the newest backup is never removed"
+    pruned = Pruned()
+    if not presence.may_delete():
+        pruned.must_wait = True
+        return pruned
+    files = backup_format.snapshot_files(target)
+    complete = [backup_format.read_manifest(target, snapshot) for snapshot in backup_format.complete(files)]
+    whole = [each.id for each in complete if each.has_objects == has_objects and not each.damaged]
+    oldest = whole[-keep:][0] if whole else ""
+    manifests = [each for each in complete if each.has_objects != has_objects or each.id >= oldest]
+    kept = {each.id for each in manifests}
+    pieces = {backup_format.name_of_piece(each) for one in manifests for each in backup_format.read_pieces(target, one)}
+    for manifest in manifests:  # a damaged list must be found before anything is deleted
+        for _ in backup_format.read_needed(target, manifest):
+            tick()
+    for snapshot in files.keys() - kept:
+        pruned.snapshots += MANIFEST in files[snapshot]
+        for name in sorted(files[snapshot], key=lambda each: each != MANIFEST):
+            target.delete(in_snapshot(snapshot, name))
+            tick()
+    target.settle()  # a power cut must not bring back a manifest whose files are deleted next
+
+    needed = _Names(heapq.merge(*(_names(target, manifest) for manifest in manifests)))
+    with Workers(tick) as workers:
+        for entry in target.list("objects/"):
+            tick()
+            if backup_format.is_object(entry.name) and not needed.has(entry.name):
+                workers.submit(partial(target.delete, entry.name), _nothing)
+                pruned.files, pruned.size_bytes = pruned.files + 1, pruned.size_bytes + entry.size_bytes
+        for entry in target.list("metadata/"):
+            if backup_format.is_piece(entry.name) and entry.name not in pieces:
+                workers.submit(partial(target.delete, entry.name), _nothing)
+                pruned.files, pruned.size_bytes = pruned.files + 1, pruned.size_bytes + entry.size_bytes
+        workers.finish()
+    target.clean_up()
+    return pruned
+
+
+def _names(target: Target, manifest: backup_format.Manifest) -> Iterator[str]:
+    return (blob.name for blob in backup_format.read_needed(target, manifest))
+
+
+def _nothing(_: None) -> None:
+    """A deletion has no result."""
+
+
+class _Names:
+    """Names in ascending order. `has` must be called in the same order."""
+
+    def __init__(self, names: Iterator[str]) -> None:
+        self._names = names
+        self._next = next(names, None)
+
+    def has(self, name: str) -> bool:
+        while self._next is not None and self._next < name:
+            self._next = next(self._names, None)
+        return self._next == name
+
+
+__all__ = ["Pruned", "prune"]

@@ -1,0 +1,249 @@
+"""Reads a backup, to verify it or to restore a store from it.
+
+The blobs are restored first, and each is compared with its row. Then the metadata are restored in one step. So an
+interrupted restore leaves no store that could be served, and goes on when it is run again. `Mark` is a file that names
+the snapshot that is being restored. Without it, a back end that has blobs belongs to an existing store, and is refused.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from typing import Final
+
+from bleepstore.core.backup import blob_copy, format as backup_format
+from bleepstore.core.backup.blob_copy import Damaged
+from bleepstore.core.backup.format import Manifest, Needed
+from bleepstore.core.backup.repository import BackupError, Target, TargetError
+from bleepstore.core.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
+from bleepstore.core.gc.quarantine import NOTE as ORPHANS
+from bleepstore.domain.errors import S3Error
+from bleepstore.metadata.base import EditNotes, MetadataStore
+from bleepstore.storage.base import MAIN, ObjectStorage
+from bleepstore.util import file_modes
+
+# Notes that concern only the server that was backed up: who held garbage back, its session, and where it had the blobs.
+# So do its lists of ORPHANS: rows may have referred to such a blob since, so its time in quarantine begins again.
+HOLDS: Final = "backup"
+SESSION: Final = "run"
+PLACE: Final = "place:"
+
+
+def find(target: Target, snapshot: str | None) -> Manifest:
+    """Return the manifest of a snapshot, or of the newest one. Raises: BackupError."""
+    known = backup_format.complete(backup_format.snapshot_files(target))
+    if not known:
+        raise BackupError(f"There is no complete backup in {target.place}.")
+    if snapshot is not None and snapshot not in known:
+        raise BackupError(f"There is no snapshot {snapshot} in {target.place}; there are {', '.join(known[-10:])}.")
+    return backup_format.read_manifest(target, snapshot or known[-1])
+
+
+class Reader:
+    """Reads one snapshot. Use once, by one thread, which starts others."""
+
+    def __init__(self, target: Target, manifest: Manifest, progress: Progress) -> None:
+        self.report = BackupReport(blobs_total=manifest.blobs, total_bytes=manifest.blobs_bytes)
+        self._target = target
+        self._manifest = manifest
+        self._progress = progress
+
+    def check(self, trial: MetadataStore) -> None:
+        """Read everything, and restore the metadata to `trial`, an empty engine.
+
+        The report lists the damaged files. Raises: BackupError, also if there are any.
+        """
+        self._each("checking objects", partial(blob_copy.check, self._target))
+        self.restore_metadata(trial, dict)
+        self._judge("This backup is damaged")
+
+    def restore_objects(self, storage: ObjectStorage, *, resumes: bool, skips_damaged: bool) -> None:
+        """Restore the blobs to their back ends. With `resumes`, undamaged blobs that are there already are kept.
+
+        Raises: BackupError, S3Error.
+        """
+
+        def restore(blob: Needed) -> int:
+            if resumes and blob_copy.is_there(storage, blob):
+                return 0
+            return blob_copy.load(self._target, blob, storage)
+
+        self._each("restoring objects", restore)
+        if not skips_damaged:
+            self._judge("Nothing can be served yet: this backup is damaged")
+
+    def restore_metadata(self, metadata: MetadataStore, edit_notes: EditNotes) -> None:
+        """Raises: BackupError, S3Error."""
+        self.report.begin("restoring the metadata")
+        metadata.restore(self._pieces(), edit_notes)
+
+    def _pieces(self) -> Iterator[bytes]:
+        done_bytes = 0
+        for sha256 in backup_format.read_pieces(self._target, self._manifest):
+            piece = backup_format.read_small(self._target, backup_format.name_of_piece(sha256))
+            if hashlib.sha256(piece).hexdigest() != sha256:
+                raise BackupError(f"{backup_format.name_of_piece(sha256)} in {self._target.place} is damaged.")
+            done_bytes += len(piece)
+            self.report.share = done_bytes / max(self._manifest.metadata_bytes, 1)
+            self._progress(self.report)
+            yield piece
+
+    def _each(self, step: str, work: Callable[[Needed], int]) -> None:
+        """Call `work` for every blob, several at a time."""
+        report = self.report
+        report.begin(step)
+
+        def attempt(blob: Needed) -> int | str:
+            try:
+                return work(blob)
+            except (Damaged, TargetError) as error:
+                return f"{blob.name}: {error}"
+
+        def done(blob: Needed, outcome: int | str) -> None:
+            report.blobs += 1
+            report.size_bytes += blob.size_bytes
+            if isinstance(outcome, int):
+                report.copied += outcome > 0
+                report.copied_bytes += outcome
+            elif len(report.problems) < PROBLEMS_MAX:
+                report.problems.append(outcome)
+            else:
+                raise BackupError(f"More than {PROBLEMS_MAX} files in {self._target.place} are damaged or missing.")
+
+        with Workers(lambda: self._progress(report)) as workers:
+            for blob in backup_format.read_needed(self._target, self._manifest):
+                workers.submit(partial(attempt, blob), partial(done, blob))
+            workers.finish()
+
+    def _judge(self, sentence: str) -> None:
+        if self.report.problems:
+            raise BackupError(
+                f"{sentence}: {len(self.report.problems)} files in {self._target.place} are damaged or missing."
+            )
+
+
+class Restore:
+    """Restores a store from a snapshot. Neither engine may be open. `mark` is a path beside the metadata."""
+
+    def __init__(
+        self,
+        metadata: MetadataStore,
+        storage: ObjectStorage,
+        target: Target,
+        manifest: Manifest,
+        mark: str,
+        progress: Progress,
+    ) -> None:
+        self._metadata = metadata
+        self._storage = storage
+        self._manifest = manifest
+        self._mark = Mark(mark, manifest.id)
+        self._reader = Reader(target, manifest, progress)
+        self.report = self._reader.report
+
+    def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> None:
+        """Raises: BackupError, S3Error."""
+        self._check(has_objects=has_objects)
+        if has_objects:
+            storage = self._storage
+            storage.open()
+            try:
+                resumes = self._mark.is_there()
+                if not resumes:
+                    self._require_empty()
+                    self._mark.write()
+                self._reader.restore_objects(storage, resumes=resumes, skips_damaged=skips_damaged)
+            finally:
+                storage.close()
+        self._reader.restore_metadata(self._metadata, in_new_places if has_objects else in_old_places)
+        self._mark.remove()
+
+    def _check(self, *, has_objects: bool) -> None:
+        manifest, members = self._manifest, self._storage.members()
+        if manifest.engine != self._metadata.name:
+            raise BackupError(f"The backup is of the metadata engine {manifest.engine}: set metadata.engine to that.")
+        if has_objects and not manifest.has_objects:
+            raise BackupError(f"The snapshot {manifest.id} has the metadata alone: restore it with --metadata-only.")
+        unknown = sorted(set(manifest.backends) - {MAIN, *members})
+        if has_objects and unknown:
+            raise BackupError(
+                f"The backup has objects of storage.backends that are not configured: {', '.join(unknown)}."
+            )
+
+    def _require_empty(self) -> None:
+        for name, member in self._storage.members().items():
+            try:
+                blob = next(member.scan(1 << 62), None)
+            except S3Error as error:
+                raise BackupError(f"The storage back end {name} cannot be used: {error.message}") from error
+            if blob is not None:
+                raise BackupError(
+                    f"The storage back end {name} has objects already. Restore to an empty place; or, if these are the "
+                    "objects of this store, restore the metadata alone with --metadata-only."
+                )
+
+
+def in_new_places(notes: Mapping[str, str]) -> dict[str, str]:
+    """Return the notes for a store whose blobs were restored too. The next start recognises the places by the blobs."""
+    return {
+        name: text
+        for name, text in notes.items()
+        if name not in (HOLDS, SESSION) and not name.startswith((PLACE, ORPHANS))
+    }
+
+
+def in_old_places(notes: Mapping[str, str]) -> dict[str, str]:
+    """Return the notes for a store whose blobs are still in their places, together with newer ones.
+
+    The next start recognises the places, but finds that a session which these metadata do not know used them last. So
+    nothing is deleted there until the operator has decided, however recent the backup is.
+    """
+    kept = {name: text for name, text in notes.items() if name != HOLDS and not name.startswith(ORPHANS)}
+    return kept | {name: _in_no_session(text) for name, text in kept.items() if name.startswith(PLACE)}
+
+
+def _in_no_session(text: str) -> str:
+    try:
+        return json.dumps(json.loads(text) | {"session": "", "previous": ""}, indent=1)
+    except (ValueError, TypeError):
+        return text
+
+
+class Mark:
+    """A file that exists during a restore, and names its snapshot."""
+
+    def __init__(self, path: str, snapshot: str) -> None:
+        self._path = path
+        self._snapshot = snapshot
+
+    def is_there(self) -> bool:
+        """Return whether a restore of this snapshot was interrupted. Raises: BackupError if it was of another one."""
+        try:
+            with open(self._path, encoding="utf-8") as file:
+                found = str(json.load(file)["snapshot"])
+        except FileNotFoundError:
+            return False
+        except (OSError, ValueError, KeyError, TypeError) as error:
+            raise BackupError(f"{self._path} cannot be read: {error}") from error
+        if found != self._snapshot:
+            raise BackupError(
+                f"A restore of the snapshot {found} was interrupted here: go on with --snapshot {found}, or empty the places "
+                f"of the objects and delete {self._path}."
+            )
+        return True
+
+    def write(self) -> None:
+        with open(file_modes.open_file(self._path, os.O_WRONLY | os.O_TRUNC), "w", encoding="utf-8") as file:
+            json.dump({"snapshot": self._snapshot}, file)
+            file.flush()
+            os.fsync(file.fileno())
+
+    def remove(self) -> None:
+        if os.path.exists(self._path):
+            os.unlink(self._path)
+
+
+__all__ = ["Reader", "Restore", "find"]

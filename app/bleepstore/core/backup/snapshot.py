@@ -1,0 +1,155 @@
+"""Writes a snapshot whose blobs are in the target already: the metadata in pieces, the lists, and last the manifest."""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import os
+import secrets
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+from typing import Final, NamedTuple
+
+from bleepstore.core.backup import format as backup_format
+from bleepstore.core.backup.blob_copy import is_digest
+from bleepstore.core.backup.format import (
+    MANIFEST,
+    METADATA_LIST,
+    OBJECT_LIST,
+    PIECE_BYTES,
+    Manifest,
+    Needed,
+    in_snapshot,
+)
+from bleepstore.core.backup.repository import Target
+from bleepstore.core.backup.workers import BackupReport, Workers
+from bleepstore.metadata.base import CopiedBlob, MetadataCopy
+from bleepstore.storage.base import MAIN
+from bleepstore.version import __version__
+
+READ_BYTES: Final = 1 << 20
+
+
+class Origin(NamedTuple):
+    """Where a snapshot comes from: the store's id, its metadata engine, the moment, and the run's `Presence.suffix`."""
+
+    store: str
+    engine: str
+    now_ms: int
+    suffix: str
+
+
+def needed(blob: CopiedBlob) -> Needed:
+    return Needed(
+        backup_format.name_of_object(blob.ref), blob.size_bytes, blob.digest if is_digest(blob.digest) else ""
+    )
+
+
+class SnapshotWriter:
+    """Writes snapshots to a target. `scratch` is as for `Backup`. `tick` is called at least every second."""
+
+    def __init__(self, target: Target, scratch: str, report: BackupReport, tick: Callable[[], object]) -> None:
+        self._target = target
+        self._scratch = scratch
+        self._report = report
+        self._tick = tick
+
+    def write(self, copy: MetadataCopy, origin: Origin, without: Collection[str] | None) -> Manifest:
+        """Write a snapshot, and return its manifest.
+
+        `without` has the names of blobs to leave out; None leaves out all. Raises: TargetError.
+        """
+        others = backup_format.snapshot_files(self._target)
+        snapshot = backup_format.new_id(origin.now_ms, others, origin.suffix)
+        pieces = "".join(f"{sha256}\n" for sha256 in self._save_metadata(copy)).encode()
+        self._target.put(in_snapshot(snapshot, METADATA_LIST), [pieces], len(pieces))
+        listed = _Listed(os.path.join(self._scratch, secrets.token_hex(16)))
+        if without is not None:
+            for blob in listed.write(copy, without):
+                self._report.size_bytes += blob.size_bytes
+                self._tick()
+        sha256 = self._save_file(in_snapshot(snapshot, OBJECT_LIST), listed)
+        manifest = Manifest(
+            id=snapshot,
+            store=origin.store,
+            version=__version__,
+            engine=origin.engine,
+            metadata_bytes=copy.size_bytes,
+            metadata_sha256=hashlib.sha256(pieces).hexdigest(),
+            blobs=listed.blobs,
+            blobs_bytes=listed.size_bytes,
+            blobs_sha256=sha256,
+            backends=tuple(listed.backends),
+            has_objects=without is not None,
+            damaged=len(without or ()),
+        )
+        self._target.settle()  # all files that the manifest refers to must be durable before it exists
+        self._tick()
+        text = manifest.dump()
+        self._target.put(in_snapshot(snapshot, MANIFEST), [text], len(text))
+        self._target.settle()
+        return manifest
+
+    def _save_metadata(self, copy: MetadataCopy) -> list[str]:
+        """Store the pieces that the target does not have. Return the SHA-256 of all pieces, in order."""
+        there = {entry.name for entry in self._target.list("metadata/") if entry.size_bytes}
+        digests = []
+        with Workers(self._tick) as workers:
+            for piece in copy.pieces(PIECE_BYTES):
+                digests.append(hashlib.sha256(piece).hexdigest())
+                name = backup_format.name_of_piece(digests[-1])
+                if name not in there:
+                    there.add(name)
+                    workers.submit(
+                        partial(self._target.put, name, [piece], len(piece)), partial(self._saved, len(piece))
+                    )
+                self._report.share = len(digests) * PIECE_BYTES / max(copy.size_bytes, 1)
+                self._tick()
+            workers.finish()
+        return digests
+
+    def _saved(self, size_bytes: int, _: None) -> None:
+        self._report.metadata_bytes += size_bytes
+
+    def _save_file(self, name: str, listed: _Listed) -> str:
+        """Store a file; return its SHA-256."""
+        digest = hashlib.sha256()
+
+        def pieces() -> Iterator[bytes]:
+            with open(listed.path, "rb") as file:
+                while piece := file.read(READ_BYTES):
+                    digest.update(piece)
+                    self._tick()
+                    yield piece
+
+        self._target.put(name, pieces(), os.stat(listed.path).st_size)
+        return digest.hexdigest()
+
+
+class _Listed:
+    """The list of a snapshot's blobs, as a file at `path`."""
+
+    def __init__(self, path: str) -> None:
+        self.path = path
+        self.blobs = 0
+        self.size_bytes = 0
+        self.backends: list[str] = []
+        with gzip.open(path, "wb"):
+            pass
+
+    def write(self, copy: MetadataCopy, without: Collection[str]) -> Iterator[Needed]:
+        """List the blobs that a copy of the metadata needs. Yield each one after it is written."""
+        with gzip.open(self.path, "wb", compresslevel=1) as file:
+            for _, backend in backup_format.in_order(copy.backends()):
+                before = self.blobs
+                for blob in map(needed, copy.blobs(backend)):
+                    if blob.name not in without:
+                        file.write(f"{blob.name}\t{blob.size_bytes}\t{blob.digest}\n".encode())
+                        self.blobs += 1
+                        self.size_bytes += blob.size_bytes
+                        yield blob
+                if self.blobs > before:
+                    self.backends.append(backend or MAIN)
+
+
+__all__ = ["Origin", "SnapshotWriter", "needed"]

@@ -1,0 +1,49 @@
+"""Creates the buckets of `server.default_buckets` when a server starts, unless they exist already."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Protocol
+
+from bleepstore.core.buckets import policy as bucket_policy
+from bleepstore.core.buckets.crud import BucketWish, create_bucket
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket
+from bleepstore.domain.names import new_op_id
+from bleepstore.domain.types import Versioning
+
+
+class DefaultWish(Protocol):
+    """A bucket to create. `access` is what everybody may do, as `bucket_policy.canned` names it, or "" for nothing."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def is_versioned(self) -> bool: ...
+    @property
+    def access(self) -> str: ...
+    @property
+    def is_locked(self) -> bool: ...
+
+
+def ensure(store: Store, wishes: Iterable[DefaultWish], owner_id: str) -> None:
+    """Create the buckets that do not exist. Safe to repeat, to kill, and to run in several processes at once.
+
+    Existing buckets are kept, whoever owns them. Versioning is enabled on them only if it was never set: if it is
+    suspended, somebody chose that. The policy and object lock are set only when a bucket is created, so a policy that was
+    deleted later stays deleted.
+    Raises: what `create_bucket` raises, except for buckets that exist.
+    """
+    for wish in wishes:
+        name = wish.name
+        try:
+            versioning = store.metadata.bucket(name).versioning
+        except NoSuchBucket:
+            versioning = Versioning.UNVERSIONED
+            policy = bucket_policy.canned(wish.access, name) if wish.access else None
+            try:
+                create_bucket(store, BucketWish(name, owner_id, policy=policy, has_object_lock=wish.is_locked))
+            except (BucketAlreadyOwnedByYou, BucketAlreadyExists):
+                pass  # another process has just created it
+        if wish.is_versioned and not wish.is_locked and versioning is Versioning.UNVERSIONED:
+            store.metadata.set_versioning(name, Versioning.ENABLED, new_op_id())

@@ -1,0 +1,207 @@
+"""Writes all metadata as JSON Lines, which any engine can load (core/importing.py). docs/metadata.md describes the lines.
+
+The same metadata give the same file, whatever engine holds them. Buckets, uploads and identities are sorted by name. The
+versions of a bucket are in the order in which they were written, because lifecycle rules need it; within a key that is
+their order too.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Callable, Collection, Iterator
+from typing import Any, Final
+
+from bleepstore.core.encryption.key_checks import NOTE as KEY_CHECKS
+from bleepstore.core.identities.sealing_key import NOTE as IDENTITY_KEY
+from bleepstore.domain.identities import Kind
+from bleepstore.domain.quotas import NO_LIMITS, Limits
+from bleepstore.domain.serialize import to_plain
+from bleepstore.domain.types import Bucket, BucketQuery, Part, UploadQuery, Version
+from bleepstore.metadata.base import STORE_NOTE, MetadataStore
+
+FORMAT: Final = 1
+PAGE: Final = 500
+PART_NUMBER_MAX: Final = 10_000
+
+Line = dict[str, Any]
+
+
+class Exporter:
+    """`scratch` is an empty folder for temporary files, which get as large as the export.
+
+    `users` are the ids of the configuration's users, whose limits are exported too. `tell` is called often, with the
+    share of the objects that is done.
+    """
+
+    def __init__(
+        self,
+        metadata: MetadataStore,
+        scratch: str,
+        users: Collection[str] = (),
+        *,
+        has_secrets: bool = False,
+        tell: Callable[[float], object] = lambda _: None,
+    ) -> None:
+        self._metadata = metadata
+        self._scratch = scratch
+        self._users = users
+        self._has_secrets = has_secrets
+        self._tell = tell
+        self.versions = 0
+
+    def lines(self) -> Iterator[str]:
+        """Yield the lines, each with its end. Raises: S3Error, OSError."""
+        count = 0
+        for text in self._texts():
+            count += 1
+            yield text
+        yield _text({"kind": "end", "lines": count})
+
+    def _texts(self) -> Iterator[str]:
+        yield _text({"kind": "metadata", "format": FORMAT, "has_secrets": self._has_secrets})
+        notes = (IDENTITY_KEY, KEY_CHECKS, STORE_NOTE) if self._has_secrets else (KEY_CHECKS, STORE_NOTE)
+        for name in notes:
+            text = self._metadata.note(name)
+            if text is not None:
+                yield _text({"kind": "note", "name": name, "text": text})
+        for name in self._metadata.backends():
+            yield _text({"kind": "backend", "name": name})
+        users = set(self._users)
+        for line in self._identities():
+            users.add(line["record"].get("id", ""))
+            yield _text(line)
+        yield from self._buckets()
+        yield from map(_text, self._limits(users))
+
+    def _identities(self) -> Iterator[Line]:
+        for kind in sorted(Kind):
+            after = ""
+            while found := self._metadata.identities(kind, after, PAGE):
+                for name, text in found:
+                    record = json.loads(text)
+                    if not self._has_secrets:
+                        record.pop("sealed", None)
+                    yield {"kind": "identity", "of": kind.value, "name": name, "record": record}
+                after = found[-1][0]
+
+    def _limits(self, users: Collection[str]) -> Iterator[Line]:
+        for user in sorted(users) if self._metadata.has_quotas else ():
+            quota = self._metadata.user_quota(user) if user else None
+            if quota is not None and Limits(quota.max_bytes, quota.max_objects) != NO_LIMITS:
+                yield {
+                    "kind": "limits",
+                    "user": user,
+                    "max_bytes": quota.max_bytes,
+                    "max_objects": quota.max_objects,
+                }
+
+    # -- buckets -------------------------------------------------------------------------------------------------
+
+    def _buckets(self) -> Iterator[str]:
+        self._write_versions()
+        for name in self._bucket_names():
+            yield from self._bucket(self._metadata.bucket(name))
+
+    def _bucket_names(self) -> Iterator[str]:
+        page = self._metadata.list_buckets(BucketQuery(None, limit=PAGE))
+        if not page.entries:  # older plug-ins list buckets only by owner
+            yield from sorted(each.bucket for each in self._metadata.usage(sys.maxsize).largest)
+        yield from (each.name for each in page.entries)
+        while page.is_truncated:
+            page = self._metadata.list_buckets(BucketQuery(None, after=page.last, limit=PAGE))
+            yield from (each.name for each in page.entries)
+
+    def _bucket(self, bucket: Bucket) -> Iterator[str]:
+        """Yield what comes first, the versions and uploads, and then the settings: these may forbid changes."""
+        yield _text(
+            {
+                "kind": "bucket",
+                "name": bucket.name,
+                "owner_id": bucket.owner_id,
+                "region": bucket.region,
+                "created_ms": bucket.created_ms,
+                "versioning": bucket.versioning.value,
+            }
+        )
+        try:
+            with open(self._path(bucket.name), encoding="utf-8", newline="\n") as file:
+                yield from file
+        except FileNotFoundError:
+            pass
+        else:
+            os.remove(self._path(bucket.name))
+        yield from map(_text, self._uploads(bucket.name))
+        documents = dict(sorted(bucket.documents.items()))
+        yield _text(
+            {
+                "kind": "settings",
+                "bucket": bucket.name,
+                "versioning": bucket.versioning.value,
+                "documents": documents,
+            }
+        )
+
+    def _uploads(self, bucket: str) -> Iterator[Line]:
+        query, is_truncated = UploadQuery(bucket), True
+        while is_truncated:
+            page = self._metadata.list_uploads(query)
+            for upload in page.entries:
+                # The revision only counts changes of the parts.
+                plain = to_plain(upload, without=frozenset({"revision"}))
+                yield {"kind": "upload", **plain, "parts": [to_plain(each) for each in self._parts(upload.upload_id)]}
+            query = UploadQuery(bucket, after=page.last, after_upload_id=page.last_id)
+            is_truncated = page.is_truncated
+
+    def _parts(self, upload_id: str) -> Iterator[Part]:
+        first = 1
+        while found := self._metadata.parts(upload_id, first, PART_NUMBER_MAX, PAGE):
+            yield from found
+            first = found[-1].number + 1
+
+    # -- versions ------------------------------------------------------------------------------------------------
+
+    def _write_versions(self) -> None:
+        """Write the lines of all versions to a file for each bucket. Engines return those of all buckets together."""
+        total = max(self._metadata.usage(0).versions, 1)
+        sequence = 0
+        while found := self._metadata.scan_versions(sequence, PAGE, inline=True):
+            lines: dict[str, list[str]] = {}
+            for version in found:
+                lines.setdefault(version.bucket, []).append(_text(self._version(version)))
+            for bucket, texts in lines.items():
+                with open(self._path(bucket), "a", encoding="utf-8", newline="\n") as file:
+                    file.writelines(texts)
+            sequence = found[-1].sequence
+            self.versions += len(found)
+            self._tell(min(self.versions / total, 1.0))
+
+    def _version(self, version: Version) -> Line:
+        line = {"kind": "version", **to_plain(version, without=frozenset({"sequence", "is_current"}))}
+        manifest = version.content.manifest
+        if manifest is not None:
+            line["parts"] = [to_plain(each) for each in self._parts(manifest.upload_id)]
+        annotations = list(self._annotations(version))
+        if annotations:
+            line["annotations"] = annotations
+        return line
+
+    def _annotations(self, version: Version) -> Iterator[Line]:
+        after = ""
+        while found := self._metadata.annotations(version, "", after, PAGE):
+            for each in found:
+                stored = self._metadata.annotation(version, each.name)
+                if stored is not None:
+                    yield {**to_plain(stored[0]), "payload": to_plain(stored[1])}
+            after = found[-1].name
+
+    def _path(self, bucket: str) -> str:
+        return os.path.join(self._scratch, bucket)
+
+
+def _text(line: Line) -> str:
+    return json.dumps(line, ensure_ascii=False, separators=(",", ":")) + "\n"
+
+
+__all__ = ["FORMAT", "Exporter", "Line"]

@@ -1,0 +1,72 @@
+"""Checks that an import can replace buckets or bring them back, before it changes anything."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from itertools import islice
+
+from bleepstore import runtime
+from bleepstore.core import iterate
+from bleepstore.core.clock import store_clock
+from bleepstore.core.export.file_reader import (
+    Checked,
+    ImportRefused,
+    NoteLine,
+    UploadLine,
+    VersionLine,
+    bucket_of,
+    parse,
+)
+from bleepstore.domain.types import BlobRef
+from bleepstore.metadata.base import GARBAGE_SLICE_MAX, STORE_NOTE, MetadataStore
+
+
+def is_own_export(metadata: MetadataStore, file: Checked) -> bool:
+    """Return whether the file was exported from this store, whose sweep may have deleted its bytes since."""
+    head = islice(file.numbered(), min(file.buckets.values(), default=0))  # notes come before the buckets
+    notes = (record for _, line in head if isinstance(record := parse(line), NoteLine))
+    return any(note.name == STORE_NOTE and note.text == metadata.note(STORE_NOTE) for note in notes)
+
+
+def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
+    """Raises: ImportRefused if a lock protects any version in these buckets."""
+    clock = store_clock.loaded(metadata.note(store_clock.NOTE))
+    date_ms = runtime.now_ms() if clock is None else min(runtime.now_ms(), clock.date_ms)  # a wrong clock ends no lock
+    for bucket in buckets:
+        for version in iterate.versions_of(metadata, bucket):
+            if version.lock is not None and version.lock.protects(date_ms):
+                raise ImportRefused(
+                    f"The bucket {bucket} cannot be replaced: version {version.version_id} of {version.key!r} is locked. "
+                    "Nothing was deleted. Import without --replace, or into an empty store."
+                )
+
+
+def require_blobs(
+    metadata: MetadataStore, file: Checked, buckets: Collection[str], has_blob: Callable[[BlobRef], bool]
+) -> None:
+    """Refuse to load objects whose bytes are gone, as they are if the file is older than the last sweep.
+
+    Only blobs that the metadata do not know are looked for in the storage. Raises: ImportRefused.
+    """
+    needed = _blobs(file, buckets)
+    while batch := dict(islice(needed, GARBAGE_SLICE_MAX)):
+        for blob in metadata.unreferenced(list(batch)):
+            if not has_blob(blob):
+                raise ImportRefused(
+                    f"The storage does not have the bytes of {batch[blob]!r} (blob {blob}): the file is outdated, or of "
+                    "another storage. Nothing was deleted. Export again, or import into an empty store."
+                )
+
+
+def _blobs(file: Checked, buckets: Collection[str]) -> Iterator[tuple[BlobRef, str]]:
+    """Yield the blobs that the file's objects and uploads in these buckets need, each with its bucket and key."""
+    for _, line in file.numbered() if buckets else ():
+        record = parse(line)
+        if isinstance(record, VersionLine | UploadLine) and bucket_of(record) in buckets:
+            row = record[0]
+            own = record.version.content.blob if isinstance(record, VersionLine) else None
+            for blob in [own] if own else [part.blob for part in record.parts]:
+                yield blob, f"{row.bucket}/{row.key}"
+
+
+__all__ = ["is_own_export", "require_blobs", "require_unlocked"]

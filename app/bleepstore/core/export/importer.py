@@ -1,0 +1,483 @@
+"""Loads what core/exporting.py has written into any engine.
+
+Nothing is changed before the whole file was checked (import_file.py), and all that is to be replaced (import_checks.py).
+Each line can be done again without harm. A note in the metadata says how many lines are done, and their digest
+(import_state.py): so an import that was interrupted goes on when it is started again, also if later lines have changed.
+
+What the store has already is kept: a bucket with the name of one in the file, and all identities if there are any. With
+`replaces`, that of the file takes its place.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import secrets
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import Any, Final
+
+from bleepstore import runtime
+from bleepstore.core.encryption import key_checks
+from bleepstore.core.export import import_checks
+from bleepstore.core.export.file_reader import (
+    BackendLine,
+    Checked,
+    IdentityLine,
+    ImportRefused,
+    LimitsLine,
+    NoteLine,
+    Record,
+    SettingsLine,
+    UploadLine,
+    VersionLine,
+    bucket_of,
+    parse,
+)
+from bleepstore.core.export.import_state import NOTE, Mark
+from bleepstore.core.identities.sealing_key import NOTE as IDENTITY_KEY
+from bleepstore.domain.annotations import Annotation
+from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
+from bleepstore.domain.identities import Kind
+from bleepstore.domain.multipart import PART_NUMBER_MAX, runs_of
+from bleepstore.domain.names import new_op_id
+from bleepstore.domain.quotas import NO_LIMITS, Limits
+from bleepstore.domain.serialize import from_plain, to_plain
+from bleepstore.domain.types import (
+    BlobRef,
+    Completion,
+    Content,
+    Manifest,
+    NewBucket,
+    NewVersion,
+    Part,
+    Removal,
+    Upload,
+    UploadQuery,
+    UploadState,
+    Version,
+    Versioning,
+    VersionQuery,
+)
+from bleepstore.metadata.base import STORE_NOTE, BlobCondemned, MetadataStore
+from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
+
+SAVE_EVERY_S: Final = 1.0
+GROUP_MAX: Final = 200  # versions that are written together
+EDITS_MAX_CHARS: Final = (
+    500_000  # more ends a group of identities: a commit of Cosmos DB has 2 MB, one of DynamoDB 4 MB
+)
+PLACEHOLDER: Final = "import"  # the id of a version that exists only to complete an upload
+
+
+@dataclass(slots=True)
+class Report:
+    """`kept` names buckets that the store had already. `left_out` counts access keys without their secrets.
+
+    `aborted` counts uploads that were replaced and cannot go on. `identities_skipped` counts the file's users, keys and
+    policies that were not added because the store has identities of its own.
+    """
+
+    buckets: int = 0
+    versions: int = 0
+    uploads: int = 0
+    identities: int = 0
+    identities_skipped: int = 0
+    left_out: int = 0
+    aborted: int = 0
+    kept: list[str] = field(default_factory=list)
+
+
+class Importer:
+    """The metadata are open, and no server uses them. `tell` is called often, with the share of the lines that is done.
+
+    `has_blob` says whether the storage has a blob. It is asked only if buckets are replaced, or if the file is an export
+    of this very store.
+    """
+
+    def __init__(
+        self,
+        metadata: MetadataStore,
+        file: Checked,
+        *,
+        replaces: bool = False,
+        has_blob: Callable[[BlobRef], bool] = lambda _: True,
+        tell: Callable[[float], object] = lambda _: None,
+    ) -> None:
+        self._metadata = metadata
+        self._file = file
+        self._replaces = replaces
+        self._has_blob = has_blob
+        self._tell = tell
+        self._versions: list[NewVersion] = []  # read, and not written yet
+        self._edits: list[IdentityEdit] = []
+        self._digest = hashlib.sha256()  # of the lines that are done
+        self._mark = Mark(self._digest.hexdigest())
+        self._done = 0  # lines
+        self._longest = (0, "")  # the size of the longest key so far, and its bucket and text
+        self._saved: str | None = None
+        self._saved_s = 0.0
+        self.report = Report()
+
+    def run(self) -> Report:
+        """Raises: ImportRefused, S3Error, OSError."""
+        self._begin()
+        try:
+            self._load_lines()
+        except KeyTooLongError as error:
+            # Versions are written in groups, so the error does not tell the line.
+            raise ImportRefused(
+                f"{error.message} Rename {self._longest[1]} in the old store, and export it again."
+            ) from error
+        except MetadataTooLarge as error:
+            raise ImportRefused(
+                f"Line {self._done + 1} of the file, or a user or policy shortly before it, is too large. {error.message} "
+                "Then export the old store again."
+            ) from error
+        except BlobCondemned as error:
+            raise ImportRefused(
+                f"The bucket {self._mark.bucket} needs bytes that this store has deleted: the file is outdated. Give the "
+                "import up with `bleepstore import --abandon`."
+            ) from error
+        _end(self._metadata, self._mark, self._saved)
+        self.report.kept = list(self._mark.kept)
+        return self.report
+
+    def _load_lines(self) -> None:
+        for number, line in islice(self._file.numbered(), self._done, None):
+            self._load(parse(line))
+            self._digest.update(line)
+            self._done = number
+            if time.monotonic() - self._saved_s > SAVE_EVERY_S:
+                self._save()
+            self._tell(number / self._file.lines)
+        self._save()
+
+    def _begin(self) -> None:
+        """Begin, or find out how far an earlier run has come. Raises: ImportRefused, before anything is changed."""
+        self._saved = self._metadata.note(NOTE)
+        mark = _mark_in(self._saved)
+        if mark.digest:
+            self._go_on(mark)
+        else:
+            self._mark = self._first_mark()
+        replaces = self._replaces or self._mark.replaces
+        if replaces:
+            self._check_replacement()
+        if not mark.digest and import_checks.is_own_export(self._metadata, self._file):
+            deleted = {name for name in self._file.buckets if not self._has_bucket(name)}
+            import_checks.require_blobs(self._metadata, self._file, deleted, self._has_blob)
+        self._save(replaces=replaces)
+        if replaces and not self._done:
+            self._remove_identities()
+            self._save(keeps_identities=False)
+        for user, *_ in self._mark.quotas:
+            self._metadata.limit_user(user, NO_LIMITS)
+
+    def _first_mark(self) -> Mark:
+        metadata = self._metadata
+        has_identities = not self._replaces and any(metadata.identities(kind, "", 1) for kind in Kind)
+        has_buckets = metadata.usage(0).buckets > 0
+        # A quota must not refuse objects that exist already: it may have been lowered after they were written.
+        quotas = {user: metadata.user_quota(user) for user in self._file.writers if metadata.has_quotas}
+        limits = [(user, quota.max_bytes, quota.max_objects) for user, quota in sorted(quotas.items())]
+        return self._mark._replace(
+            is_new=not has_identities and not has_buckets,
+            keeps_identities=has_identities,
+            salt=secrets.token_hex(16) if metadata.scan_parts(("", 0), 1) or (has_buckets and self._replaces) else "",
+            quotas=tuple(each for each in limits if Limits(*each[1:]) != NO_LIMITS),
+        )
+
+    def _go_on(self, mark: Mark) -> None:
+        """Skip the lines that an earlier run has done."""
+        for _, line in islice(self._file.numbered(), mark.line):
+            self._digest.update(line)
+        if self._digest.hexdigest() != mark.digest:
+            raise ImportRefused(
+                f"The import of another file has done {mark.line} lines and is not complete. Finish it first, or give it up "
+                "with `bleepstore import --abandon`."
+            )
+        self._mark, self._done = mark, mark.line
+
+    def _check_replacement(self) -> None:
+        ahead = [name for name, number in self._file.buckets.items() if number > self._done]
+        doomed = {name for name in ahead if name != self._mark.bucket and self._has_bucket(name)}
+        import_checks.require_unlocked(self._metadata, sorted(doomed))
+        import_checks.require_blobs(self._metadata, self._file, doomed, self._has_blob)
+
+    def _save(self, **changed: Any) -> None:
+        """Write what was read so far, and note how far that is."""
+        self._flush()
+        self._mark = self._mark._replace(digest=self._digest.hexdigest(), line=self._done, **changed)
+        self._saved, self._saved_s = _put_mark(self._metadata, self._mark, self._saved), time.monotonic()
+
+    def _load(self, record: Record) -> None:
+        if bucket_of(record) in self._mark.kept:
+            return
+        if isinstance(record, VersionLine | UploadLine):
+            row = record[0]
+            self._longest = max(self._longest, (len(row.key.encode()), f"{row.bucket}/{row.key}"))
+        if not isinstance(record, VersionLine):
+            self._flush_versions()
+        match record:
+            case VersionLine():
+                self._version(*record)
+            case NoteLine():
+                self._note(*record)
+            case BackendLine():
+                self._metadata.remember_backend(record.name)
+            case IdentityLine():
+                self._identity(*record)
+            case NewBucket():
+                self._bucket(record)
+            case UploadLine():
+                self._upload(*record)
+            case SettingsLine():
+                self._settings(*record)
+            case LimitsLine():
+                self._limits(*record)
+
+    def _flush(self) -> None:
+        self._flush_versions()
+        self._flush_identities()
+
+    # -- the store and its identities ----------------------------------------------------------------------------
+
+    def _note(self, name: str, text: str) -> None:
+        """Take over the store's id and the key of its secrets, unless the store has data that belong to its own."""
+        if name == key_checks.NOTE:
+            key_checks.take_over(self._metadata, text)
+        elif (name == STORE_NOTE and self._mark.is_new) or (name == IDENTITY_KEY and not self._mark.keeps_identities):
+            self._metadata.put_note(name, text, self._metadata.note(name))
+
+    def _identity(self, kind: Kind, name: str, record: dict[str, Any]) -> None:
+        if self._mark.keeps_identities:
+            self.report.identities_skipped += 1
+            return
+        if kind is Kind.KEY and not record.get("sealed"):
+            self.report.left_out += 1
+            return
+        if kind is Kind.USER and "keys" in record:
+            self._flush_identities()
+            keys = [each for each in record.pop("keys") if self._metadata.identity(Kind.KEY, each) is not None]
+            record |= {"keys": keys} if keys else {}
+        text = json.dumps(record, separators=(",", ":"), sort_keys=True)
+        old = self._metadata.identity(kind, name)
+        if old != text:
+            self._edits.append(IdentityEdit(kind, name, old, text))
+        self.report.identities += 1
+        chars = sum(len(each.text or "") for each in self._edits)
+        if len(self._edits) >= IDENTITY_EDITS_MAX or chars > EDITS_MAX_CHARS:
+            self._save()
+
+    def _flush_identities(self) -> None:
+        edits, self._edits = self._edits, []
+        if edits and not self._metadata.change_identities(edits):
+            raise ImportRefused("Somebody changes the users of this store. Stop its servers first.")
+
+    def _remove_identities(self) -> None:
+        for kind in Kind:
+            while found := self._metadata.identities(kind, "", IDENTITY_EDITS_MAX):
+                self._edits += [IdentityEdit(kind, name, text, None) for name, text in found]
+                self._flush_identities()
+
+    def _limits(self, user: str, max_bytes: int | None, max_objects: int | None) -> None:
+        """Give a user the file's quota, in place of one that was lifted. These lines come after all versions."""
+        self._metadata.limit_user(user, Limits(max_bytes, max_objects))
+        self._mark = self._mark._replace(quotas=tuple(each for each in self._mark.quotas if each[0] != user))
+
+    # -- buckets -------------------------------------------------------------------------------------------------
+
+    def _bucket(self, new: NewBucket) -> None:
+        """Create a bucket. If it has versions, all of them keep their ids while versioning is enabled."""
+        self._flush_identities()
+        if self._has_bucket(new.name):
+            if new.name == self._mark.bucket:
+                return  # an earlier run has created it
+            if not self._mark.replaces:
+                self._save(kept=(*self._mark.kept, new.name))
+                return
+            self._remove_bucket(new.name)
+        self._save(bucket=new.name)
+        versioning = Versioning.ENABLED if new.versioning else Versioning.UNVERSIONED
+        self._metadata.create_bucket(replace(new, versioning=versioning), new_op_id())
+        self.report.buckets += 1
+
+    def _has_bucket(self, name: str) -> bool:
+        try:
+            self._metadata.bucket(name)
+        except NoSuchBucket:
+            return False
+        return True
+
+    def _remove_bucket(self, name: str) -> None:
+        """Delete a bucket with all that is in it. Raises: ObjectLocked."""
+        now_ms = runtime.now_ms()
+        while found := self._metadata.list_versions(VersionQuery(name), brief=True).entries:
+            removals = [Removal(name, each.key, each.version_id, "", "", now_ms) for each in found]
+            for outcome in self._metadata.remove_all([(each, None, new_op_id()) for each in removals]):
+                if isinstance(outcome, S3Error):
+                    raise outcome
+        for upload in self._metadata.list_uploads(UploadQuery(name)).entries:
+            self._metadata.abort_upload(name, upload.key, upload.upload_id, new_op_id(), now_ms)
+        self._metadata.delete_bucket(name, new_op_id(), now_ms)
+
+    def _settings(self, bucket: str, versioning: Versioning, documents: Mapping[str, str]) -> None:
+        self._save()  # under these settings, the bucket's versions could not be written again without harm
+        if self._metadata.bucket(bucket).versioning is not versioning:
+            self._metadata.set_versioning(bucket, versioning, new_op_id())
+        for kind, text in documents.items():
+            self._metadata.put_document(bucket, kind, text, new_op_id())
+
+    # -- objects and uploads -------------------------------------------------------------------------------------
+
+    def _version(
+        self, version: Version, parts: Sequence[Part], annotations: Sequence[tuple[Annotation, bytes]]
+    ) -> None:
+        self.report.versions += 1
+        if version.is_delete_marker:
+            self._flush_versions()
+            marker = Removal(
+                version.bucket, version.key, None, version.version_id, version.owner_id, version.modified_ms
+            )
+            self._metadata.remove(marker, None, new_op_id())
+            return
+        new = NewVersion(
+            version.bucket, version.key, version.version_id, version.owner_id, version.modified_ms, version.size_bytes,
+            version.etag, version.content, version.attributes, version.tags, version.acl, version.checksum,
+            lock=version.lock, encryption=version.encryption, writer=version.writer,
+        )  # fmt: skip
+        if version.content.manifest is not None:
+            self._flush_versions()
+            self._publish_parts(new, version.content.manifest, parts)
+        else:
+            self._versions.append(new)
+        if annotations:
+            self._flush_versions()
+            self._annotate(version, annotations)
+        if len(self._versions) >= GROUP_MAX:
+            self._flush_versions()
+
+    def _flush_versions(self) -> None:
+        versions, self._versions = self._versions, []
+        if versions:
+            self._metadata.publish_all(versions)
+
+    def _annotate(self, version: Version, annotations: Sequence[tuple[Annotation, bytes]]) -> None:
+        row = self._metadata.look_up(version.bucket, version.key, version.version_id).version
+        if row is None:
+            raise ImportRefused(
+                f"Somebody has deleted {version.bucket}/{version.key}. Stop this store's servers first."
+            )
+        for annotation, payload in annotations:
+            self._metadata.put_annotation(row, annotation, payload, new_op_id())
+
+    def _publish_parts(self, new: NewVersion, manifest: Manifest, parts: Sequence[Part]) -> None:
+        """Publish a version whose bytes are parts of an upload, which copies and other versions of the object share.
+
+        The first of them completes the upload, and that makes garbage of the parts outside its manifest. So if the others
+        need further parts, a placeholder that lists them all completes the upload instead.
+        """
+        shared = self._file.shared.get(manifest.upload_id)
+        if self._mark.salt:
+            upload_id = hashlib.sha256(f"{self._mark.salt}{manifest.upload_id}".encode()).hexdigest()[:32]
+            manifest = replace(manifest, upload_id=upload_id)
+            new = new._replace(content=Content(manifest=manifest))
+        upload_id = manifest.upload_id
+        # Some engines accept the manifest of an upload that an earlier run has left open.
+        if self._open_upload(new.bucket, new.key, upload_id) is not None or not self._try_publish(new):
+            if shared is None:
+                self._complete(new, upload_id, parts)
+                return
+            needed = {**shared, **{each.number: each for each in parts}}
+            whole = Manifest(upload_id, runs_of((number, needed[number].size_bytes) for number in sorted(needed)))
+            placeholder = new._replace(version_id=PLACEHOLDER, etag="", content=Content(manifest=whole), lock=None)
+            self._complete(placeholder, upload_id, list(needed.values()))
+            self._metadata.publish(new, None, new_op_id())
+        if shared is not None:  # an earlier run may have left the placeholder
+            self._metadata.remove(Removal(new.bucket, new.key, PLACEHOLDER, "", "", new.created_ms), None, new_op_id())
+
+    def _try_publish(self, new: NewVersion) -> bool:
+        """Publish a version of parts. Return False if the store does not have their upload yet."""
+        try:
+            self._metadata.publish(new, None, new_op_id())
+        except BlobCondemned:
+            return False
+        return True
+
+    def _complete(self, new: NewVersion, upload_id: str, parts: Sequence[Part]) -> None:
+        checksum = new.checksum
+        upload = Upload(
+            upload_id, new.bucket, new.key, new.owner_id, new.owner_id, runtime.now_ms(), new.attributes, new.tags, new.acl,
+            checksum_algorithm=None if checksum is None else checksum.algorithm,
+            checksum_type=None if checksum is None else checksum.type,
+            encryption=new.encryption, writer=new.writer,
+        )  # fmt: skip
+        self._fill(upload, parts)
+        revision = self._metadata.upload(new.bucket, new.key, upload_id).revision
+        self._metadata.publish(new._replace(completes=Completion(upload_id, revision)), None, new_op_id())
+
+    def _upload(self, upload: Upload, parts: Sequence[Part]) -> None:
+        try:
+            self._fill(upload, parts)
+        except (NoSuchUpload, BlobCondemned):  # it was replaced, and the engine remembers that it was aborted
+            self.report.aborted += 1
+        else:
+            self.report.uploads += 1
+
+    def _fill(self, upload: Upload, parts: Sequence[Part]) -> None:
+        """Give an upload its parts. An earlier run may have created it, and may have added some. Raises: NoSuchUpload."""
+        if self._open_upload(upload.bucket, upload.key, upload.upload_id) is None:
+            if self._metadata.parts(upload.upload_id, 1, PART_NUMBER_MAX, 1):
+                raise NoSuchUpload(UploadId=upload.upload_id)  # it has ended here, and its parts wait for the sweep
+            self._metadata.create_upload(upload, new_op_id())
+            self._metadata.upload(upload.bucket, upload.key, upload.upload_id)
+        last = max((each.number for each in parts), default=0)
+        there = {each.number for each in self._metadata.parts(upload.upload_id, 1, last, last)} if last else set()
+        for part in parts:
+            if part.number not in there:
+                self._metadata.put_part(upload.bucket, upload.key, upload.upload_id, part, new_op_id())
+
+    def _open_upload(self, bucket: str, key: str, upload_id: str) -> Upload | None:
+        try:
+            found = self._metadata.upload(bucket, key, upload_id)
+        except NoSuchUpload:
+            return None
+        return found if found.state is UploadState.OPEN else None
+
+
+def abandon(metadata: MetadataStore) -> bool:
+    """Give up an unfinished import, and keep what it has loaded. Return False if there is none."""
+    saved = metadata.note(NOTE)
+    mark = _mark_in(saved)
+    if mark.digest:
+        _end(metadata, mark, saved)
+    return bool(mark.digest)
+
+
+def bucket_being_filled(metadata: MetadataStore) -> str:
+    """Return the last bucket that an unfinished import has begun, or an empty text."""
+    return _mark_in(metadata.note(NOTE)).bucket
+
+
+def _end(metadata: MetadataStore, mark: Mark, saved: str | None) -> None:
+    for user, max_bytes, max_objects in mark.quotas:
+        metadata.limit_user(user, Limits(max_bytes, max_objects))
+    _put_mark(metadata, Mark(""), saved)
+
+
+def _mark_in(text: str | None) -> Mark:
+    mark: Mark = Mark("") if text is None else from_plain(Mark, json.loads(text))
+    return mark
+
+
+def _put_mark(metadata: MetadataStore, mark: Mark, saved: str | None) -> str:
+    text = json.dumps(to_plain(mark))
+    if text != saved and not metadata.put_note(NOTE, text, saved):
+        raise ImportRefused("Another import is writing to these metadata.")
+    return text
+
+
+__all__ = ["ImportRefused", "Importer", "Report", "abandon", "bucket_being_filled"]

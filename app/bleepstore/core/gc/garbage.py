@@ -1,0 +1,233 @@
+"""Deletes garbage: blobs that have lost their last reference, after a grace period (I4).
+
+If a back end is unavailable or refuses deletions, its garbage is held back until all other garbage is gone, so that
+other back ends do not wait for it.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
+from typing import TypeVar
+
+from bleepstore import runtime
+from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.gc import quarantine
+from bleepstore.core.gc.delete_guard import Permission, members_of
+from bleepstore.core.gc.pins import is_held
+from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.store import Store
+from bleepstore.domain.multipart import PART_NUMBER_MAX
+from bleepstore.domain.types import BlobRef, Garbage, GarbageKind, Upload
+from bleepstore.metadata.base import GARBAGE_SLICE_MAX
+from bleepstore.storage.base import ObjectStorage, name_in
+
+SLICE_ROWS_MAX = GARBAGE_SLICE_MAX
+SLICE_MAX_S = 0.020
+HELD_BACK_MAX = 10_000  # rows of held-back garbage that one slice reads past
+PARTS_PAGE = 1_000
+FAR_FUTURE_MS = 1 << 50
+AHEAD_ROWS_MAX = 1_000  # few enough to be read on the hub in one slice
+ASK_AGAIN_S = 10.0
+DELETE_WITHIN_S = 60.0  # after permission was asked for
+AT_ONCE_MAX = 16  # pieces of garbage at once if a back end is remote, because deleting is mostly waiting then
+
+
+Row = TypeVar("Row", Garbage, Upload)
+
+_log = logging.getLogger("bleepstore.sweep")
+
+
+class GarbageCollector:
+    """Deletes garbage in slices, and counts the blobs in `report`. Use by one thread or greenlet at a time."""
+
+    def __init__(
+        self,
+        store: Store,
+        permission: Permission,
+        report: SweepReport,
+        *,
+        monotonic: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._store = store
+        self._permission = permission
+        self._report = report
+        self._monotonic = monotonic
+        self._held_back: set[int] = set()  # ids of garbage that could not be deleted
+        self._allowed: dict[str, float] = {}  # back ends that allowed deletions in this slice, and until when
+        self._refused: set[str] = set()  # back ends that refused deletions since the first piece was held back
+        self._away: set[str] = set()  # back ends that failed since then, if there are several
+        self._failure: Exception | None = None  # the first of these failures
+        self._left = Counter[str]()  # blobs that this slice has left on back ends that are not configured
+        members = members_of(store.storage)
+        self._names = frozenset(members)
+        is_remote = any(each.threads is not runtime.DISK for each in members.values())
+        self._at_once = AT_ONCE_MAX if is_remote else 1
+
+    def run(self, now: Moment) -> bool:
+        """Delete one slice of the garbage that is older than the grace period. Return whether there may be more.
+
+        Raises: the first failure. If there are several back ends, it is raised after the garbage of the others is gone.
+        """
+        if is_held(self._store.metadata, self._store.now_ms()):
+            return False  # a backup is under way
+        grace_s = max(self._store.limits.garbage_grace_s, self._store.storage.garbage_grace_s)
+        # Read past the rows that are held back: the garbage after them need not wait.
+        limit = SLICE_ROWS_MAX + min(len(self._held_back), HELD_BACK_MAX)
+        rows = aged(self._store.metadata.garbage, now, grace_s, limit)
+        waiting = [row for row in rows if row.id not in self._held_back]
+        if not waiting:
+            failure, self._failure = self._failure, None
+            if failure is None and self._refused and self._is_refused_still():
+                return False  # the garbage that is left waits for the operator
+            self._held_back.clear()
+            self._away.clear()
+            self._refused.clear()
+            if failure is not None:
+                raise failure
+            waiting = list(rows)
+        self._collect_some(waiting, now)
+        while self._left:
+            quarantine.expect(self._store.metadata, *self._left.popitem(), now)
+        return bool(waiting)
+
+    def _is_refused_still(self) -> bool:
+        return all(self._permission.refusal(name) is not None for name in self._refused)
+
+    def _collect_some(self, rows: Sequence[Garbage], now: Moment) -> None:
+        """Delete about one slice of garbage. Raises: the first failure, unless it concerns one back end of several."""
+        self._allowed.clear()
+        deadline_s = self._monotonic() + SLICE_MAX_S
+        deleted = 0
+        for first in range(0, len(rows), self._at_once):
+            some = rows[first : first + self._at_once]
+            for outcome in runtime.gather([partial(self._collect, row, now) for row in some], self._at_once):
+                if isinstance(outcome, Exception):
+                    raise outcome
+                deleted += outcome
+            if deleted >= SLICE_ROWS_MAX or self._monotonic() > deadline_s:
+                break
+
+    def _collect(self, row: Garbage, now: Moment) -> int | Exception:
+        """Delete one slice of one piece of garbage. Return the number of blobs, or a failure that is to be raised.
+
+        The row of the garbage is deleted when it has no blobs left to condemn.
+        """
+        places: set[str] = set()
+        blobs: Sequence[BlobRef] = ()
+        until_s = time.monotonic() + DELETE_WITHIN_S
+        try:
+            if self._must_wait(row):
+                self._held_back.add(row.id)
+                return 0
+            self._recheck(row)
+            blobs = self._store.metadata.condemn(row.id, now.steady_ms)
+            places = {name_in(blob) for blob in blobs}
+            # Ask after the commit: a backup that began before it may need these blobs.
+            if any(map(self._is_closed, places)) or is_held(self._store.metadata, self._store.now_ms()):
+                self._held_back.add(row.id)
+                return 0
+            if blobs:
+                blobs = self._delete(blobs, until_s)
+                self._store.metadata.forget(row.id, blobs)
+        except Exception as error:
+            self._held_back.add(row.id)
+            if not places or len(self._names) == 1:
+                return error
+            self._away |= places
+            self._failure = self._failure or error
+            return 0
+        except BaseException:
+            self._held_back.add(row.id)
+            raise
+        self._report.blobs_deleted += len(blobs)
+        if self._store.limits.orphan_keep_s:
+            self._left.update(name for name in map(name_in, blobs) if name not in self._names)
+        return len(blobs)
+
+    def _recheck(self, row: Garbage) -> None:
+        """Have the engine compare a piece of garbage with the live rows, and keep what they need."""
+        if self._store.metadata.spare(row):
+            self._report.garbage_spared += 1
+            advice = "An object needs bytes that were recorded as garbage. They are kept. Run `bleepstore fsck`"
+            _log.error("sweep.garbage_spared", extra={"kind": row.kind.value, "ref": row.ref, "advice": advice})
+
+    def _must_wait(self, row: Garbage) -> bool:
+        """Return whether a piece of garbage may have blobs on a closed back end. Then none of them may be condemned."""
+        if row.kind is GarbageKind.BLOB:
+            return self._is_closed(name_in(BlobRef(row.ref)))
+        closed = {name for name in self._names if self._is_closed(name)}
+        if not closed:
+            return False
+        # The open uploads of a deleted bucket cannot be listed any more, so their parts may be on any back end.
+        return closed == self._names or row.kind is GarbageKind.BUCKET or has_parts_on(self._store, row.ref, closed)
+
+    def _is_closed(self, name: str) -> bool:
+        """Return whether nothing can be deleted on a back end now, because it has failed or refuses deletions."""
+        if name in self._away or name in self._refused:
+            return True
+        if time.monotonic() > self._allowed.get(name, 0.0):
+            try:
+                if self._permission.refusal(name) is not None:
+                    self._refused.add(name)
+                    return True
+            except Exception as error:
+                if len(self._names) == 1:
+                    raise
+                self._away.add(name)
+                self._failure = self._failure or error
+                return True
+            self._allowed[name] = time.monotonic() + ASK_AGAIN_S
+        return False
+
+    def _delete(self, blobs: Sequence[BlobRef], until_s: float) -> list[BlobRef]:
+        """Delete blobs until `until_s`. Return those that are gone."""
+        by_holder: dict[int, tuple[ObjectStorage, list[BlobRef]]] = {}
+        for blob in blobs:
+            holder = self._store.storage.holder(blob)
+            by_holder.setdefault(id(holder), (holder, []))[1].append(blob)
+        gone: list[BlobRef] = []
+        for holder, theirs in by_holder.values():
+            gone += holder.threads.offload(delete_all, holder, theirs, until_s)
+        return gone
+
+
+def aged(read: Callable[[int, int], Sequence[Row]], now: Moment, age_s: float, limit: int) -> Sequence[Row]:
+    """Return at most `limit` rows that are at least `age_s` old, oldest first. `read(before_ms, limit)` reads them.
+
+    Rows that were stamped with a time in the future, while the clock was ahead, are returned when no others are left.
+    """
+    rows = read(now.before(age_s), limit)
+    if rows or not now.was_ahead():
+        return rows
+    return [row for row in read(FAR_FUTURE_MS, AHEAD_ROWS_MAX) if now.is_past(row.created_ms, age_s)][:limit]
+
+
+def has_parts_on(store: Store, upload_id: str, names: Collection[str]) -> bool:
+    """Return whether any part of an upload is on one of these back ends."""
+    first = 1
+    while parts := store.metadata.parts(upload_id, first, PART_NUMBER_MAX, PARTS_PAGE):
+        if any(name_in(part.blob) in names for part in parts):
+            return True
+        first = parts[-1].number + 1
+    return False
+
+
+def delete_all(storage: ObjectStorage, blobs: Sequence[BlobRef], until_s: float) -> Sequence[BlobRef]:
+    """Delete blobs until `until_s` on the monotonic clock. Return those that are gone.
+
+    A process that was suspended after it had condemned the blobs must not delete them hours later: older metadata that
+    still refer to them may have been restored meanwhile. Blobs that are left are condemned again, after all checks have
+    been repeated.
+    """
+    for count, blob in enumerate(blobs):
+        if time.monotonic() > until_s:
+            return blobs[:count]
+        storage.delete(blob)
+    return blobs
+
+
+__all__ = ["DELETE_WITHIN_S", "SLICE_ROWS_MAX", "GarbageCollector", "aged", "delete_all", "has_parts_on"]

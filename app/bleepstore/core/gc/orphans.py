@@ -1,0 +1,182 @@
+"""Finds orphans, which are blobs to which nothing refers, and deletes them if that is safe."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import islice
+
+from bleepstore import runtime
+from bleepstore.core.clock.store_clock import Moment
+from bleepstore.core.gc import quarantine
+from bleepstore.core.gc.delete_guard import Permission, members_of
+from bleepstore.core.gc.garbage import DELETE_WITHIN_S, delete_all
+from bleepstore.core.gc.pins import is_held
+from bleepstore.core.gc.quarantine import Census, Quarantine
+from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
+from bleepstore.domain.types import BlobRef
+from bleepstore.metadata.base import GARBAGE_SLICE_MAX
+from bleepstore.storage.base import MAIN, BlobInfo, ObjectStorage, name_in
+
+_log = logging.getLogger("bleepstore.sweep")
+
+
+def remember_names(store: Store) -> None:
+    """Record the names of all back ends in the metadata, before any reference uses them.
+
+    If the metadata take no writes now, a later start or sweep does it.
+    """
+    if store.placement is None:
+        return
+    with suppress(SlowDown, ServiceUnavailable):
+        for name in store.storage.members().keys() - {MAIN, *store.metadata.backends()}:
+            store.metadata.remember_backend(name)
+
+
+class OrphanHunt:
+    """Looks for the orphans of one back end, a slice at a time. Use by one thread or greenlet at a time.
+
+    With a quarantine, a scan only counts orphans, and those whose time is over are deleted after it. Without one,
+    each slice deletes what it finds. Both are counted in `report`.
+    """
+
+    def __init__(
+        self, store: Store, name: str, storage: ObjectStorage, permission: Permission, report: SweepReport
+    ) -> None:
+        self._store = store
+        self._name = name
+        self._storage = storage
+        self._permission = permission
+        self._report = report
+        # Remote back ends have their own thread pool, so a slow network cannot block listings.
+        is_local = storage.threads is runtime.DISK
+        self._offload_scan = runtime.offload_scan if is_local else storage.threads.offload
+        self._scan: Iterator[BlobInfo] | None = None
+        self._batch: Sequence[BlobInfo] = ()
+        self._census: Census | None = None  # of the scan, if there is a quarantine
+        self._due: list[BlobRef] = []  # orphans of the last scan whose quarantine is over
+
+    def forget(self) -> None:
+        """Give up the scan. The next slice begins a new one."""
+        self._scan, self._batch, self._census, self._due = None, (), None, []
+
+    def run(self, now: Moment) -> bool:
+        """Do one slice. Return False when the hunt is complete or not allowed now.
+
+        Raises: InternalError if the back end had another name when its blobs were written.
+        """
+        if self._due:
+            has_more = self._delete_due(now)
+        elif self._scan is None and not (self._permission.may_hunt() and self._permission.refusal(self._name) is None):
+            has_more = False
+        else:
+            has_more = self._scan_on(now)
+        if not has_more:
+            self.forget()
+        return has_more
+
+    def _scan_on(self, now: Moment) -> bool:
+        if not self._batch:
+            self._batch = self._next_batch(now)
+        if self._permission.refusal(self._name) is not None:  # a scan may take hours
+            return False
+        if not self._batch:
+            return self._conclude(now)
+        orphans = self._store.metadata.unreferenced([blob.ref for blob in self._batch])
+        known = known_otherwise(self._store, other_names(self._store, self._name), orphans) if orphans else ()
+        if known:
+            self.forget()
+            raise InternalError(
+                f"Blobs on the storage back end {self._name} are known as those of {name_in(next(iter(known)))}: "
+                "the back end had that name when they were written. Give it that name again in the configuration. Nothing was deleted."
+            )
+        if self._census is not None:
+            self._census.add(len(self._batch), orphans)
+        elif orphans and not self._delete(orphans, now):
+            return False
+        self._batch = ()
+        return True
+
+    def _next_batch(self, now: Moment) -> Sequence[BlobInfo]:
+        if self._scan is None:
+            self._census = Census(self._store, self._name, now) if self._store.limits.orphan_keep_s else None
+            self._scan = self._storage.scan(now.before(self._store.limits.orphan_grace_s))
+        try:
+            return self._offload_scan(_take, self._scan)
+        except BaseException:
+            self._scan = None  # a scan cannot go on after an error, so the next try begins a new one
+            raise
+
+    def _conclude(self, now: Moment) -> bool:
+        """Update the quarantine after a complete scan. Return whether there are orphans to delete."""
+        census = self._census
+        self.forget()
+        if census is None:
+            # The scan has also deleted the orphans that a sweep with a quarantine had listed.
+            quarantine.change(self._store.metadata, self._name, lambda old: old if old.is_suspended else Quarantine())
+            return False
+        state, new, self._due = census.conclude(now)
+        self._report.orphans_found += new
+        if state.is_suspended:
+            _log.error("sweep.suspended", extra={"backend": self._name, "advice": state.advice()})
+        return bool(self._due)
+
+    def _delete_due(self, now: Moment) -> bool:
+        some, self._due = self._due[:GARBAGE_SLICE_MAX], self._due[GARBAGE_SLICE_MAX:]
+        if not self._delete(some, now):
+            return False
+        quarantine.change(self._store.metadata, self._name, lambda old: old.without(some))
+        return bool(self._due)
+
+    def _delete(self, blobs: Sequence[BlobRef], now: Moment) -> bool:
+        """Delete those of the blobs that are still orphans. Return False if that is not allowed now.
+
+        A blob is condemned in a commit before it is deleted, so a publish that is still under way is refused (I3).
+        """
+        metadata, until_s = self._store.metadata, time.monotonic() + DELETE_WITHIN_S
+        if self._permission.refusal(self._name) is not None or quarantine.suspensions(self._store):
+            return False
+        orphans = metadata.condemn_orphans(blobs, now.steady_ms)
+        if is_held(metadata, self._store.now_ms()):
+            return False  # a backup is under way
+        self._report.orphans_deleted += len(self._storage.threads.offload(delete_all, self._storage, orphans, until_s))
+        return True
+
+
+def other_names(store: Store, name: str) -> list[str]:
+    """Return all other names that a back end may have had when its blobs were written."""
+    known = {MAIN, *store.storage.members(), *store.metadata.backends()}
+    return sorted(known - {name})
+
+
+def known_otherwise(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]) -> set[BlobRef]:
+    """Return the references by which the metadata know any of `blobs` under other `names` of their back end.
+
+    Nothing must refer to `blobs` under the present name. References are random, so an equal one means the same blob:
+    the back end was renamed, or has become the main one.
+    """
+    found: set[BlobRef] = set()
+    for name in names if blobs else ():
+        others = [_renamed(blob, name) for blob in blobs]
+        found |= set(others) - set(store.metadata.unreferenced(others))
+    return found
+
+
+def bare(blob: BlobRef) -> str:
+    """Return a reference without the name of its back end."""
+    return blob.rpartition(":")[2]
+
+
+def _renamed(blob: BlobRef, name: str) -> BlobRef:
+    return BlobRef(bare(blob) if name == MAIN else f"{name}:{bare(blob)}")
+
+
+def _take(scan: Iterator[BlobInfo]) -> list[BlobInfo]:
+    return list(islice(scan, GARBAGE_SLICE_MAX))
+
+
+__all__ = ["OrphanHunt", "bare", "known_otherwise", "members_of", "other_names", "remember_names"]

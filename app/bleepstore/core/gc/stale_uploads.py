@@ -1,0 +1,70 @@
+"""Expiry by age: aborts uploads that nobody completed, and forgets which blobs were condemned."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from bleepstore.core.clock.store_clock import LAG_MAX_MS, Moment
+from bleepstore.core.gc.delete_guard import Permission
+from bleepstore.core.gc.garbage import SLICE_MAX_S, SLICE_ROWS_MAX, aged, has_parts_on
+from bleepstore.core.gc.sweep_steps import SweepReport
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import NoSuchBucket, NoSuchUpload
+from bleepstore.domain.names import new_op_id
+
+
+class Expiry:
+    """Works in slices, and counts in `report` what has expired. Use by one thread or greenlet at a time."""
+
+    def __init__(
+        self,
+        store: Store,
+        permission: Permission,
+        report: SweepReport,
+        *,
+        monotonic: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._store = store
+        self._permission = permission
+        self._report = report
+        self._monotonic = monotonic
+        self._kept: set[str] = set()  # stale uploads with parts on a back end from which nothing may be deleted
+
+    def expire_uploads(self, now: Moment) -> bool:
+        """Abort uploads that nobody completed in time; their parts become garbage. Return whether there may be more."""
+        deadline_s = self._monotonic() + SLICE_MAX_S
+        limit = SLICE_ROWS_MAX + len(self._kept)
+        stale = aged(self._store.metadata.stale_uploads, now, self._store.limits.upload_expiry_s, limit)
+        blocked = self._permission.blocked() if stale else set()
+        expired, kept = 0, len(self._kept)
+        for upload in stale:
+            if upload.upload_id in self._kept:
+                continue
+            if blocked and has_parts_on(self._store, upload.upload_id, blocked):
+                self._kept.add(upload.upload_id)
+                continue
+            # A stamp by a clock that is ahead of the other machines' would keep the garbage for as long.
+            now_ms = min(self._store.now_ms(), now.wall_ms + LAG_MAX_MS)
+            try:
+                self._store.metadata.abort_upload(upload.bucket, upload.key, upload.upload_id, new_op_id(), now_ms)
+            except (NoSuchUpload, NoSuchBucket):
+                continue  # completed, aborted or deleted since it was listed
+            expired += 1
+            self._report.uploads_expired += 1
+            if self._monotonic() > deadline_s:
+                break
+        if expired or len(self._kept) > kept:
+            return True
+        self._kept.clear()
+        return False
+
+    def expire_condemned(self, now: Moment) -> bool:
+        """Forget condemned blobs that no publish under way can name any more. Return whether there may be more."""
+        before_ms = now.steady_ms - self._store.limits.condemned_keep_s * 1_000
+        expired = self._store.metadata.expire_condemned(before_ms, SLICE_ROWS_MAX)
+        self._report.condemned_expired += expired
+        return expired == SLICE_ROWS_MAX
+
+
+__all__ = ["Expiry"]

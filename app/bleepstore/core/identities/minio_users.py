@@ -1,0 +1,142 @@
+"""Users as MinIO has them, each with an access key of his own name, and changes of several policies or members at once."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from bleepstore.core.identities import attachments, groups, inheritance, users
+from bleepstore.core.identities.directory import Identities
+from bleepstore.core.identities.transaction import Draft, change
+from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Holder, Kind, ManagedPolicy, User, new_id
+from bleepstore.domain.identity_errors import EntityAlreadyExists, LimitExceeded
+from bleepstore.runtime import paced
+
+# What a commit deletes or changes besides the user or group itself, so that it stays within IDENTITY_EDITS_MAX.
+KEYS_PER_COMMIT: Final = 15
+GROUPS_PER_COMMIT: Final = 10
+MEMBERS_PER_COMMIT: Final = 40
+
+
+def put_account(
+    identities: Identities, by: Actor, name: str, secret: str, now_ms: int, *, is_enabled: bool = True
+) -> None:
+    """Create a user with an access key of his own name, or give that key another secret.
+
+    Raises: UnmodifiableEntity, EntityAlreadyExists (somebody else has such a key), LimitExceeded, ValidationError,
+    AccessDenied (the key, or another one that this would enable, can do more than `by`'s credentials).
+    """
+    users.check_key(name, secret)
+    sealed, user_id = identities.key.seal(secret, name), new_id(Kind.USER)
+
+    def edit(draft: Draft) -> None:
+        is_configured = name == ROOT or name in identities.fixed
+        user = draft.need(User, name) if is_configured else draft.find(User, name)
+        if user is None:
+            user = User(name=name, id=user_id, created_ms=now_ms)
+            draft.add(user)
+        key = draft.find(AccessKey, name)
+        if key is None:
+            if len(user.keys) >= users.KEYS_MAX:
+                raise LimitExceeded(f"A user has at most {users.KEYS_MAX} access keys.")
+            key = inheritance.limited(AccessKey(name=name, user=name, created_ms=now_ms), by)
+            draft.add(key)
+            user = replace(user, keys=(*user.keys, name))
+        elif key.user != name:
+            raise EntityAlreadyExists(f"{name} is already an access key of the user {key.user}.")
+        draft.put(inheritance.changed(key, replace(key, sealed=sealed, is_enabled=True), by))
+        draft.put(inheritance.switched(identities, user, by, is_enabled=is_enabled))
+
+    change(identities, by, "PutUser", f"user/{name}", edit)
+    inheritance.report(name, by)
+
+
+def delete_account(identities: Identities, by: Actor, name: str) -> None:
+    """Delete a user with all that belongs to him. Raises: NoSuchEntity, UnmodifiableEntity."""
+    user = identities.find(User, name)
+    if user is not None and (len(user.keys) > KEYS_PER_COMMIT or len(user.groups) > GROUPS_PER_COMMIT):
+        # If this is cut short, he must neither keep some of his keys nor be rid of what a group denies.
+        users.enable_user(identities, by, name, is_enabled=False)
+        for key in user.keys[KEYS_PER_COMMIT:]:
+            users.delete_key(identities, by, key)
+        for group in user.groups[GROUPS_PER_COMMIT:]:
+            groups.remove_member(identities, by, group, name)
+    users.delete_user(identities, by, name, with_all=True)
+
+
+def change_policies(
+    identities: Identities,
+    by: Actor,
+    of: type[Holder],
+    name: str,
+    edit_names: Callable[[Sequence[str]], Iterable[str]],
+) -> tuple[list[str], list[str]]:
+    """Replace the managed policies of an identity in one commit. Return the names of those that were added and removed.
+
+    `edit_names` takes the names of its policies and returns the new ones. Raises: NoSuchEntity, LimitExceeded.
+    """
+
+    def edit(draft: Draft) -> tuple[list[str], list[str]]:
+        holder = draft.need(of, name)
+        wanted = tuple(dict.fromkeys(edit_names(holder.policies)))
+        added = [each for each in wanted if each not in holder.policies]
+        removed = [each for each in holder.policies if each not in wanted]
+        if len(wanted) > attachments.POLICIES_MAX:
+            raise LimitExceeded(f"A {of.kind} has at most {attachments.POLICIES_MAX} managed policies.")
+        for policy in added:
+            attachments.use_policy(draft, policy)
+        for policy in removed:
+            draft.count(ManagedPolicy, policy, -1)
+        draft.put(replace(holder, policies=wanted))
+        return added, removed
+
+    return change(identities, by, f"Set{of.kind.title()}Policies", f"{of.kind}/{name}", edit)
+
+
+def add_members(identities: Identities, by: Actor, name: str, members: Sequence[str], now_ms: int) -> None:
+    """Add users to a group, which is created if there is none. Raises: NoSuchEntity, LimitExceeded, ValidationError."""
+    group_id = new_id(Kind.GROUP)
+
+    def edit(draft: Draft, some: Sequence[str]) -> None:
+        if draft.find(Group, name) is None:
+            draft.add(Group(name=name, id=group_id, created_ms=now_ms))
+        for member in some:
+            groups.join(draft, name, member)
+
+    _in_turns(identities, by, "AddUsersToGroup", name, members, edit)
+
+
+def remove_members(identities: Identities, by: Actor, name: str, members: Sequence[str]) -> None:
+    """Remove users from a group. Raises: NoSuchEntity."""
+
+    def edit(draft: Draft, some: Sequence[str]) -> None:
+        draft.need(Group, name)
+        for member in some:
+            groups.leave(draft, name, member)
+
+    _in_turns(identities, by, "RemoveUsersFromGroup", name, members, edit)
+
+
+def _in_turns(
+    identities: Identities,
+    by: Actor,
+    action: str,
+    name: str,
+    members: Sequence[str],
+    edit: Callable[..., None],
+) -> None:
+    """Change a group by as many members as fit into a commit. All are looked up first, so that no name is wrong."""
+    for member in paced(members):
+        if member not in identities.fixed:
+            identities.need(User, member)
+    for at in range(0, max(len(members), 1), MEMBERS_PER_COMMIT):
+        some = members[at : at + MEMBERS_PER_COMMIT]
+        target = f"group/{name} {' '.join(some)}".rstrip()
+        change(identities, by, action, target, partial(edit, some=some))
+
+
+__all__ = [
+    "add_members", "change_policies", "delete_account", "put_account", "remove_members",
+]  # fmt: skip

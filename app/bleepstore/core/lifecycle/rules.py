@@ -1,0 +1,118 @@
+"""Lifecycle configurations of buckets, and what their rules say about the versions of a key."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import groupby
+from typing import NamedTuple
+
+from bleepstore.core import iterate
+from bleepstore.core.store import Store
+from bleepstore.domain.config import lifecycle
+from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration, Standing, Verdict
+from bleepstore.domain.errors import InternalError, InvalidStorageClass, NoSuchLifecycleConfiguration, S3NotImplemented
+from bleepstore.domain.names import new_op_id
+from bleepstore.domain.types import Bucket, Tags, Upload, Version
+from bleepstore.metadata.base import MetadataStore
+
+
+def configuration(bucket: Bucket) -> Configuration:
+    """Raises: NoSuchLifecycleConfiguration, InternalError (the bucket's document cannot be read)."""
+    text = bucket.documents.get(DOCUMENT)
+    if text is None:
+        raise NoSuchLifecycleConfiguration(BucketName=bucket.name)
+    try:
+        return lifecycle.load(text)
+    except (ValueError, TypeError, KeyError) as error:
+        raise InternalError("The bucket's lifecycle rules cannot be read.") from error
+
+
+def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
+    """Replace the bucket's rules. Raises: InvalidArgument, InvalidRequest, InvalidStorageClass, NoSuchBucket,
+    S3NotImplemented.
+    """
+    if not store.metadata.ages:
+        raise S3NotImplemented(f"The metadata engine {store.metadata.name} has no lifecycle rules.")
+    lifecycle.check(new)
+    for rule in new.rules:
+        for move in (*rule.transitions, *rule.noncurrent_transitions):
+            if move.storage_class not in store.own_classes:
+                raise InvalidStorageClass(
+                    f"No storage back end has the class {move.storage_class}. The operator can set one in "
+                    "storage.backends.",
+                    StorageClassRequested=move.storage_class,
+                )
+    store.metadata.put_document(bucket.name, DOCUMENT, lifecycle.dump(new), new_op_id())
+
+
+def delete_configuration(store: Store, bucket: Bucket) -> None:
+    """Raises: NoSuchBucket."""
+    store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
+
+
+def expiration(store: Store, bucket: Bucket, key: str, size_bytes: int, tags: Tags, modified_ms: int) -> Verdict | None:
+    """Return when the current object expires by the bucket's rules, or None."""
+    if DOCUMENT not in bucket.documents:
+        return None
+    rules = configuration(bucket)
+    return lifecycle.expiration(rules, key, size_bytes, tags, modified_ms, store.limits.lifecycle_day_s * 1_000)
+
+
+def abortion(store: Store, bucket: Bucket, upload: Upload) -> Verdict | None:
+    """Return when an unfinished upload is aborted by the bucket's rules, or None."""
+    if DOCUMENT not in bucket.documents:
+        return None
+    return lifecycle.abortion(configuration(bucket), upload, store.limits.lifecycle_day_s * 1_000)
+
+
+class Judged(NamedTuple):
+    """A version, what the rules do with it, and the sequence of its key's newest row."""
+
+    version: Version
+    verdicts: list[Verdict]
+    newest: int
+
+
+def judged(rules: Configuration, versions: Iterable[Version], day_ms: int) -> Iterator[Judged]:
+    """Yield each of a key's versions, which come newest first, with the verdicts of the rules."""
+    remaining = iter(versions)
+    version, newer, newest, noncurrent = next(remaining, None), None, 0, 0
+    while version is not None:
+        older = next(remaining, None)
+        newest = newest or version.sequence
+        standing = Standing(
+            superseded_ms=None if newer is None else newer.modified_ms,
+            newer_noncurrent=max(noncurrent - 1, 0),
+            is_alone=newer is None and older is None,
+        )
+        yield Judged(version, lifecycle.verdicts(rules, version, standing, day_ms), newest)
+        noncurrent += 1
+        newer, version = version, older
+
+
+def versions_of(metadata: MetadataStore, bucket: str, key: str) -> Iterator[Version]:
+    """Yield the versions of one key, newest first."""
+    for version in iterate.versions_of(metadata, bucket, key):
+        if version.key != key:  # a longer one
+            return
+        yield version
+
+
+def judged_bucket(metadata: MetadataStore, bucket: str, rules: Configuration, day_ms: int) -> Iterator[Judged]:
+    """Yield every version of a bucket with the verdicts of the rules: keys ascending, newest first within a key."""
+    for _, same_key in groupby(iterate.versions_of(metadata, bucket), key=lambda version: version.key):
+        yield from judged(rules, same_key, day_ms)
+
+
+__all__ = [
+    "DOCUMENT",
+    "Judged",
+    "abortion",
+    "configuration",
+    "delete_configuration",
+    "expiration",
+    "judged",
+    "judged_bucket",
+    "put_configuration",
+    "versions_of",
+]

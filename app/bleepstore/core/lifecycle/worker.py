@@ -1,0 +1,422 @@
+"""Carries out lifecycle rules in the background, as one process of the store.
+
+All progress is in the metadata. The process may be killed at any point, and its successor repeats the last seconds of
+work, which is harmless. What is due is decided by the store's date (store_clock.py), never by a wall clock. A deletion
+names what its verdict rests on (`Premise`), and the commit refuses it if any of that has changed.
+"""
+
+from __future__ import annotations
+
+import heapq
+import logging
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from bleepstore import runtime
+from bleepstore.core import iterate
+from bleepstore.core.background import Background
+from bleepstore.core.clock.moment import JUMP_MIN_MS, Moment
+from bleepstore.core.gc.sweep_steps import Step, Watch
+from bleepstore.core.lifecycle import rules as lifecycle, transitions
+from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Look, Marks, looks_of
+from bleepstore.core.maintenance.move_copy import WrongBytes
+from bleepstore.core.store import Store
+from bleepstore.domain.config.lifecycle import DOCUMENT, Action, Configuration, Verdict, abortion, chosen
+from bleepstore.domain.errors import (
+    InternalError,
+    NoSuchBucket,
+    NoSuchUpload,
+    ObjectLocked,
+    PreconditionFailed,
+    ServiceUnavailable,
+    SlowDown,
+)
+from bleepstore.domain.names import new_op_id, new_version_id
+from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
+from bleepstore.metadata.features.lifecycle import Reminder
+from bleepstore.util.lazy_import import Later
+
+if TYPE_CHECKING:
+    from bleepstore.core.access_logs import config as access_logs
+else:
+    access_logs = Later("bleepstore.core.access_logs.config")
+
+LEASE: Final = "lifecycle"
+EVERY_S: Final = 60.0
+SAVE_EVERY_S: Final = 5.0
+BUCKETS_PAGE: Final = 1_000
+VERSIONS_PAGE: Final = 1_000
+REMOVALS_MAX: Final = 30  # in one slice
+MOVES_MAX: Final = 8  # objects at a time
+KEYS_REMEMBERED_MAX: Final = 10_000
+
+
+_log = logging.getLogger("bleepstore.lifecycle")
+
+
+@dataclass(slots=True)
+class LifecycleReport:
+    """Counts what the rules have done so far."""
+
+    objects_expired: int = 0
+    versions_deleted: int = 0
+    markers_deleted: int = 0
+    uploads_aborted: int = 0
+    objects_moved: int = 0
+    objects_restored: int = 0
+
+
+_COUNTED: Final = {
+    Action.EXPIRE: "objects_expired",
+    Action.DELETE_VERSION: "versions_deleted",
+    Action.DELETE_MARKER: "markers_deleted",
+}
+
+
+class Deed(NamedTuple):
+    """A deletion that is due. `newest` is the sequence that the key's newest row had when the version was judged."""
+
+    verdict: Verdict
+    version: Version
+    newest: int
+
+
+class Move(NamedTuple):
+    """A version whose bytes have to be on another back end: that of a storage class, or what its restore says."""
+
+    version: Version
+    storage_class: str | None
+
+
+class RulesChanged(Exception):
+    """The bucket has other rules than those that are being carried out."""
+
+
+class MovesWait(Exception):
+    """A back end that bytes are moved from or to takes no requests now."""
+
+
+class LifecycleRunner(Background):
+    """`holder` names this process in the lease. Use by one thread or greenlet at a time."""
+
+    def __init__(
+        self,
+        store: Store,
+        holder: str,
+        *,
+        monotonic: Callable[[], float] = time.monotonic,
+        sleep: Callable[[float], object] = runtime.sleep,
+        watch: Watch | None = None,
+    ) -> None:
+        self.report = LifecycleReport()
+        super().__init__(LEASE, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
+        self._day_ms = store.limits.lifecycle_day_s * 1_000
+        self.steps = (Step("rules", self.run, min(EVERY_S, store.limits.lifecycle_day_s / 4)),)
+        self._slices: Iterator[None] | None = None  # of the round under way
+        self._date_ms = 0  # up to which that round carries out what is due
+        self._done: dict[tuple[int, str, str], int] = {}  # the day on which a look came to its end
+
+    def run(self, now: Moment) -> bool:
+        """Do the next slice of a round over all buckets that have rules. Return whether there is more to do."""
+        if now.is_ahead:
+            return False
+        if self._slices is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # the round's date is in doubt now
+            self._slices, self._date_ms = self._round(), now.date_ms
+        try:
+            next(self._slices)
+        except StopIteration:
+            self._slices = None
+            return False
+        except BaseException:
+            self._slices = None
+            raise
+        return True
+
+    def _take_lease(self, now: Moment) -> bool:
+        """Leave the rules to another machine if this one would date delete markers and garbage in the future."""
+        if now.is_ahead:
+            self._lost()
+            return False
+        return super()._take_lease(now)
+
+    def _lost(self) -> None:
+        self._slices = None
+
+    def _round(self) -> Iterator[None]:
+        """Yield after each slice of work."""
+        marks, saved_s = Marks(self._store.metadata), self._monotonic()
+        for name in self._names():
+            for _ in self._bucket(name, marks):
+                if self._monotonic() - saved_s > SAVE_EVERY_S:
+                    saved_s = self._monotonic()
+                    if not marks.save():
+                        return  # another process is at work
+                yield
+        marks.drop_others()
+        marks.save()
+
+    def _names(self) -> Iterator[str]:
+        """Yield the buckets that have rules or reminders, by name."""
+        metadata = self._store.metadata
+        yield from heapq.merge(
+            _paged(partial(metadata.configured, DOCUMENT)),
+            (name for name in _paged(metadata.reminded) if DOCUMENT not in self._documents_of(name)),
+        )
+
+    def _documents_of(self, name: str) -> Mapping[str, str]:
+        try:
+            return self._store.metadata.bucket(name).documents
+        except NoSuchBucket:
+            return {DOCUMENT: ""}  # there is nothing to do
+
+    def _bucket(self, name: str, marks: Marks) -> Iterator[None]:
+        try:
+            bucket = self._store.metadata.bucket(name)
+            rules = lifecycle.configuration(bucket) if DOCUMENT in bucket.documents else Configuration(())
+        except NoSuchBucket:
+            return
+        except InternalError:
+            self._log.exception("lifecycle.unreadable", extra={"bucket": name})  # nothing is deleted there
+            return
+        try:
+            yield from self._rules_of(bucket, rules, marks)
+        except (NoSuchBucket, RulesChanged):
+            return  # the next round sees what is there now
+
+    def _rules_of(self, bucket: Bucket, rules: Configuration, marks: Marks) -> Iterator[None]:
+        work = _BucketWork(self._store, bucket, rules, self._date_ms, self.report, self.renewing)
+        with self._postponing(bucket.name):
+            yield from work.reminded()
+        if not rules.rules:
+            return
+        places = marks.of(bucket.id, bucket.documents[DOCUMENT])
+        for look in looks_of(rules):
+            if look.from_ms > self._date_ms:
+                continue
+            today, done = self._date_ms // self._day_ms, (bucket.id, str(places["rules"]), look.name)
+            if look.days and self._done.get(done) == today:
+                continue  # nothing comes of age before midnight
+            with self._postponing(bucket.name):
+                for mark in work.look(look, int(places.get(look.name, 0))):
+                    places[look.name] = mark
+                    yield
+                self._done[done] = today
+        if any(rule.abort_days is not None for rule in rules.enabled):
+            yield from work.uploads()
+
+    @contextmanager
+    def _postponing(self, bucket: str) -> Iterator[None]:
+        """Return a context that ends early while a back end is away. The next round begins there again."""
+        try:
+            yield
+        except MovesWait as wait:
+            self._log.warning("lifecycle.postponed", extra={"bucket": bucket, "reason": str(wait)})
+
+
+def _paged(read: Callable[[str, int], Sequence[str]]) -> Iterator[str]:
+    after = ""
+    while names := read(after, BUCKETS_PAGE):
+        yield from names
+        after = names[-1]
+
+
+class _BucketWork:
+    """One round in one bucket, for what is due at `date_ms`. It ends early if the bucket's rules are changed."""
+
+    def __init__(
+        self,
+        store: Store,
+        bucket: Bucket,
+        rules: Configuration,
+        date_ms: int,
+        report: LifecycleReport,
+        renewing: Callable[[], AbstractContextManager[None]],
+    ) -> None:
+        self._store = store
+        self._metadata = store.metadata
+        self._bucket = bucket
+        self._rules = rules
+        self._date_ms = date_ms
+        self._day_ms = store.limits.lifecycle_day_s * 1_000
+        self._report = report
+        self._prefixes = tuple({rule.filter.prefix or "" for rule in rules.enabled})
+        self._seen: dict[str, int] = {}  # keys whose versions were judged in this round, with the newest sequence then
+        self._pending: list[Deed] = []
+        self._moves: list[Move] = []
+        self._renewing = renewing
+
+    # -- what to look at -----------------------------------------------------------------------------------------
+
+    def reminded(self) -> Iterator[None]:
+        """Look at the keys of which the metadata remind."""
+        while reminders := self._metadata.reminders(self._bucket, self._date_ms, REMOVALS_MAX):
+            self._seen.clear()
+            for each in reminders:
+                yield from self._carry_out(self._due_of_key(each.key))
+            self._finish()
+            self._metadata.forget_reminders(self._bucket, reminders)
+            yield
+        self._seen.clear()
+
+    def look(self, look: Look, mark: int) -> Iterator[int]:
+        """Look at the versions behind `mark` that are old enough. Yield the new mark after each slice."""
+        at, waits = mark, None
+        while True:
+            page = self._metadata.written_after(self._bucket, at, VERSIONS_PAGE)
+            if page.up_to == at:
+                return
+            future: list[Reminder] = []
+            for version in page.versions:
+                due_ms = look.due_ms(version.modified_ms, self._day_ms)
+                if due_ms <= self._date_ms:
+                    if version.key.startswith(self._prefixes):
+                        for _ in self._carry_out(self._due(version)):
+                            yield mark
+                elif version.modified_ms > self._store.now_ms() + DISORDER_MAX_MS:
+                    future.append(Reminder(due_ms, version.key))  # written while the clock was ahead
+                else:
+                    waits = waits or version.sequence
+                    if look.due_ms(version.modified_ms - DISORDER_MAX_MS, self._day_ms) > self._date_ms:
+                        self._remind(future)
+                        self._finish()
+                        yield waits - 1
+                        return
+            self._remind(future)
+            self._finish()
+            at = page.up_to
+            mark = at if waits is None else waits - 1
+            yield mark
+
+    def uploads(self) -> Iterator[None]:
+        """Abort unfinished uploads that are too old."""
+        for upload in iterate.uploads_of(self._metadata, self._bucket.name):
+            verdict, now_ms = abortion(self._rules, upload, self._day_ms), self._store.now_ms()
+            if verdict is None or verdict.due_ms > self._date_ms:
+                continue
+            try:
+                self._metadata.abort_upload(upload.bucket, upload.key, upload.upload_id, new_op_id(), now_ms)
+            except NoSuchUpload:
+                continue  # completed or aborted since it was listed
+            self._report.uploads_aborted += 1
+            access_logs.log_action(self._store, self._bucket, "S3.DELETE.UPLOAD", upload.key)
+            yield
+
+    def _remind(self, reminders: list[Reminder]) -> None:
+        if reminders:
+            self._metadata.remind(self._bucket, reminders)
+
+    # -- what to do ----------------------------------------------------------------------------------------------
+
+    def _due(self, version: Version) -> Iterator[Deed | Move]:
+        """Return what is to be done with a version that has come of age, and with the others of its key."""
+        if self._bucket.versioning is Versioning.UNVERSIONED:
+            return self._chosen(lifecycle.judged(self._rules, [version], self._day_ms))
+        is_judged = version.sequence <= self._seen.get(version.key, 0)
+        return iter(()) if is_judged else self._due_of_key(version.key)
+
+    def _due_of_key(self, key: str) -> Iterator[Deed | Move]:
+        versions = lifecycle.versions_of(self._metadata, self._bucket.name, key)
+        return self._chosen(lifecycle.judged(self._rules, versions, self._day_ms))
+
+    def _chosen(self, judged: Iterable[lifecycle.Judged]) -> Iterator[Deed | Move]:
+        for version, verdicts, newest in judged:
+            self._seen[version.key] = newest
+            verdict = chosen(verdicts, version.storage_class, self._date_ms)
+            if verdict is None:
+                if version.attributes.restored is not None:
+                    yield Move(version, None)
+            elif verdict.action is Action.TRANSITION:
+                yield Move(version, verdict.storage_class)
+            else:
+                yield Deed(verdict, version, newest)
+
+    def _carry_out(self, due: Iterable[Deed | Move]) -> Iterator[None]:
+        """Collect what is due, and do it as soon as it is enough for one slice."""
+        for deed in due:
+            if isinstance(deed, Move):
+                self._moves.append(deed)
+            else:
+                self._pending.append(deed)
+            if len(self._pending) >= REMOVALS_MAX or len(self._moves) >= MOVES_MAX:
+                self._finish()
+                yield
+
+    def _finish(self) -> None:
+        """Do what was collected. Raises: RulesChanged, and errors that are not about a single key."""
+        deeds, self._pending = self._pending, []
+        moves, self._moves = self._moves, []
+        if len(self._seen) > KEYS_REMEMBERED_MAX:
+            self._seen.clear()
+        if not deeds and not moves:
+            return
+        bucket = self._metadata.bucket(self._bucket.name)
+        if (bucket.id, bucket.documents.get(DOCUMENT)) != (self._bucket.id, self._bucket.documents.get(DOCUMENT)):
+            raise RulesChanged
+        removals = [self._removal(deed, bucket.generation) for deed in deeds]
+        outcomes = self._metadata.remove_all([(removal, None, new_op_id()) for removal in removals])
+        for deed, removal, outcome in zip(deeds, removals, outcomes, strict=True):
+            action, lock = deed.verdict.action, deed.version.lock
+            if isinstance(outcome, Removed):
+                name = _COUNTED[action]
+                setattr(self._report, name, getattr(self._report, name) + 1)
+                is_marked = action is Action.EXPIRE and outcome.is_delete_marker
+                operation = "S3.CREATE.DELETEMARKER" if is_marked else "S3.EXPIRE.OBJECT"
+                access_logs.log_action(self._store, self._bucket, operation, removal.key, removal.version_id)
+            elif isinstance(outcome, ObjectLocked):
+                # The end of a legal hold leaves a reminder. That of a retention is known now.
+                if lock is not None and lock.until_ms is not None and lock.retains(self._date_ms):
+                    self._remind([Reminder(lock.until_ms + 1, removal.key)])
+            elif isinstance(outcome, PreconditionFailed):
+                self._judge_again(removal.key)
+            else:
+                raise outcome
+        if moves:
+            with self._renewing():  # a large object may take minutes
+                runtime.gather([partial(self._move, each) for each in moves], MOVES_MAX)
+
+    def _removal(self, deed: Deed, generation: int) -> Removal:
+        """Return the removal for a deed. `generation` is one at which the bucket had the rules of this round."""
+        verdict, version, newest = deed
+        newer_min = 1 + verdict.newer_noncurrent if verdict.action is Action.DELETE_VERSION else 0
+        return Removal(
+            version.bucket,
+            version.key,
+            None if verdict.action is Action.EXPIRE else version.version_id,
+            new_version_id(),
+            self._bucket.owner_id,
+            self._store.now_ms(),
+            newest,
+            date_ms=self._date_ms,
+            premise=Premise(
+                generation, version.sequence, version.tags, newer_min, is_alone=verdict.action is Action.DELETE_MARKER
+            ),
+        )
+
+    def _judge_again(self, key: str) -> None:
+        """Leave a key to the next round, because it has changed since it was judged. It may still be due."""
+        self._remind([Reminder(self._date_ms, key)])
+
+    def _move(self, move: Move) -> None:
+        """Raises: MovesWait."""
+        version, restored = move.version, move.version.attributes.restored
+        try:
+            if move.storage_class is not None:
+                transitions.move(self._store, version, move.storage_class)
+                self._report.objects_moved += 1
+            else:
+                transitions.follow_restore(self._store, version, self._date_ms)
+                self._report.objects_restored += restored is not None and not restored.is_done
+        except transitions.VersionChanged:
+            self._judge_again(version.key)
+        except (ServiceUnavailable, SlowDown) as error:
+            raise MovesWait(str(error)) from error
+        except WrongBytes as wrong:
+            fields = {"bucket": version.bucket, "key": version.key, "problems": [str(each) for each in wrong.problems]}
+            _log.error("lifecycle.damaged", extra=fields)
+
+
+__all__ = ["LifecycleReport", "LifecycleRunner"]

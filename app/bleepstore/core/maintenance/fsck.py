@@ -1,0 +1,308 @@
+"""fsck: checks that every row has its bytes, and that there are no bytes without a row.
+
+It only reads, in slices, whether a server runs or not. A problem is checked again before it is reported, because a live
+store changes between two reads. After the metadata engine's own check there are three passes: versions by sequence,
+parts by (upload id, number), and the storage's blobs.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import islice
+
+from bleepstore import runtime
+from bleepstore.core.gc import quarantine
+from bleepstore.core.gc.orphans import bare, known_otherwise, members_of, other_names
+from bleepstore.core.maintenance import fsck_blobs
+from bleepstore.core.maintenance.fsck_blobs import Claim, Problem, claim_of
+from bleepstore.core.ownership.monitor import Custodian
+from bleepstore.core.store import Store
+from bleepstore.domain import digests, multipart
+from bleepstore.domain.errors import NoSuchBucket, NoSuchVersion, S3Error
+from bleepstore.domain.types import GarbageKind, Manifest, Part, PartRun, Version
+from bleepstore.metadata.base import GARBAGE_SLICE_MAX
+from bleepstore.storage.base import MAIN, BlobInfo, ObjectStorage
+
+ROWS_PER_SLICE = 100
+PARTS_PAGE = 1_000
+FINDINGS_MAX = 1_000  # kept in the report; all are counted
+GARBAGE_LOOK_MAX = 100_000
+_FAR_FUTURE_MS = 1 << 53
+
+
+class Severity(enum.IntEnum):
+    INFO = 0  # nothing to do
+    WARNING = 1  # no object is damaged; the sweep or the operator has something to do
+    ERROR = 2  # an object does not match its row
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    severity: Severity
+    # "missing", "length", "digest", "checksum", "unreadable", "manifest", "metadata", "orphan", "place", "name",
+    # "condemned", "suspended"
+    kind: str
+    where: str
+    detail: str = ""
+
+
+@dataclass(slots=True)
+class FsckReport:
+    """What was checked and found. A later run can go on after `sequence` and `part`."""
+
+    versions: int = 0
+    parts: int = 0
+    blobs: int = 0
+    bytes_read: int = 0
+    sequence: int = 0
+    part: tuple[str, int] = ("", 0)
+    errors: int = 0
+    orphans: int = 0  # older than the grace period: the sweep deletes them after their quarantine
+    young_orphans: int = 0  # may still be published
+    counts: Counter[str] = field(default_factory=Counter)  # findings by kind
+    findings: list[Finding] = field(default_factory=list)  # the first FINDINGS_MAX
+
+    @property
+    def exit_code(self) -> int:
+        """Return 2 if there are errors, 1 if there is work for the sweep, otherwise 0."""
+        if self.errors:
+            return 2
+        return 1 if self.orphans else 0
+
+    def add(self, finding: Finding) -> None:
+        self.counts[finding.kind] += 1
+        self.errors += finding.severity is Severity.ERROR
+        if len(self.findings) < FINDINGS_MAX:
+            self.findings.append(finding)
+
+
+Progress = Callable[[FsckReport], object]
+
+
+def fsck(
+    store: Store,
+    progress: Progress | None = None,
+    *,
+    verify_bytes: bool = True,
+    after_sequence: int = 0,
+    after_part: tuple[str, int] = ("", 0),
+) -> FsckReport:
+    """Check the versions after `after_sequence`, the parts after `after_part`, and all blobs.
+
+    `progress` is called after every slice. Without `verify_bytes`, only existence and length of the bytes are checked.
+    Problems are returned as findings.
+    Raises: only what keeps fsck from checking, such as the error of an engine or a back end that does not answer.
+    """
+    report = FsckReport(sequence=after_sequence, part=after_part)
+    run = _Run(store, report, verify_bytes)
+    for look in (run.metadata, run.versions, run.parts, run.blobs):
+        for _ in look():
+            if progress is not None:
+                progress(report)
+    return report
+
+
+class _Run:
+    """The passes of one run. Each yields after every slice."""
+
+    def __init__(self, store: Store, report: FsckReport, verify_bytes: bool) -> None:
+        self._store = store
+        self._report = report
+        self._verify_bytes = verify_bytes
+
+    def metadata(self) -> Iterator[None]:
+        for sentence in self._store.metadata.verify():
+            self._report.add(Finding(Severity.ERROR, "metadata", "", sentence))
+        yield
+
+    # -- versions ------------------------------------------------------------------------------------------------
+
+    def versions(self) -> Iterator[None]:
+        while True:
+            rows = self._store.metadata.scan_versions(self._report.sequence, ROWS_PER_SLICE, inline=self._verify_bytes)
+            if not rows:
+                return
+            for row in rows:
+                self._version(row)
+                self._report.versions += 1
+                self._report.sequence = row.sequence
+            yield
+
+    def _version(self, row: Version) -> None:
+        problems = self._problems_of(row)
+        if problems and row.content.manifest is not None:
+            problems = self._problems_of(row)  # parts may have been moved to another back end between two reads
+        if problems and self._is_still(row):
+            for problem in problems:
+                self._report.add(Finding(Severity.ERROR, problem.kind, _name(row), problem.detail))
+
+    def _problems_of(self, row: Version) -> list[Problem]:
+        where = row.content
+        if row.is_delete_marker:
+            return []
+        if where.manifest is not None:
+            return self._problems_of_manifest(row, where.manifest)
+        seal = None if row.encryption is None else row.encryption.seal
+        claim = claim_of(row.size_bytes, row.etag, row.checksum, seal)
+        if where.blob is not None:
+            return self._examine(where.blob, claim, self._verify_bytes)
+        if not where.is_inline:
+            return [Problem("missing", "the row names no content")]
+        if not self._verify_bytes:
+            return []
+        if where.inline is None:
+            return [Problem("missing", "the inline bytes are not there")]
+        self._report.bytes_read += len(where.inline)
+        return fsck_blobs.compare(where.inline, claim)
+
+    def _problems_of_manifest(self, row: Version, manifest: Manifest) -> list[Problem]:
+        problems: list[Problem] = []
+        etags: list[str] = []
+        for run in manifest.runs:
+            for expected, part in self._parts_of(manifest.upload_id, run):
+                if part is None:
+                    problems.append(Problem("manifest", f"part {expected} has no row"))
+                elif part.size_bytes != run.size_bytes:
+                    problems.append(
+                        Problem("manifest", f"part {expected} has {part.size_bytes} bytes, not {run.size_bytes}")
+                    )
+                else:
+                    etags.append(part.etag)
+                    # `parts` verifies the bytes. Whether they exist is checked here, for every object.
+                    problems += self._examine(part.blob, _claim_of_part(part), verify_bytes=False)
+        if multipart.total_size_bytes(manifest.runs) != row.size_bytes:
+            problems.append(Problem("manifest", f"the parts' sizes do not add up to {row.size_bytes}"))
+        if not problems and digests.multipart_etag(etags) != row.etag:
+            problems.append(Problem("digest", f"the ETag is not that of its {len(etags)} parts"))
+        return problems
+
+    def _parts_of(self, upload_id: str, run: PartRun) -> Iterator[tuple[int, Part | None]]:
+        """Yield each part number of a run with its row, or with None if the row is missing."""
+        for first in range(run.first_number, run.first_number + run.count, PARTS_PAGE):
+            last = min(first + PARTS_PAGE, run.first_number + run.count) - 1
+            rows = {row.number: row for row in self._store.metadata.parts(upload_id, first, last, PARTS_PAGE)}
+            for number in range(first, last + 1):
+                yield number, rows.get(number)
+
+    def _is_still(self, row: Version) -> bool:
+        """Return whether `row` is still in the store unchanged. If not, its bytes are gone because the row is."""
+        try:
+            now = self._store.metadata.look_up(row.bucket, row.key, row.version_id).version
+        except (NoSuchBucket, NoSuchVersion):
+            return False
+        if now is None:
+            return False
+        return (now.content.blob, now.content.manifest, now.content.is_inline, now.etag) == (
+            row.content.blob, row.content.manifest, row.content.is_inline, row.etag,
+        )  # fmt: skip
+
+    # -- parts ---------------------------------------------------------------------------------------------------
+
+    def parts(self) -> Iterator[None]:
+        while True:
+            rows = self._store.metadata.scan_parts(self._report.part, ROWS_PER_SLICE)
+            if not rows:
+                return
+            for upload_id, part in rows:
+                self._part(upload_id, part)
+                self._report.parts += 1
+                self._report.part = (upload_id, part.number)
+            yield
+
+    def _part(self, upload_id: str, part: Part) -> None:
+        problems = self._examine(part.blob, _claim_of_part(part), self._verify_bytes)
+        if not problems or not self._is_still_part(upload_id, part):
+            return
+        for problem in problems:
+            severity = Severity.ERROR
+            if problem.kind == "missing":
+                # A killed sweep leaves rows whose blobs are deleted. `versions` has checked the parts of all objects.
+                severity = self._severity_of_missing(upload_id)
+            kind = problem.kind if severity is Severity.ERROR else "condemned"
+            self._report.add(Finding(severity, kind, f"upload {upload_id} part {part.number}", problem.detail))
+
+    def _is_still_part(self, upload_id: str, part: Part) -> bool:
+        now = self._store.metadata.parts(upload_id, part.number, part.number, 1)
+        return bool(now) and now[0].blob == part.blob
+
+    def _severity_of_missing(self, upload_id: str) -> Severity:
+        rows = self._store.metadata.garbage(_FAR_FUTURE_MS, GARBAGE_LOOK_MAX)
+        if any(row.ref == upload_id for row in rows):
+            return Severity.INFO
+        # The garbage of a deleted bucket does not name the bucket's open uploads, so this may be one of them.
+        return Severity.INFO if any(row.kind is GarbageKind.BUCKET for row in rows) else Severity.ERROR
+
+    # -- blobs ---------------------------------------------------------------------------------------------------
+
+    def blobs(self) -> Iterator[None]:
+        for name, storage in members_of(self._store.storage).items():
+            yield from self._blobs_on(name, storage)
+
+    def _blobs_on(self, name: str, storage: ObjectStorage) -> Iterator[None]:
+        custody = self._store.custody
+        why = custody.why_unsettled(name) if isinstance(custody, Custodian) else ""
+        if why:
+            detail = f"{why}. Blobs without an object may belong to newer metadata; fsck --adopt makes objects of them"
+            self._report.add(Finding(Severity.WARNING, "place", f"back end {name}", detail))
+        kept = quarantine.read(self._store.metadata, name)
+        if kept.is_suspended:
+            self._report.add(Finding(Severity.WARNING, "suspended", f"back end {name}", kept.advice()))
+        now_ms = self._store.now_ms()
+        scan = storage.scan(now_ms)
+        while batch := self._next_blobs(name, scan):
+            free = self._store.metadata.unreferenced([blob.ref for blob in batch])
+            others = {bare(ref) for ref in known_otherwise(self._store, other_names(self._store, name), free)}
+            for blob in batch:
+                self._report.blobs += 1
+                if bare(blob.ref) in others:
+                    detail = f"the metadata know this blob on a back end with another name than {name}: was the back end renamed?"
+                    self._report.add(Finding(Severity.ERROR, "name", f"blob {blob.ref}", detail))
+                elif blob.ref in free:
+                    self._orphan(blob, now_ms, is_kept=kept.has(blob.ref))
+            yield
+
+    def _next_blobs(self, name: str, scan: Iterator[BlobInfo]) -> Sequence[BlobInfo]:
+        """Return the next slice of blobs. If a named back end is unavailable, this is a finding; the others go on."""
+        try:
+            return runtime.offload_scan(_take, scan)
+        except (S3Error, OSError) as error:
+            if name == MAIN:
+                raise
+            self._report.add(Finding(Severity.ERROR, "unreadable", f"back end {name}", str(error)))
+            return ()
+
+    def _orphan(self, blob: BlobInfo, now_ms: int, *, is_kept: bool) -> None:
+        age_s = (now_ms - blob.modified_ms) // 1_000
+        is_old = age_s >= self._store.limits.orphan_grace_s
+        if is_old:
+            self._report.orphans += 1
+        else:
+            self._report.young_orphans += 1
+        severity = Severity.WARNING if is_old else Severity.INFO
+        detail = f"{blob.size_bytes} bytes, {age_s} s old"
+        if is_kept:
+            detail += "; in quarantine: fsck --adopt makes an object of it"
+        self._report.add(Finding(severity, "orphan", f"blob {blob.ref}", detail))
+
+    def _examine(self, ref: str, claim: Claim, verify_bytes: bool) -> list[Problem]:
+        problems, size_bytes = runtime.offload_scan(fsck_blobs.examine, self._store.storage, ref, claim, verify_bytes)
+        self._report.bytes_read += size_bytes
+        return problems
+
+
+def _claim_of_part(part: Part) -> Claim:
+    return claim_of(part.size_bytes, part.etag, part.checksum, part.seal)
+
+
+def _name(row: Version) -> str:
+    return f"{row.bucket}/{row.key} version {row.version_id}"
+
+
+def _take(scan: Iterator[BlobInfo]) -> Sequence[BlobInfo]:
+    return list(islice(scan, GARBAGE_SLICE_MAX))
+
+
+__all__ = ["Finding", "FsckReport", "Severity", "fsck"]

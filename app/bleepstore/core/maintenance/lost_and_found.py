@@ -1,0 +1,133 @@
+"""Makes objects of orphans: blobs without a row, because metadata were lost or restored from an old backup.
+
+A blob knows neither its key nor its headers, and each part of a large object is a blob of its own. So the objects are
+put into a bucket of their own. Their keys are the day on which the bytes were written and the blob's reference, and
+people have to find out what they are.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from itertools import islice
+from typing import Final
+
+from bleepstore import runtime
+from bleepstore.core.buckets.crud import BucketWish, create_bucket
+from bleepstore.core.gc import quarantine
+from bleepstore.core.gc.orphans import bare, known_otherwise, members_of, other_names
+from bleepstore.core.objects import read as content
+from bleepstore.core.ownership.monitor import Custodian
+from bleepstore.core.store import Store
+from bleepstore.domain.digests import Digests
+from bleepstore.domain.errors import BlobMissing, BucketAlreadyExists, BucketAlreadyOwnedByYou, ServiceUnavailable
+from bleepstore.domain.names import new_op_id, new_version_id
+from bleepstore.domain.types import Content, NewVersion
+from bleepstore.metadata.base import GARBAGE_SLICE_MAX, BlobCondemned
+from bleepstore.storage.base import BlobInfo, ObjectStorage
+
+BUCKET: Final = "lost-and-found"
+BUCKETS_MAX: Final = 100  # how many names are tried, if other users own buckets of these names
+
+
+@dataclass(slots=True)
+class SalvageReport:
+    """Counts blobs. `young` ones may belong to requests that are under way; `given_up` ones were condemned before."""
+
+    salvaged: int = 0
+    size_bytes: int = 0
+    young: int = 0
+    given_up: int = 0
+    bucket: str = ""
+
+
+Progress = Callable[[SalvageReport], object]
+
+
+def salvage(store: Store, owner_id: str, progress: Progress | None = None) -> SalvageReport:
+    """Make objects of all orphans, settle the places that were waiting for that, and end their quarantine.
+
+    A server may run meanwhile. If this is killed, start it again.
+    Raises: ServiceUnavailable if another server may use a place, because its blobs would be taken for orphans.
+    """
+    report = SalvageReport()
+    custodian = store.custody if isinstance(store.custody, Custodian) else None
+    for name, storage in members_of(store.storage).items():
+        if custodian is not None and (other := custodian.in_dispute(name)):
+            raise ServiceUnavailable(
+                f"{name}: {other}. Stop it, or give it a place of its own; then wait a few minutes"
+            )
+        since_ms = 0 if custodian is None else custodian.since_ms()
+        for orphans in _orphans(store, name, storage):
+            for blob in orphans:
+                _salvage(store, owner_id, storage, blob, since_ms, report)
+            if progress is not None:
+                progress(report)
+        quarantine.change(store.metadata, name, lambda _: quarantine.Quarantine())
+        if custodian is not None:
+            custodian.settle(name)
+    return report
+
+
+def _orphans(store: Store, name: str, storage: ObjectStorage) -> Iterator[Sequence[BlobInfo]]:
+    """Yield the orphans in slices, without blobs that the metadata know under another name of their back end."""
+    scan = storage.scan(store.now_ms())
+    while batch := runtime.offload_scan(_take, scan):
+        free = store.metadata.unreferenced([blob.ref for blob in batch])
+        others = {bare(ref) for ref in known_otherwise(store, other_names(store, name), free)}
+        wanted = {ref for ref in free if bare(ref) not in others}
+        yield [blob for blob in batch if blob.ref in wanted]
+
+
+def _salvage(
+    store: Store, owner_id: str, storage: ObjectStorage, blob: BlobInfo, since_ms: int, report: SalvageReport
+) -> None:
+    is_old = store.now_ms() - blob.modified_ms >= store.limits.orphan_grace_s * 1_000
+    if not is_old and blob.modified_ms >= since_ms:
+        report.young += 1
+        return
+    digests = Digests()
+    try:
+        for piece in content.chunks(storage.threads.offload(storage.read, blob.ref)):
+            digests.update(piece)
+    except BlobMissing:
+        return
+    report.bucket = report.bucket or _bucket(store, owner_id)
+    day = datetime.fromtimestamp(blob.modified_ms / 1_000, UTC).date().isoformat()
+    version = NewVersion(
+        bucket=report.bucket,
+        key=f"{day}/{blob.ref.replace(':', '/')}",
+        version_id=new_version_id(),
+        owner_id=owner_id,
+        created_ms=blob.modified_ms,
+        size_bytes=digests.size_bytes,
+        etag=digests.md5_hex(),
+        content=Content(blob=blob.ref),
+    )
+    try:
+        store.metadata.publish(version, None, new_op_id())
+    except BlobCondemned:
+        report.given_up += 1
+        return
+    report.salvaged += 1
+    report.size_bytes += digests.size_bytes
+
+
+def _bucket(store: Store, owner_id: str) -> str:
+    for number in range(1, BUCKETS_MAX + 1):
+        name = BUCKET if number == 1 else f"{BUCKET}-{number}"
+        try:
+            create_bucket(store, BucketWish(name, owner_id))
+        except BucketAlreadyOwnedByYou:
+            pass
+        except BucketAlreadyExists:
+            continue  # another user owns it
+        return name
+    raise ServiceUnavailable(
+        f"no bucket can be created: {BUCKET} and {BUCKETS_MAX - 1} similar names belong to other users"
+    )
+
+
+def _take(scan: Iterator[BlobInfo]) -> list[BlobInfo]:
+    return list(islice(scan, GARBAGE_SLICE_MAX))

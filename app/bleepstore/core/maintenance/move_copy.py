@@ -1,0 +1,62 @@
+"""Copies one blob to another back end, and compares its bytes with its row on the way. Runs in a thread."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+
+from bleepstore.core.maintenance import fsck_blobs
+from bleepstore.core.maintenance.fsck_blobs import Claim, Problem
+from bleepstore.core.objects import read as content
+from bleepstore.domain.errors import BlobMissing, InternalError
+from bleepstore.domain.types import BlobRef
+from bleepstore.storage.base import ObjectStorage
+
+SURE_S = 6 * 3_600.0  # much shorter than condemned blobs are remembered (Limits.condemned_keep_s)
+
+
+class WrongBytes(Exception):
+    """The bytes of a blob do not match its row. Not raised for a back end that is unavailable or busy."""
+
+    def __init__(self, problems: Sequence[Problem]) -> None:
+        super().__init__(problems)
+        self.problems = problems
+
+
+def copy_blob(source: ObjectStorage, blob: BlobRef, claim: Claim, target: ObjectStorage) -> tuple[BlobRef, float]:
+    """Copy a blob. Return the durable copy, and its `sure_until_s` for `MetadataStore.move_blob`.
+
+    The sweep may delete a copy to which no row refers. Until `sure_until_s` (`time.monotonic`) the metadata remember
+    that and refuse the copy. A failure leaves no copy behind. Raises: WrongBytes, and what the back ends raise.
+    """
+    computed = fsck_blobs.digests_for(claim)
+    pieces = _open(source, blob)
+    try:
+        with target.create(claim.size_bytes) as writer:
+            while piece := _next(pieces, blob):
+                computed.update(piece)
+                writer.write(piece)
+            problems = fsck_blobs.differences(computed, claim)
+            if problems:
+                raise WrongBytes(problems)
+            sure_until_s = time.monotonic() + SURE_S
+            return writer.commit(), sure_until_s
+    finally:
+        pieces.close()
+
+
+def _open(storage: ObjectStorage, blob: BlobRef) -> content.Chunks:
+    try:
+        return content.chunks(storage.read(blob))
+    except BlobMissing:
+        raise WrongBytes([Problem("missing", f"blob {blob} is not there")]) from None
+
+
+def _next(pieces: content.Chunks, blob: BlobRef) -> bytes:
+    try:
+        return next(pieces, b"")
+    except InternalError as error:
+        raise WrongBytes([Problem("unreadable", f"blob {blob}: {error}")]) from None
+
+
+__all__ = ["WrongBytes", "copy_blob"]

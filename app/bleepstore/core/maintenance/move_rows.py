@@ -1,0 +1,125 @@
+"""The rows of a bucket that refer to blobs: versions, and the parts of uploads."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable, Collection, Iterable, Iterator
+from typing import NamedTuple, Protocol, TypeVar
+
+from bleepstore.core import iterate
+from bleepstore.core.maintenance.fsck_blobs import Claim, claim_of
+from bleepstore.domain.multipart import PART_NUMBER_MAX
+from bleepstore.domain.types import BlobRef, Part, PartRun, Version
+from bleepstore.metadata.base import MetadataStore
+
+PAGE_ROWS = 1_000
+REMEMBERED_MAX = 50_000  # copied blobs, which several rows may share, and as many uploads
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+
+class Exchange(Protocol):
+    def __call__(self, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
+        """Let the row refer to a copy, as `MetadataStore.move_blob` says; return whether it now does."""
+
+
+class Row(NamedTuple):
+    """A row that refers to a blob: a version, or a part of an upload."""
+
+    name: str
+    blob: BlobRef
+    claim: Claim
+    exchange: Exchange
+    is_still: Callable[[], bool]  # whether the row is unchanged; call in the thread that walks the rows
+
+
+class Rows:
+    """One walk over a bucket. Parts belong to their upload, so parts that several objects share are returned once.
+
+    Objects of `own_classes` are left out, because their storage class says where they are.
+    """
+
+    def __init__(self, metadata: MetadataStore, bucket: str, own_classes: Collection[str] = ()) -> None:
+        self._metadata = metadata
+        self._bucket = bucket
+        self._own_classes = own_classes
+        self._uploads: OrderedDict[str, int] = OrderedDict()  # for each, a bit for every part number that was read
+
+    def of_versions(self) -> Iterator[Row]:
+        for version in iterate.versions_of(self._metadata, self._bucket):
+            if version.storage_class not in self._own_classes:
+                yield from self.of(version)
+
+    def of(self, version: Version) -> Iterator[Row]:
+        """Return the rows of one version."""
+        if version.content.blob is not None:
+            yield self._row_of(version, version.content.blob)
+        elif version.content.manifest is not None:
+            yield from self._rows_of_parts(version.content.manifest.upload_id, version.content.manifest.runs)
+
+    def of_uploads(self) -> Iterator[Row]:
+        for upload in iterate.uploads_of(self._metadata, self._bucket):
+            if upload.attributes.storage_class not in self._own_classes:
+                yield from self._rows_of_parts(upload.upload_id, [PartRun(1, PART_NUMBER_MAX, 0)])
+
+    def _rows_of_parts(self, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
+        """Yield the parts that were not yielded before. Manifests of one upload differ if it was appended to."""
+        for run in runs:
+            seen = self._uploads.get(upload_id, 0)
+            unseen = (((1 << run.count) - 1) << run.first_number) & ~seen
+            if not unseen:
+                continue
+            remember(self._uploads, upload_id, seen | unseen)
+            first, last = (unseen & -unseen).bit_length() - 1, unseen.bit_length() - 1
+            while first <= last:
+                page = self._metadata.parts(upload_id, first, last, PAGE_ROWS)
+                for part in page:
+                    if unseen >> part.number & 1:
+                        yield self._row_of_part(upload_id, part)
+                if len(page) < PAGE_ROWS:
+                    break
+                first = page[-1].number + 1
+
+    def _row_of(self, version: Version, blob: BlobRef) -> Row:
+        metadata = self._metadata
+
+        def is_still() -> bool:
+            now = metadata.look_up(version.bucket, version.key, version.version_id).version
+            return now is not None and (now.sequence, now.content.blob) == (version.sequence, blob)
+
+        def exchange(new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
+            if not metadata.doubts_copies:
+                return metadata.move_blob(version, new, now_ms)
+            return metadata.move_blob(version, new, now_ms, sure_until_s=sure_until_s)
+
+        name = f"{version.bucket}/{version.key} version {version.version_id}"
+        seal = None if version.encryption is None else version.encryption.seal
+        claim = claim_of(version.size_bytes, version.etag, version.checksum, seal)
+        return Row(name, blob, claim, exchange, is_still)
+
+    def _row_of_part(self, upload_id: str, part: Part) -> Row:
+        metadata = self._metadata
+
+        def is_still() -> bool:
+            now = metadata.parts(upload_id, part.number, part.number, 1)
+            return bool(now) and now[0].blob == part.blob
+
+        def exchange(new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
+            if not metadata.doubts_copies:
+                return metadata.move_part(upload_id, part, new, now_ms)
+            return metadata.move_part(upload_id, part, new, now_ms, sure_until_s=sure_until_s)
+
+        name = f"upload {upload_id} part {part.number}"
+        claim = claim_of(part.size_bytes, part.etag, part.checksum, part.seal)
+        return Row(name, part.blob, claim, exchange, is_still)
+
+
+def remember(kept: OrderedDict[K, V], key: K, value: V) -> None:
+    """Add an entry. If there are more than REMEMBERED_MAX, drop the oldest one."""
+    kept[key] = value
+    if len(kept) > REMEMBERED_MAX:
+        kept.popitem(last=False)
+
+
+__all__ = ["Row", "Rows", "remember"]

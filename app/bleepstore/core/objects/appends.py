@@ -1,0 +1,293 @@
+"""Appends to objects: the new bytes become one more part, and what is there stays where it is.
+
+The first append makes an upload whose parts are the object's present blobs. Later ones add to this upload, so each is
+one commit of a few rows. Versions and copies share the upload; each has the parts that its manifest lists.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
+
+from bleepstore import runtime
+from bleepstore.core.buckets import object_lock
+from bleepstore.core.encryption.selection import is_md5
+from bleepstore.core.objects import ingest
+from bleepstore.core.objects.copies import SourcePayload
+from bleepstore.core.objects.ingest import Intake
+from bleepstore.core.objects.write import Stored
+from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
+from bleepstore.domain import digests
+from bleepstore.domain.appends import Append
+from bleepstore.domain.errors import (
+    ConditionalRequestConflict,
+    InvalidRequest,
+    InvalidWriteOffset,
+    NoSuchUpload,
+    S3Error,
+    S3NotImplemented,
+    TooManyParts,
+)
+from bleepstore.domain.multipart import PART_NUMBER_MAX, runs_of, total_size_bytes
+from bleepstore.domain.names import new_op_id, new_upload_id, new_version_id
+from bleepstore.domain.object_lock import of_new_object
+from bleepstore.domain.payload import Payload
+from bleepstore.domain.types import (
+    Bucket,
+    Checksum,
+    Condition,
+    Manifest,
+    Part,
+    PartRun,
+    Upload,
+    UploadState,
+    Version,
+)
+from bleepstore.metadata.base import OutcomeUnknown
+
+ATTEMPTS_MAX = 5  # to publish one part, while its upload changes
+PARTS_AT_ONCE = 32  # rows that are written concurrently when an object of parts gets its own upload
+PARTS_PAGE = 1_000
+
+
+class Base(NamedTuple):
+    """The upload that an append adds to, and the parts of the object so far. `is_new`: no version uses it yet."""
+
+    upload_id: str
+    runs: tuple[PartRun, ...]
+    is_new: bool
+
+
+def append_object(
+    store: Store,
+    bucket: Bucket,
+    version: Version,
+    payload: Payload,
+    condition: Condition | None,
+    data_key: bytes | None,
+    writer: str | None = None,
+) -> Stored:
+    """Receive a body and publish the object with these bytes behind its own. `version` includes inline bytes.
+
+    An encrypted object needs its `data_key`. The whole object then counts towards the quota of `writer`. The checksum is
+    that of the whole object, if the old one can be combined with that of the new bytes; else there is none.
+
+    Raises: InvalidWriteOffset (the object has changed meanwhile), TooManyParts, InvalidRequest (no bytes), and what
+    `intake.take_in` and `Appending.append` raise.
+    """
+    if not store.metadata.appends:
+        raise S3NotImplemented(f"The metadata engine {store.metadata.name} cannot append to objects.")
+    manifest = version.content.manifest
+    if manifest is not None and manifest.parts_count >= PART_NUMBER_MAX:
+        raise TooManyParts
+    if payload.size_bytes == 0:
+        raise _empty()
+    checksum = version.checksum if _can_grow(version.checksum) else None
+    received = ingest.take_in(
+        store,
+        store.storage_for(version.bucket, version.storage_class),
+        payload,
+        max_bytes=min(SINGLE_PUT_MAX_BYTES, store.limits.max_object_size_bytes - version.size_bytes),
+        inline_max_bytes=0,
+        algorithm=None if checksum is None else checksum.algorithm,
+        data_key=data_key,
+    )
+    try:
+        return _publish(store, bucket, version, received, condition, data_key, writer)
+    except OutcomeUnknown:
+        raise
+    except S3Error:
+        ingest.give_up(store, received.content.blob)
+        raise
+
+
+def _publish(
+    store: Store,
+    bucket: Bucket,
+    version: Version,
+    received: Intake,
+    condition: Condition | None,
+    data_key: bytes | None,
+    writer: str | None,
+) -> Stored:
+    if not received.size_bytes:
+        raise _empty()
+    for _ in range(ATTEMPTS_MAX):
+        base = _base_of(store, version, data_key)
+        try:
+            append = _next(store, bucket, version, base, received, condition)._replace(writer=writer)
+            published = store.metadata.append(append, new_op_id())
+        except OutcomeUnknown:
+            raise
+        except S3Error as error:
+            if base.is_new:
+                _abort(store, version, base.upload_id)
+            if not isinstance(error, ConditionalRequestConflict):
+                raise
+            now = store.metadata.look_up(version.bucket, version.key).version
+            if now is None or now.sequence != version.sequence:
+                raise InvalidWriteOffset("The object has changed since the request began.") from None
+        else:
+            return Stored(published, append.etag, append.size_bytes, append.checksum)
+    raise ConditionalRequestConflict
+
+
+def _next(
+    store: Store, bucket: Bucket, version: Version, base: Base, received: Intake, condition: Condition | None
+) -> Append:
+    """Return the append of a received body. Raises: TooManyParts."""
+    assert received.content.blob is not None, "a part is never inline"
+    now_ms = store.now_ms()
+    number = _free_number(store, base)
+    part = Part(
+        number=number,
+        size_bytes=received.size_bytes,
+        etag=received.md5_hex if is_md5(version.encryption) else secrets.token_hex(16),
+        modified_ms=now_ms,
+        blob=received.content.blob,
+        checksum=received.checksum,
+        seal=received.seal,
+    )
+    runs = _extended(base.runs, part)
+    return Append(
+        bucket=version.bucket,
+        key=version.key,
+        version_id=new_version_id(),
+        created_ms=now_ms,
+        seen=version.sequence,
+        part=part,
+        manifest=Manifest(base.upload_id, runs),
+        size_bytes=total_size_bytes(runs),
+        etag=digests.multipart_etag([*_etags(store, base), part.etag]),
+        checksum=_grown_checksum(version, received),
+        encryption=None if version.encryption is None else version.encryption._replace(seal=None),
+        condition=condition,
+        retention=of_new_object(None, object_lock.configuration(bucket), now_ms),
+    )
+
+
+def _free_number(store: Store, base: Base) -> int:
+    """Return the number behind all parts of the upload. Other versions may have parts that this one has not.
+
+    Raises: TooManyParts.
+    """
+    number = base.runs[-1].first_number + base.runs[-1].count if base.runs else 1
+    while number <= PART_NUMBER_MAX and (
+        page := store.metadata.parts(base.upload_id, number, PART_NUMBER_MAX, PARTS_PAGE)
+    ):
+        number = page[-1].number + 1
+    if number > PART_NUMBER_MAX:
+        raise TooManyParts
+    return number
+
+
+def _etags(store: Store, base: Base) -> Iterator[str]:
+    for run in base.runs:
+        for row in _rows(store, base.upload_id, run):
+            yield row.etag
+
+
+def _extended(runs: tuple[PartRun, ...], part: Part) -> tuple[PartRun, ...]:
+    last = runs[-1] if runs else None
+    if last is None or (last.first_number + last.count, last.size_bytes) != (part.number, part.size_bytes):
+        return (*runs, PartRun(part.number, 1, part.size_bytes))
+    return (*runs[:-1], PartRun(last.first_number, last.count + 1, last.size_bytes))
+
+
+def _can_grow(checksum: Checksum | None) -> bool:
+    return checksum is not None and checksum.type == digests.FULL_OBJECT and checksum.algorithm.startswith("CRC")
+
+
+def _grown_checksum(version: Version, received: Intake) -> Checksum | None:
+    old, new = version.checksum, received.checksum
+    if not version.size_bytes:
+        return new
+    if old is None or not _can_grow(old) or old.algorithm != new.algorithm:
+        return None
+    parts = [(old.value, version.size_bytes), (new.value, received.size_bytes)]
+    return Checksum(old.algorithm, digests.combine_crcs(old.algorithm, parts))
+
+
+# -- the upload that an object grows in ------------------------------------------------------------------------------
+
+
+def _base_of(store: Store, version: Version, data_key: bytes | None) -> Base:
+    manifest = version.content.manifest
+    if manifest is not None:
+        try:
+            upload = store.metadata.upload(version.bucket, version.key, manifest.upload_id)
+        except NoSuchUpload:
+            pass  # the upload of another key, from which the object was copied or renamed
+        else:
+            # An upload that a client has completed keeps its answer, and its parts never change.
+            if upload.state is UploadState.COMPLETED and upload.completed is None:
+                return Base(manifest.upload_id, manifest.runs, is_new=False)
+    return _own_upload(store, version, data_key)
+
+
+def _own_upload(store: Store, version: Version, data_key: bytes | None) -> Base:
+    """Make an upload that has the object's present blobs as its parts. If this process dies, the upload expires."""
+    created_ms = store.now_ms()
+    upload = Upload(
+        upload_id=new_upload_id(created_ms),
+        bucket=version.bucket,
+        key=version.key,
+        owner_id=version.owner_id,
+        initiator_id=version.owner_id,
+        created_ms=created_ms,
+        attributes=version.attributes,
+        encryption=None if version.encryption is None else version.encryption._replace(seal=None),
+    )
+    parts = list(_parts_of(store, version, data_key))
+    store.metadata.create_upload(upload, new_op_id())
+
+    def put(part: Part) -> None:
+        store.metadata.put_part(upload.bucket, upload.key, upload.upload_id, part, new_op_id())
+
+    try:
+        runtime.gather([partial(put, part) for part in parts], PARTS_AT_ONCE)
+    except S3Error:
+        _abort(store, version, upload.upload_id)
+        raise
+    return Base(upload.upload_id, runs_of((part.number, part.size_bytes) for part in parts), is_new=True)
+
+
+def _abort(store: Store, version: Version, upload_id: str) -> None:
+    with suppress(S3Error):  # the error that led here counts; an upload that is left expires
+        store.metadata.abort_upload(version.bucket, version.key, upload_id, new_op_id(), store.now_ms())
+
+
+def _parts_of(store: Store, version: Version, data_key: bytes | None) -> Iterator[Part]:
+    content, encryption = version.content, version.encryption
+    if content.manifest is not None:
+        for run in content.manifest.runs:
+            yield from _rows(store, content.manifest.upload_id, run)
+    elif content.blob is not None:
+        seal = None if encryption is None else encryption.seal
+        yield Part(1, version.size_bytes, version.etag, version.modified_ms, content.blob, version.checksum, seal)
+    elif version.size_bytes:
+        payload = SourcePayload(store, version, 0, version.size_bytes, data_key)
+        storage = store.storage_for(version.bucket, version.storage_class)
+        copy = ingest.take_in(
+            store, storage, payload, max_bytes=version.size_bytes, inline_max_bytes=0,
+            algorithm=version.checksum_algorithm, data_key=data_key,
+        )  # fmt: skip
+        assert copy.content.blob is not None, "a part is never inline"
+        yield Part(1, copy.size_bytes, version.etag, version.modified_ms, copy.content.blob, copy.checksum, copy.seal)
+
+
+def _rows(store: Store, upload_id: str, run: PartRun) -> Iterator[Part]:
+    first, last = run.first_number, run.first_number + run.count - 1
+    while first <= last:
+        page = store.metadata.parts(upload_id, first, last, PARTS_PAGE)
+        if not page:
+            raise ConditionalRequestConflict  # the object was deleted and swept
+        yield from page
+        first = page[-1].number + 1
+
+
+def _empty() -> InvalidRequest:
+    return InvalidRequest("There are no bytes to append.")

@@ -1,0 +1,214 @@
+"""Reads a version's bytes, wherever they are: in its row, in a blob, or in the blobs of its parts."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
+
+from bleepstore import runtime
+from bleepstore.core.bodies import close
+from bleepstore.core.objects.verifying_reader import read_whole
+from bleepstore.core.store import Store
+from bleepstore.domain import multipart
+from bleepstore.domain.encryption import Seal
+from bleepstore.domain.errors import BlobMissing, InternalError
+from bleepstore.domain.types import BlobRef, Body, Checksum, FileSpan, Manifest, Part, Version
+from bleepstore.storage.base import CHUNK_MAX_BYTES
+
+PARTS_PAGE = 100  # part rows read ahead while a large object is sent
+
+
+def open_content(store: Store, version: Version, start: int, length: int, data_key: bytes | None = None) -> Body:
+    """Return the bytes [start, start + length) of a version. An iterator gives chunks of at most CHUNK_MAX_BYTES.
+
+    An encrypted version needs its `data_key`.
+
+    The first blob is opened before this returns, so a missing blob raises before any header is sent.
+    Raises: BlobMissing.
+    """
+    content = version.content
+    if content.is_inline:
+        if content.inline is None:
+            raise InternalError
+        return _plain_inline(version, content.inline, data_key)[start : start + length]
+    if length == 0:
+        return b""
+    if content.blob is not None:
+        seal = None if version.encryption is None else version.encryption.seal
+        claimed = Claimed(content.blob, version.size_bytes, version.etag, version.checksum, seal)
+        opened = _open_blob(store, claimed, start, length, data_key)
+        return opened.body if isinstance(opened.body, bytes | FileSpan) else Chunks(opened, iter(()))
+    if content.manifest is None:
+        raise InternalError
+    bodies = _part_bodies(store, content.manifest, start, length, data_key)
+    return Chunks(next(bodies), bodies)
+
+
+def chunks(body: Body) -> Chunks:
+    """Return any body as an iterator. Its chunks have at most CHUNK_MAX_BYTES, unless the body is `bytes`."""
+    return body if isinstance(body, Chunks) else Chunks(Opened(body), iter(()))
+
+
+class Opened(NamedTuple):
+    """A body, and the threads in which to wait for its bytes. One that `is_slow` is read ahead by a chunk."""
+
+    body: Body
+    threads: runtime.Threads = runtime.DISK
+    is_slow: bool = False
+
+
+class Chunks:
+    """Several bodies as one iterator. It waits for bytes in threads (I8)."""
+
+    def __init__(self, first: Opened, rest: Iterator[Opened]) -> None:
+        self._body, self._threads, self._is_slow = first
+        self._ahead: Callable[[], bytes] | None = None  # waits for the next chunk of a slow body
+        self._rest = rest
+        self._offset = 0
+
+    def __iter__(self) -> Iterator[bytes]:
+        return self
+
+    def __next__(self) -> bytes:
+        while True:
+            chunk = self._chunk()
+            if chunk:
+                return chunk
+            self._close_body()
+            self._body, self._threads, self._is_slow = next(self._rest)
+            self._offset = 0
+
+    def _chunk(self) -> bytes:
+        body = self._body
+        if isinstance(body, FileSpan):
+            count = min(CHUNK_MAX_BYTES, body.length - self._offset)
+            chunk: bytes = self._threads.offload(os.pread, body.fd, count, body.offset + self._offset) if count else b""
+            if count and not chunk:
+                raise InternalError("A blob is shorter than its row says.")
+            self._offset += len(chunk)
+            return chunk
+        if isinstance(body, bytes):
+            self._body = b""
+            return body
+        wait, self._ahead = self._ahead, None
+        piece: bytes = self._threads.offload(next, body, b"") if wait is None else wait()
+        if piece and self._is_slow:
+            self._ahead = self._threads.begin(next, body, b"")
+        return piece
+
+    def _close_body(self) -> None:
+        body, self._body = self._body, b""
+        wait, self._ahead = self._ahead, None
+        try:
+            if wait is not None:
+                wait()  # a thread may be reading
+        except Exception:  # nobody wants that chunk any more
+            pass
+        finally:
+            close(body)
+
+    def close(self) -> None:
+        self._close_body()
+        close_rest = getattr(self._rest, "close", None)
+        if close_rest is not None:
+            close_rest()
+
+
+def _plain_inline(version: Version, inline: bytes, data_key: bytes | None) -> bytes:
+    if version.encryption is None:
+        return inline
+    if data_key is None or version.encryption.seal is None:
+        raise InternalError
+    from bleepstore.core.encryption.cipher import open_inline  # most servers encrypt nothing
+
+    return open_inline(data_key, version.encryption.seal, inline)
+
+
+class Claimed(NamedTuple):
+    """A blob, and what its row says of the bytes in it. `seal` is there if they are encrypted."""
+
+    ref: BlobRef
+    size_bytes: int
+    etag: str
+    checksum: Checksum | None
+    seal: Seal | None
+
+
+def _open_blob(store: Store, blob: Claimed, start: int, length: int, data_key: bytes | None) -> Opened:
+    """Open a range of a blob.
+
+    If the range is the whole blob and the back end `verifies_reads`, the bytes are compared with the row. Encrypted ones
+    are always verified. Raises: BlobMissing.
+    """
+    storage = store.storage.holder(blob.ref)
+    if blob.seal is not None:
+        if data_key is None:
+            raise InternalError
+        from bleepstore.core.encryption.cipher import opened
+
+        body: Body = storage.threads.offload(
+            opened, storage, blob.ref, data_key, blob.seal, blob.size_bytes, start, length
+        )
+        return Opened(body, storage.threads, is_slow=True)
+    found = None if storage.verifies_reads else storage.read_at_once(blob.ref, start, length)
+    if found is None and length == blob.size_bytes:
+        found = storage.threads.offload(read_whole, storage, blob.ref, length, blob.etag, blob.checksum)
+    elif found is None:
+        found = storage.threads.offload(storage.read, blob.ref, start, length)
+    return Opened(found, storage.threads)
+
+
+def _part_bodies(store: Store, manifest: Manifest, start: int, length: int, data_key: bytes | None) -> Iterator[Opened]:
+    """Yield one body for each part that the range touches. Each is opened when its turn comes.
+
+    Rows of parts that Complete did not list may still exist, so only the part numbers in the manifest are read.
+    """
+    for stretch in multipart.locate(manifest.runs, start, length):
+        skip_bytes, left_bytes = stretch.skip_bytes, stretch.length_bytes
+        for part in _rows(store, manifest.upload_id, stretch.first_number, stretch.last_number):
+            count = min(part.size_bytes - skip_bytes, left_bytes)
+            yield _open_part(store, manifest.upload_id, part, skip_bytes, count, data_key)
+            skip_bytes, left_bytes = 0, left_bytes - count
+
+
+def _open_part(store: Store, upload_id: str, part: Part, start: int, length: int, data_key: bytes | None) -> Opened:
+    """Raises: BlobMissing."""
+    claimed = Claimed(part.blob, part.size_bytes, part.etag, part.checksum, part.seal)
+    try:
+        return _open_blob(store, claimed, start, length, data_key)
+    except BlobMissing:
+        # The part may have been moved to another back end since its row was read. The row says where it is now.
+        now = store.metadata.parts(upload_id, part.number, part.number, 1)
+        if not now or now[0].blob == part.blob:
+            raise
+        return _open_blob(store, claimed._replace(ref=now[0].blob), start, length, data_key)
+
+
+def _rows(store: Store, upload_id: str, first: int, last: int) -> Iterator[Part]:
+    """Yield the rows of all parts from `first` to `last`, read a page at a time. Raises: BlobMissing if one is gone."""
+    while first <= last:
+        page = store.metadata.parts(upload_id, first, last, PARTS_PAGE)
+        if not page:
+            raise BlobMissing
+        for part in page:
+            if part.number != first:
+                raise BlobMissing
+            yield part
+            first += 1
+
+
+def part_rows(store: Store, manifest: Manifest, numbers: Sequence[int]) -> list[Part]:
+    """Return the rows of a manifest's parts with these numbers, which must be ascending. Missing rows are left out."""
+    if not numbers:
+        return []
+    wanted = set(numbers)
+    rows: list[Part] = []
+    first, last = numbers[0], numbers[-1]
+    while first <= last:
+        page = store.metadata.parts(manifest.upload_id, first, last, 1000)
+        rows.extend(row for row in page if row.number in wanted)
+        if len(page) < 1000:
+            break
+        first = page[-1].number + 1
+    return rows

@@ -1,0 +1,160 @@
+"""Renames everything below a prefix, many objects in each commit, while the bucket is in use.
+
+All progress is in the keys: what a killed run has renamed is no longer below the prefix, and the next run goes on with
+the rest. An object is always under exactly one of its two keys.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from bleepstore.core.objects.renames import rename_objects
+from bleepstore.core.store import Store
+from bleepstore.domain.errors import (
+    ConditionalRequestConflict,
+    InvalidRequest,
+    NoSuchKey,
+    PreconditionFailed,
+    S3Error,
+    S3NotImplemented,
+    SlowDown,
+)
+from bleepstore.domain.names import check_key
+from bleepstore.domain.types import Condition, ListQuery, Version, Versioning
+
+BATCH_INLINE_MAX_BYTES = 16 << 20  # of small objects whose bytes a commit has to write again
+ATTEMPTS_MAX = 20  # for one batch, while others keep changing its objects
+PROBLEMS_MAX = 1_000  # kept in the report; all are counted
+
+
+@dataclass(slots=True)
+class RenameReport:
+    """Counts the work so far. `kept` objects could not be renamed, and are where they were."""
+
+    renamed: int = 0
+    bytes_renamed: int = 0
+    kept: int = 0
+    problems: list[str] = field(default_factory=list)
+
+
+class Pair(NamedTuple):
+    version: Version
+    key: str
+
+
+Progress = Callable[[RenameReport], object]
+
+
+class PrefixRenamer:
+    """One run. `source` and `target` are prefixes of keys in one bucket; neither contains the other's objects."""
+
+    def __init__(
+        self, store: Store, bucket: str, source: str, target: str, owner_id: str, *, overwrites: bool = False
+    ) -> None:
+        """`owner_id` is for the delete markers that a bucket with versioning gets."""
+        self.report = RenameReport()
+        self._store = store
+        self._bucket = store.metadata.bucket(bucket)
+        self._source, self._target = source, target
+        self._owner_id = owner_id
+        self._condition = None if overwrites else Condition(if_none_match_any=True)
+        self._progress: Progress = lambda _: None
+
+    def run(self, progress: Progress | None = None) -> RenameReport:
+        """Rename all objects that are below the source. Those that are written there meanwhile may stay.
+
+        Raises: InvalidRequest (the prefixes overlap), S3NotImplemented, and lasting errors (ServiceUnavailable,
+        SlowDown).
+        """
+        self._progress = progress or self._progress
+        self._check()
+        after = ""
+        while True:
+            self._bucket = self._store.metadata.bucket(self._bucket.name)
+            page = self._list(self._source, after)
+            for batch in self._batches(page):
+                self._rename(batch)
+                self._progress(self.report)
+            if not page:
+                return self.report
+            after = page[-1].key
+
+    def _check(self) -> None:
+        if not self._store.metadata.renames_max:
+            raise S3NotImplemented(f"The metadata engine {self._store.metadata.name} cannot rename objects.")
+        if self._target.startswith(self._source):
+            raise InvalidRequest("A prefix cannot be moved to itself or to a prefix below it.")
+        # For example a/b/ to a/: the object a/b/b/x would become a/b/x, which is below the source again.
+        if self._source.startswith(self._target):
+            again = self._source + self._source[len(self._target) :]
+            if found := self._list(again, "", limit=1):
+                raise InvalidRequest(
+                    f"{found[0].key} would again be below {self._source}. Move {again} somewhere else first."
+                )
+
+    def _list(self, prefix: str, after: str, limit: int = 0) -> Sequence[Version]:
+        query = ListQuery(self._bucket.name, prefix, after=after, limit=limit or self._store.metadata.renames_max)
+        return self._store.metadata.list_current(query).entries
+
+    def _batches(self, page: Sequence[Version]) -> Iterator[list[Pair]]:
+        """Divide a page if its commit would write too many bytes: new versions of small objects have their own."""
+        is_copying = self._bucket.versioning is not Versioning.UNVERSIONED
+        batch: list[Pair] = []
+        size_bytes = 0
+        for version in page:
+            batch.append(Pair(version, self._target + version.key[len(self._source) :]))
+            size_bytes += version.size_bytes if is_copying and version.content.is_inline else 0
+            if size_bytes > BATCH_INLINE_MAX_BYTES:
+                yield batch
+                batch, size_bytes = [], 0
+        if batch:
+            yield batch
+
+    def _rename(self, batch: Sequence[Pair]) -> None:
+        """Rename a batch in one commit, without the objects that must stay or have gone."""
+        for _ in range(ATTEMPTS_MAX):
+            batch = [pair for pair in map(self._checked, batch) if pair is not None]
+            if not batch:
+                return
+            try:
+                rename_objects(self._store, self._bucket, batch, self._owner_id, self._condition)
+            except (ConditionalRequestConflict, NoSuchKey, PreconditionFailed):
+                # Something has changed since the rows were read: read them again.
+                batch = [pair for pair in map(self._again, batch) if pair is not None]
+                continue
+            self.report.renamed += len(batch)
+            self.report.bytes_renamed += sum(pair.version.size_bytes for pair in batch)
+            return
+        raise SlowDown("Others keep changing the same objects.")
+
+    def _again(self, pair: Pair) -> Pair | None:
+        """Return the pair with the object that its old key has now, or None if it has none, or must not be renamed."""
+        version = self._current(pair.version.key)
+        if version is None:
+            return None
+        if self._condition is not None and self._current(pair.key) is not None:
+            self._keep(pair, "exists already")
+            return None
+        return Pair(version, pair.key)
+
+    def _checked(self, pair: Pair) -> Pair | None:
+        try:
+            check_key(pair.key)
+        except S3Error as error:
+            self._keep(pair, f"is no key: {error.message}")
+            return None
+        if pair.key.startswith(self._source):  # written since the run began
+            self._keep(pair, f"is below {self._source}")
+            return None
+        return pair
+
+    def _keep(self, pair: Pair, why: str) -> None:
+        self.report.kept += 1
+        if len(self.report.problems) < PROBLEMS_MAX:
+            self.report.problems.append(f"{pair.version.key} stays, because {pair.key} {why}")
+
+    def _current(self, key: str) -> Version | None:
+        version = self._store.metadata.look_up(self._bucket.name, key).version
+        return None if version is None or version.is_delete_marker else version

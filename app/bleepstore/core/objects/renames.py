@@ -1,0 +1,82 @@
+"""RenameObject: one commit, whatever the object's size. No byte is copied."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bleepstore.core.buckets import object_lock
+from bleepstore.core.lifecycle.transitions import SOON_MS
+from bleepstore.core.store import Store
+from bleepstore.domain.names import new_op_id, new_version_id
+from bleepstore.domain.object_lock import of_new_object
+from bleepstore.domain.renames import Rename, Token
+from bleepstore.domain.types import Bucket, Condition, Published, Version
+from bleepstore.metadata.features.lifecycle import Reminder
+
+
+def rename_object(
+    store: Store,
+    bucket: Bucket,
+    source: str,
+    key: str,
+    owner_id: str,
+    *,
+    seen: Version | None,
+    condition: Condition | None,
+    source_condition: Condition | None,
+    token: Token | None,
+) -> Published:
+    """Rename the current object of `source`. `seen` is that object, or None if there was none.
+
+    `owner_id` is for the delete marker, if one is added. Without an object only a repeated request can succeed, which
+    its token identifies. Raises: what `Renaming.rename` raises.
+    """
+    rename = _rename(store, bucket, source, key, owner_id)._replace(
+        condition=condition,
+        source_condition=source_condition,
+        seen=0 if seen is None else seen.sequence,
+        token=token,
+    )
+    _remind_of_restored(store, bucket, [(seen, key)] if seen else [])
+    return store.metadata.rename([rename], new_op_id())[0]
+
+
+def rename_objects(
+    store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]], owner_id: str, condition: Condition | None
+) -> None:
+    """Give each of these objects its new key, all in one commit. `condition` applies to the object at each new key.
+
+    Takes at most `renames_max` objects. Raises: what `Renaming.rename` raises.
+    """
+    _remind_of_restored(store, bucket, pairs)
+    renames = [
+        _rename(store, bucket, version.key, key, owner_id)._replace(condition=condition, seen=version.sequence)
+        for version, key in pairs
+    ]
+    store.metadata.rename(renames, new_op_id())
+
+
+def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) -> Rename:
+    now_ms = store.now_ms()
+    return Rename(
+        bucket=bucket.name,
+        source=source,
+        key=key,
+        version_id=new_version_id(),
+        marker_id=new_version_id(),
+        owner_id=owner_id,
+        created_ms=now_ms,
+        retention=of_new_object(None, object_lock.configuration(bucket), now_ms),
+    )
+
+
+def _remind_of_restored(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
+    """Remind the lifecycle of objects whose bytes are back from an archive for a time: their reminders name the old key."""
+    reminders = [
+        Reminder(due_ms, key)
+        for version, key in pairs
+        if version.attributes.restored is not None
+        for due_ms in (store.now_ms() + SOON_MS, version.attributes.restored.until_ms)
+    ]
+    if reminders:
+        store.metadata.remind(bucket, reminders)

@@ -1,0 +1,197 @@
+"""PutObject, DeleteObject and what they share with copies and uploads."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from bleepstore.core.buckets.object_lock import refusal
+from bleepstore.core.buckets.quotas import require_room
+from bleepstore.core.encryption.selection import is_md5
+from bleepstore.core.objects import ingest
+from bleepstore.core.objects.ingest import Intake
+from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
+from bleepstore.domain.acl import Acl
+from bleepstore.domain.encryption import DataKey, Encryption
+from bleepstore.domain.errors import ObjectLocked, S3Error
+from bleepstore.domain.names import new_op_id, new_version_id
+from bleepstore.domain.object_lock import Configuration, Lock, of_new_object
+from bleepstore.domain.payload import Payload
+from bleepstore.domain.quotas import counted
+from bleepstore.domain.types import (
+    Attributes,
+    Checksum,
+    Condition,
+    Content,
+    NewVersion,
+    Published,
+    Removal,
+    Removed,
+    Tags,
+    Version,
+)
+from bleepstore.metadata.base import OutcomeUnknown
+
+EARLY_MIN_BYTES = 1 << 20  # smaller bodies are received before a quota refuses them
+
+
+class NewObject(NamedTuple):
+    """What a client says about an object that it writes, apart from the bytes."""
+
+    bucket: str
+    key: str
+    owner_id: str
+    attributes: Attributes = Attributes()
+    tags: Tags = ()
+    acl: Acl | None = None
+    lock: Lock | None = None
+    object_lock: Configuration | None = None  # of the bucket; its retention is the default
+    data_key: DataKey | None = None  # None: the bytes are not encrypted
+    writer: str | None = None  # whose quota it counts towards; None: the owner's
+    annotated: Version | None = None  # whose annotations the object gets: `MetadataStore.publish_annotated`
+
+
+class Stored(NamedTuple):
+    published: Published
+    etag: str
+    size_bytes: int
+    checksum: Checksum | None
+
+
+def put_object(store: Store, new: NewObject, payload: Payload, condition: Condition | None) -> Stored:
+    """Receive the body, make it durable, publish it in one commit (I2, I3).
+
+    Raises: what `intake.take_in` and `MetadataStore.publish` raise.
+    """
+    limits = store.limits
+    if payload.size_bytes is not None and payload.size_bytes >= EARLY_MIN_BYTES:
+        require_room(store, new.bucket, new.key, counted(new.writer, new.owner_id), payload.size_bytes)
+    received = ingest.take_in(
+        store,
+        store.storage_for(new.bucket, new.attributes.storage_class),
+        payload,
+        max_bytes=min(SINGLE_PUT_MAX_BYTES, limits.max_object_size_bytes),
+        inline_max_bytes=limits.inline_max_bytes,
+        algorithm=None,
+        data_key=None if new.data_key is None else new.data_key.key,
+    )
+    return publish_received(store, new, received, condition)
+
+
+def publish_received(store: Store, new: NewObject, received: Intake, condition: Condition | None) -> Stored:
+    """Publish a body that was received for this object. Raises: what `publish` raises."""
+    described = None if new.data_key is None else new.data_key.encryption._replace(seal=received.seal)
+    etag = received.md5_hex if is_md5(described) else secrets.token_hex(16)
+    published = publish(
+        store, new, received.size_bytes, etag, received.content, received.checksum, condition, described
+    )
+    return Stored(published, etag, received.size_bytes, received.checksum)
+
+
+def publish(
+    store: Store,
+    new: NewObject,
+    size_bytes: int,
+    etag: str,
+    content: Content,
+    checksum: Checksum | None,
+    condition: Condition | None,
+    encryption: Encryption | None,
+    *,
+    is_fresh: bool = True,
+) -> Published:
+    """Publish content as a new version. `encryption` is that of the content's bytes.
+
+    `is_fresh`: the content's blob was written for this version, so it is deleted at once if publishing is refused.
+    """
+    now_ms = store.now_ms()
+    version = NewVersion(
+        bucket=new.bucket,
+        key=new.key,
+        version_id=new_version_id(),
+        owner_id=new.owner_id,
+        created_ms=now_ms,
+        size_bytes=size_bytes,
+        etag=etag,
+        content=content,
+        attributes=new.attributes,
+        tags=new.tags,
+        acl=new.acl,
+        checksum=checksum,
+        lock=of_new_object(new.lock, new.object_lock, now_ms),
+        encryption=encryption,
+        writer=new.writer,
+    )
+    try:
+        if new.annotated is not None:
+            return store.metadata.publish_annotated(version, condition, new_op_id(), new.annotated)
+        return store.metadata.publish(version, condition, new_op_id())
+    except OutcomeUnknown:
+        raise
+    except S3Error:
+        if is_fresh:
+            ingest.give_up(store, content.blob)
+        raise
+
+
+def delete_object(
+    store: Store,
+    bucket: str,
+    key: str,
+    version_id: str | None,
+    owner_id: str,
+    condition: Condition | None,
+    *,
+    bypasses_governance: bool = False,
+) -> Removed:
+    """Raises: what `MetadataStore.remove` raises."""
+    date_ms = store.date_ms()
+    removal = Removal(
+        bucket,
+        key,
+        version_id,
+        new_version_id(),
+        owner_id,
+        store.now_ms(),
+        bypasses_governance=bypasses_governance,
+        date_ms=date_ms,
+    )
+    try:
+        return store.metadata.remove(removal, condition, new_op_id())
+    except ObjectLocked:
+        raise refusal(removal.created_ms, date_ms) from None
+
+
+class Doomed(NamedTuple):
+    """An object or version to delete."""
+
+    key: str
+    version_id: str | None
+    condition: Condition | None = None
+    bypasses_governance: bool = False
+
+
+def delete_objects(store: Store, bucket: str, owner_id: str, doomed: Sequence[Doomed]) -> Sequence[Removed | S3Error]:
+    """Delete many objects. Return each one's result or error, in this order."""
+    now_ms, date_ms = store.now_ms(), store.date_ms()
+    outcomes = store.metadata.remove_all(
+        [
+            (
+                Removal(
+                    bucket,
+                    each.key,
+                    each.version_id,
+                    new_version_id(),
+                    owner_id,
+                    now_ms,
+                    bypasses_governance=each.bypasses_governance,
+                    date_ms=date_ms,
+                ),
+                each.condition,
+                new_op_id(),
+            )
+            for each in doomed
+        ]
+    )
+    return [refusal(now_ms, date_ms) if isinstance(each, ObjectLocked) else each for each in outcomes]

@@ -1,0 +1,254 @@
+"""Decides whether a place holds this store's blobs, before anything is written or deleted there.
+
+The place is compared with what the metadata know:
+
+    The metadata know the place, and
+      its mark matches           it is ours
+      it has no mark             the disk is not mounted, or the mark was deleted: ours if some known blobs are there
+      its mark is another's      refused
+    The metadata do not know the place, and
+      they know its blobs        it is ours: older versions wrote no marks
+      it has no blobs            taken, unless the metadata have blobs that should be there
+      it has blobs of others     refused, until the operator gives the token
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+from bleepstore.core import bodies
+from bleepstore.core.clock.ticks import Ticks
+from bleepstore.core.ownership.marker import Mark, Record, UnreadableMark, read_mark
+from bleepstore.domain.errors import BlobMissing
+from bleepstore.domain.types import BlobRef
+from bleepstore.metadata.base import MetadataStore
+from bleepstore.storage.base import MAIN, ObjectStorage, PlaceGone, PlaceUnavailable
+
+SAMPLE: Final = 20  # how many known blobs are looked for in a place
+SCANNED: Final = 1_000  # how many blobs of a place are looked up in the metadata
+FAR_FUTURE_MS: Final = 1 << 62
+
+
+class PlaceMissing(PlaceUnavailable):
+    """The place does not exist, or is empty although it should have blobs. It may come back."""
+
+
+class PlaceForeign(PlaceUnavailable):
+    """The place holds blobs that belong to other metadata."""
+
+
+class Place(NamedTuple):
+    """The place of a back end. `storage` takes references without the back end's name. `location` is for operators."""
+
+    name: str
+    storage: ObjectStorage
+    location: str
+
+    def __str__(self) -> str:
+        return self.location if self.name == MAIN else f"{self.location} (back end {self.name})"
+
+
+class Claim(NamedTuple):
+    """The decision to use a place under the id `place`, which is the recorded one if only the mark has to be restored.
+
+    `unsettled`: why nothing may be deleted there yet, or "".
+    """
+
+    place: str
+    unsettled: str = ""
+
+
+class Recognition:
+    """Compares places with the metadata. `store` is the store's id, `adopt` the token that the operator has given."""
+
+    def __init__(self, metadata: MetadataStore, store: str, adopt: str, known_as: Callable[[str], str | None]) -> None:
+        """`known_as` returns the name of the back end whose place has an id, or None for an unknown id."""
+        self._metadata = metadata
+        self._store = store
+        self._adopt = adopt
+        self._known_as = known_as
+
+    def decide(self, place: Place, record: Record | None) -> Claim | None:
+        """Return how to take the place, or None if it is known and ours.
+
+        Raises: PlaceMissing, PlaceForeign, and what the back end raises.
+        """
+        try:
+            mark = read_mark(place.storage.read_mark())
+        except UnreadableMark as error:
+            raise PlaceForeign("The storage cannot be recognised.", f"{place}: {error}.") from None
+        if record is None:
+            return self._unmarked(place) if mark is None else self._marked(place, mark)
+        if mark is None:
+            return self._without_its_mark(place, record)
+        if (mark.place, mark.store) == (record.place, self._store) or mark.is_disputed:
+            return None  # two servers that dispute a place overwrite each other's marks, and both may use it
+        return self._exchanged(place, record, mark)
+
+    # -- places that the metadata do not know --------------------------------------------------------------------
+
+    def _unmarked(self, place: Place) -> Claim:
+        found = first_blobs(place.storage, SCANNED)
+        wanted = self._wanted(place)
+        if not found:
+            if wanted:
+                raise missing(place, token_of(place.location, "missing"))
+            return Claim(self._new_id(place, None))
+        if self._has_some_of_ours(place):
+            return Claim(self._new_id(place, None))
+        if not wanted and self._metadata.scan_versions(0, 1):
+            return Claim(self._new_id(place, None), "the metadata have objects, and none of the blobs there is theirs")
+        return self._adopted(place, token_of(place.location, "unmarked"), self._new_id(place, None), "")
+
+    def _marked(self, place: Place, mark: Mark) -> Claim:
+        if mark.store == self._store:
+            self._require_its_name(place, mark)
+            # A start was killed after it wrote the mark and before the record, or the metadata are older than both.
+            behind = mark.progress > self._metadata.progress() or self._may_lack_blobs(place, mark)
+            return Claim(mark.place, "the metadata are older than the place: were they restored?" if behind else "")
+        if self._has_none_of_others(place):
+            return Claim(self._new_id(place, None))
+        if mark.is_volatile:
+            # The metadata that knew these blobs went with their process. If it still lives, both notice: custodian.py.
+            return Claim(mark.place, "its blobs belonged to unknown metadata before" if mark.is_unsettled else "")
+        return self._shared(place, mark)
+
+    # -- places that the metadata know ---------------------------------------------------------------------------
+
+    def _without_its_mark(self, place: Place, record: Record) -> Claim:
+        wanted, is_filled = self._wanted(place), bool(first_blobs(place.storage, 1))
+        if is_filled and any(is_there(place.storage, blob) for blob in wanted):
+            return Claim(record.place)
+        if not wanted and not is_filled and record.location != place.location:
+            return Claim(self._new_id(place, record))  # the configured place has changed, and nothing was stored yet
+        token = token_of(record.place, record.session)
+        if self._adopt == token:
+            return Claim(self._new_id(place, record))
+        raise missing(place, token)
+
+    def _exchanged(self, place: Place, record: Record, mark: Mark) -> Claim:
+        """Decide on a place whose mark does not match the record: another place, or the same with another's mark."""
+        if mark.store == self._store:
+            self._require_its_name(place, mark)
+        if self._has_none_of_others(place):
+            has_ours = bool(first_blobs(place.storage, 1))
+            if has_ours or not self._wanted(place):
+                return Claim(record.place if has_ours else self._new_id(place, record))
+        return self._shared(place, mark)
+
+    # -- helpers -------------------------------------------------------------------------------------------------
+
+    def _require_its_name(self, place: Place, mark: Mark) -> None:
+        name = self._known_as(mark.place)
+        if name is not None and name != place.name:
+            raise PlaceForeign(
+                f"The storage back end {place.name} has the blobs of another one.",
+                f"{place.location} has the blobs of the back end {name}, and is configured as {place.name}. A back end's name "
+                "must not change, because blobs are found by it. Give it its old name in storage.backends.",
+            )
+
+    def _may_lack_blobs(self, place: Place, mark: Mark) -> bool:
+        """Return whether the metadata have not counted as far as the mark, as after an import, and may not know every blob."""
+        if not Ticks(self._metadata).is_behind(mark):
+            return False
+        return len(first_blobs(place.storage, SCANNED)) == SCANNED or not self._has_none_of_others(place)
+
+    def _shared(self, place: Place, mark: Mark) -> Claim:
+        """Decide on a place with blobs that these metadata do not know.
+
+        If they know some of the blobs, these metadata and the other ones are copies of the same store.
+        """
+        if self._has_some_of_ours(place):
+            return Claim(mark.place, f"other metadata have used the place since: {mark.metadata}, seen {mark.seen}")
+        return self._adopted(place, token_of(mark.place, mark.store), mark.place, _last_seen(mark))
+
+    def _adopted(self, place: Place, token: str, place_id: str, last_seen: str) -> Claim:
+        """Return the claim that the operator allows with `token`. Raises: PlaceForeign if it was not given."""
+        if self._adopt != token:
+            raise foreign(place, token, last_seen)
+        return Claim(place_id, "it was taken over with blobs that these metadata do not know")
+
+    def _wanted(self, place: Place) -> Sequence[BlobRef]:
+        """Return some blobs that should be there, by their references without the back end's name."""
+        if place.name == MAIN:
+            return self._metadata.some_blobs(None, SAMPLE)
+        return [BlobRef(blob.rpartition(":")[2]) for blob in self._metadata.some_blobs(place.name, SAMPLE)]
+
+    def _has_none_of_others(self, place: Place) -> bool:
+        """Return whether the metadata know all blobs there: the place is empty, or was filled from a backup of them."""
+        found = self._named(place, first_blobs(place.storage, SCANNED))
+        return not found or not self._metadata.unreferenced(found)
+
+    def _has_some_of_ours(self, place: Place) -> bool:
+        """Return whether a place with blobs has any that the metadata know, judging by a sample of both."""
+        if any(is_there(place.storage, blob) for blob in self._wanted(place)):
+            return True
+        found = first_blobs(place.storage, SCANNED)
+        return len(self._metadata.unreferenced(self._named(place, found))) < len(found)
+
+    def _named(self, place: Place, blobs: Sequence[BlobRef]) -> Sequence[BlobRef]:
+        return blobs if place.name == MAIN else [BlobRef(f"{place.name}:{blob}") for blob in blobs]
+
+    def _new_id(self, place: Place, record: Record | None) -> str:
+        """Return an id for a place that is taken. Processes that take it at the same time compute the same one."""
+        before = "" if record is None else record.place
+        return hashlib.sha256(f"{self._store}\0{place.name}\0{before}".encode()).hexdigest()[:32]
+
+
+def first_blobs(storage: ObjectStorage, count: int) -> list[BlobRef]:
+    """Return at most `count` blobs, or none if the place has gone since the back end was opened."""
+    try:
+        return [blob.ref for blob in islice(storage.scan(FAR_FUTURE_MS), count)]
+    except PlaceGone:
+        return []
+
+
+def is_there(storage: ObjectStorage, blob: BlobRef) -> bool:
+    """Return whether a blob can be opened. Raises: errors that leave this unknown, such as ServiceUnavailable."""
+    try:
+        body = storage.read(blob)
+    except (BlobMissing, PlaceGone):
+        return False
+    bodies.close(body)
+    return True
+
+
+def token_of(*texts: str) -> str:
+    return hashlib.sha256("\0".join(texts).encode()).hexdigest()[:12]
+
+
+def missing(place: Place, token: str) -> PlaceMissing:
+    return PlaceMissing(
+        f"The storage{_named(place)} is not there: its disk may not be mounted.",
+        f"{place} has none of the blobs that the metadata know: is the disk mounted, the volume attached, the path right? "
+        "Servers that share their metadata need the same storage, not a local disk each. "
+        "Nothing is written there until it is back; the server needs no restart then. If the blobs are lost, or the place is meant to start "
+        f"empty, start the server once with --storage.adopt {token}.",
+    )
+
+
+def foreign(place: Place, token: str, last_seen: str) -> PlaceForeign:
+    return PlaceForeign(
+        f"The storage{_named(place)} belongs to other metadata.",
+        f"{place} holds blobs that these metadata do not know{last_seen}. Nothing was changed. What to do:\n"
+        "  * Wrong folder or configuration: start with the metadata and the storage that belong together.\n"
+        "  * The metadata are lost: restore them from a backup. Without one, start the server once with "
+        f"--storage.adopt {token}; `bleepstore fsck --adopt` then makes objects of the blobs.\n"
+        f"  * These metadata should take over the place: start the server once with --storage.adopt {token}.",
+    )
+
+
+def _named(place: Place) -> str:
+    return "" if place.name == MAIN else f" back end {place.name}"
+
+
+def _last_seen(mark: Mark) -> str:
+    return f"; they belong to {mark.metadata or 'other metadata'}, last seen {mark.seen}"
+
+
+__all__ = [
+    "Claim", "Place", "PlaceForeign", "PlaceMissing", "Recognition", "first_blobs", "token_of",
+]  # fmt: skip

@@ -1,0 +1,111 @@
+"""Reads and writes the documents of marks.py: notes in the metadata, and the mark in each place."""
+
+from __future__ import annotations
+
+import os
+import secrets
+import time
+from collections.abc import Callable
+from typing import Final
+
+from bleepstore.core.ownership.check import Place
+from bleepstore.core.ownership.marker import RUN, Mark, Record, Run, dump, load, note_of, read_mark
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataStore, attempts_at
+from bleepstore.storage.base import MAIN
+
+BEATS_MIN: Final = 3  # a server that has found its own mark this many times in a row is alone in the place
+
+
+class Ledger:
+    """`home` returns the `home` of marks.Run, and is called when a session begins.
+
+    `seen_as` tells the operators of other servers where these metadata are.
+    """
+
+    def __init__(
+        self, metadata: MetadataStore, home: Callable[[], str], seen_as: str, now_ms: Callable[[], int]
+    ) -> None:
+        self._metadata = metadata
+        self._home = home
+        self._seen_as = seen_as
+        self._now_ms = now_ms
+
+    def store_id(self) -> str:
+        found = self._metadata.note(STORE_NOTE)
+        if found is None:
+            self._metadata.put_note(STORE_NOTE, secrets.token_hex(STORE_ID_BYTES), None)
+            found = self._metadata.note(STORE_NOTE)
+        if found is None:
+            raise ServiceUnavailable("The metadata do not keep notes.")
+        return found
+
+    def begin(self) -> None:
+        """Begin a new session. Call this when a server starts, or its metadata were set back."""
+        run = dump(Run(secrets.token_hex(8), self._home(), self._now_ms()))
+        for _ in attempts_at("the store's session"):
+            if self._metadata.put_note(RUN, run, self._metadata.note(RUN)):
+                return
+
+    def run(self) -> Run:
+        """Return the session of the last start, or begin one if there was none."""
+        text = self._metadata.note(RUN)
+        if text is None:
+            self.begin()
+            text = self._metadata.note(RUN) or ""
+        return load(Run, text)
+
+    def record(self, backend: str) -> Record | None:
+        text = self._metadata.note(note_of(backend))
+        return None if text is None else load(Record, text)
+
+    def change(self, backend: str, old: Record | None, new: Record) -> Record:
+        """Replace the record `old` by `new`, unless another process has changed it. Return the record stored then."""
+        name = note_of(backend)
+        text = self._metadata.note(name)
+        if (None if text is None else load(Record, text)) == old:
+            self._metadata.put_note(name, dump(new), text)
+        return self.record(backend) or new
+
+    def known_as(self, place_id: str) -> str | None:
+        """Return the name of the back end whose place has this id, or None if the metadata do not know the id."""
+        for name in (MAIN, *self._metadata.backends()):
+            record = self.record(name)
+            if record is not None and record.place == place_id:
+                return name
+        return None
+
+    def mark(self, place: Place) -> Mark | None:
+        """Raises: UnreadableMark, and what the back end raises."""
+        return read_mark(place.storage.read_mark())
+
+    def write(self, place: Place, record: Record, *, beats: int, is_disputed: bool = False, ticks: int = 0) -> None:
+        """Mark a place as this store's, and note the progress of the metadata in the mark."""
+        mark = Mark(
+            place=record.place,
+            store=self.store_id(),
+            session=record.session,
+            progress=self._metadata.progress(),
+            beats=min(beats, BEATS_MIN),
+            metadata=self._seen_as,
+            seen=time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(self._now_ms() / 1_000)),
+            home=self.run().home,
+            is_volatile=self._metadata.is_volatile,
+            is_disputed=is_disputed,
+            is_unsettled=bool(record.unsettled),
+            ticks=ticks,
+        )
+        place.storage.write_mark(dump(mark).encode())
+
+
+def home_in(data_dir: str | None) -> str:
+    """Return the `home` (see marks.Run) of a server that holds a data directory's lock, or "" if it is unknown."""
+    if data_dir is None:
+        return ""
+    try:
+        with open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:
+            boot_id = file.read().strip()
+        lock = os.stat(os.path.join(data_dir, ".lock"))
+    except OSError:
+        return ""
+    return f"{boot_id}:{lock.st_dev}:{lock.st_ino}"
