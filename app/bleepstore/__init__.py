@@ -31,12 +31,12 @@ if TYPE_CHECKING:
     from bleepstore.observe.health import HealthChecks
     from bleepstore.observe.metrics.registry import Metrics, NoMetrics
     from bleepstore.observe.traces import Traces
-    from bleepstore.s3.adapter import S3Flask
-    from bleepstore.s3.front import Front
-    from bleepstore.s3.limits import FailureLimit, RequestLimits
+    from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
+    from bleepstore.s3.flask_adapter import S3Flask
     from bleepstore.s3.outcome import Recorder
+    from bleepstore.s3.parsing.proxies import TrustedProxies
     from bleepstore.s3.pipeline import Pipeline, Settings
-    from bleepstore.s3.proxies import TrustedProxies
+    from bleepstore.s3.wsgi_app import Front
     from bleepstore.storage.base import ObjectStorage
 
 DEFAULT_REGION = "us-east-1"
@@ -213,10 +213,10 @@ def create_app(config: Config) -> Front:
     from bleepstore.config.addresses import domains_in
     from bleepstore.observe.metrics import registry as metrics
     from bleepstore.recorders import request_recorder
-    from bleepstore.s3.front import Front
+    from bleepstore.s3.fast_path import ShortWay
     from bleepstore.s3.pipeline import Settings
-    from bleepstore.s3.service_paths import METRICS_PATHS
-    from bleepstore.s3.short_way import ShortWay
+    from bleepstore.s3.routing.service_paths import METRICS_PATHS
+    from bleepstore.s3.wsgi_app import Front
 
     _require_oidc(config)
     counters = metrics.for_config(config)
@@ -235,7 +235,7 @@ def create_app(config: Config) -> Front:
     pipeline = _pipeline(config, store, counters, settings, record)
     websites = None
     if config.server.website_domain or config.server.website_bind:
-        from bleepstore.s3.websites import Websites
+        from bleepstore.s3.web.website import Websites
 
         websites = Websites(store, settings, record, getattr(counters, "requests", None))
     probes = _health_checks(store) if config.observability.health_check else None
@@ -250,7 +250,7 @@ def create_app(config: Config) -> Front:
     def make_flask() -> S3Flask:
         from bleepstore.observe.endpoints import service_blueprint
         from bleepstore.observe.metrics.token import guard
-        from bleepstore.s3.adapter import S3Flask
+        from bleepstore.s3.flask_adapter import S3Flask
         from bleepstore.s3.views import BLUEPRINTS
 
         application = S3Flask(pipeline, domains, BLUEPRINTS)
@@ -262,7 +262,7 @@ def create_app(config: Config) -> Front:
     def make_administration() -> S3Flask:
         from bleepstore.admin.api import admin_blueprint
         from bleepstore.admin.server import Server
-        from bleepstore.s3.adapter import S3Flask
+        from bleepstore.s3.flask_adapter import S3Flask
 
         health = probes or _health_checks(store)
         server = Server(config, store, pipeline.authenticator, record, health, proxies, counting, pipeline.failures)
@@ -371,7 +371,7 @@ def _pipeline(
     from bleepstore.auth.disabled import Unchecked
     from bleepstore.auth.sigv4 import Authenticator
     from bleepstore.s3.pipeline import Pipeline
-    from bleepstore.s3.routing import Router
+    from bleepstore.s3.routing.router import Router
     from bleepstore.s3.views import BLUEPRINTS
 
     server = config.server
@@ -383,7 +383,7 @@ def _pipeline(
     authenticator = Authenticator(*known)
     if config.auth.allow_v2:
         from bleepstore.auth.sigv2 import EitherVersion
-        from bleepstore.s3.subresources import BUCKET_SUBRESOURCES
+        from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
 
         takes_headers = config.auth.allow_v2 != "presigned"
         authenticator = EitherVersion(*known, settings.domains, BUCKET_SUBRESOURCES, takes_headers=takes_headers)
@@ -408,7 +408,7 @@ def _pipeline(
 
 def _limits(config: Config, counters: Metrics | NoMetrics) -> tuple[RequestLimits | None, FailureLimit]:
     """Return the limits of requests, or None if there are none, and that of failed signatures. Call it before the fork."""
-    from bleepstore.s3.limits import FailureLimit, RequestLimits
+    from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
 
     limits = config.server.limits
     note_refusal = getattr(counters, "limited", str)
@@ -463,7 +463,7 @@ def credentials(config: Config) -> dict[str, Credential]:
 def _proxies(config: Config) -> TrustedProxies | None:
     if not config.server.trusted_proxies:
         return None
-    from bleepstore.s3.proxies import TrustedProxies
+    from bleepstore.s3.parsing.proxies import TrustedProxies
 
     return TrustedProxies(config.server.trusted_proxies)
 

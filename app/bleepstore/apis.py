@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from bleepstore.s3.refusals import MINIO_ADMIN_PATHS
-from bleepstore.s3.routed import Api, Incoming
+from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS
+from bleepstore.s3.routing.routed import Api, Incoming
 from bleepstore.util.lazy_import import Later
 
 _FORM: Final = "application/x-www-form-urlencoded"

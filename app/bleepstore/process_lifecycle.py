@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from bleepstore.core.store import Store
     from bleepstore.observe.metrics.registry import Metrics
     from bleepstore.observe.traces import Traces
-    from bleepstore.s3.short_way import ShortWay
+    from bleepstore.s3.fast_path import ShortWay
 
 
 class Lifecycle:

@@ -16,8 +16,8 @@ from typing import Any
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import HOST_ID
 from bleepstore.s3.request import Headers
-from bleepstore.s3.routing import Router
-from bleepstore.s3.target import parse_target
+from bleepstore.s3.routing.router import Router
+from bleepstore.s3.routing.target import parse_target
 from bleepstore.s3.views import BLUEPRINTS
 from tests.conformance.model import LISTED_WITHOUT, operations
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.s3.rule import Level, Rule
+from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.views import BLUEPRINTS
 from tests.conformance.model import operations
 from tests.iam.conftest import Account

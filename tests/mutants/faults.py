@@ -33,9 +33,13 @@ from bleepstore.metadata.sql.generations import Slots
 from bleepstore.metadata.sqlite import readers
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.observe import health
-from bleepstore.s3 import body, copy_source, cross_origin, headers, permission, pipeline, target, xml
+from bleepstore.s3 import pipeline, xml
+from bleepstore.s3.access import authorize
+from bleepstore.s3.parsing import body, copy_source, headers
 from bleepstore.s3.request import Query, Target
+from bleepstore.s3.routing import target
 from bleepstore.s3.views import common, listing
+from bleepstore.s3.web import cors_headers
 from bleepstore.s3.xml import read, tree
 from bleepstore.server import body as wire
 from tests.waiting import POLL_S
@@ -78,7 +82,7 @@ def origins_are_reflected() -> None:
         origin = self._headers.get("origin") or ""
         self._allowed = [("Access-Control-Allow-Origin", origin), ("Access-Control-Allow-Credentials", "true")]
 
-    _put(cross_origin.Page, enter=enter)
+    _put(cors_headers.Page, enter=enter)
 
 
 def scopes_are_not_compared() -> None:
@@ -98,7 +102,7 @@ def unsigned_headers_count() -> None:
 
 def strangers_may() -> None:
     """Callers are known, and nobody asks what they may do."""
-    _put(pipeline, authorise=permission._require_version)
+    _put(pipeline, authorise=authorize._require_version)
 
 
 def bucket_owners_may_all() -> None:
@@ -118,7 +122,7 @@ def absence_is_no_secret() -> None:
 
 def denials_take_longer_where_a_key_exists() -> None:
     """S-11."""
-    authorise = permission.authorise
+    authorise = authorize.authorise
 
     def authorise_slowly(request: Any) -> None:
         if request.version is not None:

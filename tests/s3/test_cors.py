@@ -11,8 +11,8 @@ from botocore.exceptions import ClientError
 
 from bleepstore import create_app
 from bleepstore.config import load_config
-from bleepstore.s3.routed import Incoming
-from bleepstore.s3.short_way import ShortWay
+from bleepstore.s3.fast_path import ShortWay
+from bleepstore.s3.routing.routed import Incoming
 from bleepstore.server.body import NO_BODY
 from bleepstore.server.head import parse_head
 from bleepstore.server.limits import WireLimits

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.s3.rule import Level, Rule
+from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.views import BLUEPRINTS
 from tests.conftest import StartServer
 from tests.s3.conftest import Crowd, Person

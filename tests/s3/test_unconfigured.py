@@ -8,9 +8,9 @@ from typing import Any
 import botocore.loaders
 import pytest
 
-from bleepstore.s3.routing import Router
-from bleepstore.s3.rule import Level, Rule
-from bleepstore.s3.subresources import OF_BUCKETS, OF_OBJECTS
+from bleepstore.s3.routing.router import Router
+from bleepstore.s3.routing.rule import Level, Rule
+from bleepstore.s3.routing.subresources import OF_BUCKETS, OF_OBJECTS
 from bleepstore.s3.views import BLUEPRINTS
 from tests.s3 import raw
 from tests.s3.conftest import Crowd

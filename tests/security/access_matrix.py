@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from bleepstore.s3.rule import Rule
+from bleepstore.s3.routing.rule import Rule
 from tests.exchange import exchange
 from tests.reliability.races import completion
 from tests.s3.naming import fresh_name

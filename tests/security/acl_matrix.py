@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from bleepstore.domain.names import canonical_id
-from bleepstore.s3.rule import Level, Rule
+from bleepstore.s3.routing.rule import Level, Rule
 from tests.data_files import leaves_no_files
 from tests.exchange import exchange
 from tests.inventory import inventory

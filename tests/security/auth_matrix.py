@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from bleepstore.s3.rule import Level, Rule
+from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.views import BLUEPRINTS
 from tests.exchange import exchange
 from tests.security.flaws import (

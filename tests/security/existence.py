@@ -8,7 +8,7 @@ from dataclasses import replace
 from statistics import median
 from typing import Any
 
-from bleepstore.s3.rule import Level
+from bleepstore.s3.routing.rule import Level
 from tests.exchange import exchange
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.conftest import user_keys

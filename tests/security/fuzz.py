@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
-from bleepstore.s3.rule import Rule
-from bleepstore.s3.service_paths import SERVICE_PATHS
+from bleepstore.s3.routing.rule import Rule
+from bleepstore.s3.routing.service_paths import SERVICE_PATHS
 from bleepstore.s3.views import unconfigured
 from tests.security.auth_matrix import MODES, RULES, Mode, Scene, draft_of, wire_of
 from tests.security.conftest import make_scene

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from bleepstore.s3.service_paths import DOCS_ASSETS
+from bleepstore.s3.routing.service_paths import DOCS_ASSETS
 from tests.exchange import exchange
 from tests.server.wire import Answer, get
 

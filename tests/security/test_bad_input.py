@@ -14,8 +14,8 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from bleepstore.s3.rule import Level
-from bleepstore.s3.subresources import BUCKET_SUBRESOURCES, OBJECT_SUBRESOURCES
+from bleepstore.s3.routing.rule import Level
+from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, OBJECT_SUBRESOURCES
 from tests.exchange import exchange
 from tests.inventory import inventory
 from tests.security.auth_matrix import RULES, Scene

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.s3.rule import Rule
+from bleepstore.s3.routing.rule import Rule
 from tests.data_files import leaves_no_files
 from tests.inventory import inventory
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of

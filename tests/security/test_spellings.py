@@ -12,7 +12,7 @@ from urllib.parse import unquote_to_bytes
 
 import pytest
 
-from bleepstore.s3.subresources import OBJECT_SUBRESOURCES
+from bleepstore.s3.routing.subresources import OBJECT_SUBRESOURCES
 from tests.conftest import StartServer
 from tests.exchange import exchange
 from tests.inventory import inventory

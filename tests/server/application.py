@@ -23,7 +23,7 @@ import gevent
 from bleepstore import runtime
 from bleepstore.domain.types import FileSpan
 from bleepstore.s3.request import S3Response
-from bleepstore.s3.sending import SentBody
+from bleepstore.s3.response import SentBody
 
 Start = Callable[..., Any]
 

@@ -65,7 +65,7 @@ def main() -> int:
     from bleepstore import cli
     from bleepstore.core.clock import local_clock
     from bleepstore.core.identities import issuers
-    from bleepstore.s3.rates import Rate
+    from bleepstore.s3.access.rate_counter import Rate
 
     take, wait_s = Rate.take, Rate.wait_s
     Rate.take = lambda rate, name, _, count_max=1: take(rate, name, added_s(), count_max)  # type: ignore[method-assign, assignment, misc]

@@ -13,7 +13,7 @@ from typing import Any, cast
 
 import pytest
 
-from bleepstore.s3.routed import Routed
+from bleepstore.s3.routing.routed import Routed
 from bleepstore.server.head import RequestHead
 from bleepstore.server.remembered import BLOCK_MAX_BYTES, GENERATION_MAX_BYTES, PARSED_BYTES, RememberedHeads
 from tests.conftest import StartServer

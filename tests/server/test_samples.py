@@ -15,7 +15,7 @@ from bleepstore import create_app
 from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.config import load_config
 from bleepstore.domain.errors import S3Error
-from bleepstore.s3.short_way import ShortWay
+from bleepstore.s3.fast_path import ShortWay
 from bleepstore.server.head import parse_head
 from bleepstore.server.limits import WireLimits
 from bleepstore.server.samples import Samples

@@ -9,10 +9,10 @@ import pytest
 from bleepstore.auth.authz.resource import ACTIONS, Grounds
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS
 from bleepstore.domain.errors import S3Error
-from bleepstore.s3.headers import STORAGE_CLASSES
-from bleepstore.s3.permission import SIGNED_ONLY
-from bleepstore.s3.rule import Level, Rule
-from bleepstore.s3.subresources import ARCHIVE
+from bleepstore.s3.access.authorize import SIGNED_ONLY
+from bleepstore.s3.parsing.headers import STORAGE_CLASSES
+from bleepstore.s3.routing.rule import Level, Rule
+from bleepstore.s3.routing.subresources import ARCHIVE
 from bleepstore.s3.views import BLUEPRINTS
 from bleepstore.version import __version__
 from tests.components import require_python

@@ -30,8 +30,8 @@ from bleepstore.domain.digests import CHECKSUM_ALGORITHMS, checksum_of
 from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.pipeline import Pipeline, Settings
 from bleepstore.s3.request import Headers
-from bleepstore.s3.routed import Incoming
-from bleepstore.s3.routing import Router
+from bleepstore.s3.routing.routed import Incoming
+from bleepstore.s3.routing.router import Router
 from bleepstore.s3.views import BLUEPRINTS
 from tests.unit.openapi import document, elements_documented, elements_sent, local, operations, resolved
 

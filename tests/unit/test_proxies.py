@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.s3.proxies import TrustedProxies
+from bleepstore.s3.parsing.proxies import TrustedProxies
 from bleepstore.s3.request import Headers
 
 PROXIES = TrustedProxies(["10.0.0.0/8", "fd00::/8", "192.0.2.7"])

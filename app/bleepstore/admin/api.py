@@ -24,7 +24,7 @@ from bleepstore.domain.names import new_request_id
 from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.observe.health import SERVICE_HEADERS
 from bleepstore.s3.outcome import Outcome
-from bleepstore.s3.service_paths import ADMIN_METHODS, path_of
+from bleepstore.s3.routing.service_paths import ADMIN_METHODS, path_of
 
 BLUEPRINTS: Final = (state.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp)
 _ELSEWHERE: Final = "nothing_here"

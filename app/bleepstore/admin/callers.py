@@ -15,10 +15,10 @@ from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.domain.errors import InvalidRequest, MaxMessageLengthExceeded
 from bleepstore.domain.principals import Principal
-from bleepstore.s3.body import RequestPayload, Wire, read_all
+from bleepstore.s3.parsing.body import RequestPayload, Wire, read_all
+from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
 from bleepstore.s3.request import Headers
-from bleepstore.s3.service_paths import is_bearer
-from bleepstore.s3.unhashed import UnhashedBodies
+from bleepstore.s3.routing.service_paths import is_bearer
 
 SERVICES: Final = ("s3", "bleepstore")  # that a signature may name
 BODY_MAX_BYTES: Final = 256 << 10

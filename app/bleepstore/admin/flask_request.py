@@ -9,10 +9,10 @@ import flask
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.principals import Principal
-from bleepstore.s3.proxies import TrustedProxies
+from bleepstore.s3.parsing.proxies import TrustedProxies
 from bleepstore.s3.request import S3Request, Target
-from bleepstore.s3.rule import Level, Needs, Rule
-from bleepstore.s3.target import parse_query
+from bleepstore.s3.routing.rule import Level, Needs, Rule
+from bleepstore.s3.routing.target import parse_query
 
 
 def current_request(store: Store, proxies: TrustedProxies | None, caller: Principal) -> S3Request:

@@ -16,9 +16,9 @@ from bleepstore.domain.errors import AccessDenied, MethodNotAllowed, S3Error
 from bleepstore.domain.identity_errors import MalformedPolicyDocument, NoSuchEntity
 from bleepstore.domain.names import HOST_ID, shown
 from bleepstore.s3.request import S3Request, S3Response, Target
-from bleepstore.s3.routed import Incoming, Routed
-from bleepstore.s3.rule import Level, Needs, Rule
-from bleepstore.s3.target import parse_query
+from bleepstore.s3.routing.routed import Incoming, Routed
+from bleepstore.s3.routing.rule import Level, Needs, Rule
+from bleepstore.s3.routing.target import parse_query
 
 _PATH: Final = re.compile(r"/minio/(?:admin/v[1-9]|kms/v[1-9])/(.+)")
 

@@ -16,7 +16,7 @@ from bleepstore.admin.flask_request import current_request
 from bleepstore.admin.permissions import Permissions
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.store import Store
-from bleepstore.s3.proxies import TrustedProxies
+from bleepstore.s3.parsing.proxies import TrustedProxies
 
 TOKEN_MAX_CHARS: Final = 2_048
 

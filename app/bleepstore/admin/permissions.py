@@ -19,7 +19,7 @@ from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import ARN_PREFIX, ROOT, Actor, Group, Holder, ManagedPolicy, Record, User
 from bleepstore.domain.identity_errors import SessionMayNotCallIam
 from bleepstore.domain.names import shown
-from bleepstore.s3 import circumstances
+from bleepstore.s3.access import policy_context
 from bleepstore.s3.request import S3Request
 
 
@@ -152,7 +152,7 @@ class Permissions:
         return self._identities.policy(name) if of is ManagedPolicy else self._identities.find(of, name)
 
     def _value(self, keys: Mapping[str, tuple[str, ...]], name: str) -> tuple[str, ...] | None:
-        return keys.get(name.lower()) or circumstances.value(self.request, name, None)
+        return keys.get(name.lower()) or policy_context.value(self.request, name, None)
 
     def _refuse(self, error: AccessDenied) -> NoReturn:
         self._identities.log(self.by, self.request.operation, "", error.code)

@@ -11,9 +11,9 @@ from bleepstore.config import Config
 from bleepstore.core.store import Store
 from bleepstore.observe.health import HealthChecks
 from bleepstore.observe.metrics.registry import Metrics
-from bleepstore.s3.limits import FailureLimit
+from bleepstore.s3.access.rate_limits import FailureLimit
 from bleepstore.s3.outcome import Recorder
-from bleepstore.s3.proxies import TrustedProxies
+from bleepstore.s3.parsing.proxies import TrustedProxies
 
 
 class Authenticates(Protocol):

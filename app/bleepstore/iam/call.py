@@ -134,9 +134,9 @@ class Call:
             return caller.is_root
 
         def values(name: str) -> tuple[str, ...] | None:
-            from bleepstore.s3 import circumstances
+            from bleepstore.s3.access import policy_context
 
-            return keys.get(name.lower()) or circumstances.value(self.request, name, None)
+            return keys.get(name.lower()) or policy_context.value(self.request, name, None)
 
         return bool(caller.member.may(caller, action, arn, values))
 

@@ -19,7 +19,7 @@ from bleepstore.domain.policy.model import Ruling, Statement, Verdict
 from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.principals import Principal
 from bleepstore.iam.call import ARN_SHOWN_MAX, Call, Keys
-from bleepstore.s3 import circumstances
+from bleepstore.s3.access import policy_context
 
 _ROLE: Final = ""  # the resource: a trust policy names none, for it is about its role only
 
@@ -99,6 +99,6 @@ def _with_request(call: Call, values: Keys) -> Values:
 
     def value(name: str) -> tuple[str, ...] | None:
         lower = name.lower()
-        return values[lower] if lower in values else circumstances.value(call.request, name, None)
+        return values[lower] if lower in values else policy_context.value(call.request, name, None)
 
     return value

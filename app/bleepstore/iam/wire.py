@@ -17,11 +17,11 @@ from bleepstore.domain.identity_errors import SessionMayNotCallIam
 from bleepstore.domain.names import shown
 from bleepstore.iam.actions import ACTIONS
 from bleepstore.iam.call import Call, InvalidAction, MissingAuthenticationToken, read_parameters
-from bleepstore.s3.body import read_all
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, Target
-from bleepstore.s3.routed import Incoming, Routed
-from bleepstore.s3.rule import Level, Needs, Rule
-from bleepstore.s3.target import parse_query
+from bleepstore.s3.routing.routed import Incoming, Routed
+from bleepstore.s3.routing.rule import Level, Needs, Rule
+from bleepstore.s3.routing.target import parse_query
 from bleepstore.s3.xml.text import element
 
 BODY_MAX_BYTES: Final = 256 << 10

@@ -23,10 +23,10 @@ from bleepstore.domain.names import HOST_ID
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.runtime import paced
-from bleepstore.s3 import permission
+from bleepstore.s3.access import authorize
 from bleepstore.s3.outcome import PLAIN, Handled, Protocols
 from bleepstore.s3.request import Headers, S3Request
-from bleepstore.s3.subresources import BUCKET_SUBRESOURCES
+from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
 from bleepstore.s3.xml import Deleted, NotDeleted
 
 WEBSITE_OPERATIONS: Final = ("GetWebsiteObject", "HeadWebsiteObject")
@@ -208,7 +208,7 @@ def log_deletions(request: S3Request, outcomes: Iterable[Deleted | NotDeleted]) 
 def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | None) -> Lookup:
     """Do as `permission.look_up_source`, and keep a record of the read if the source's bucket has access logs."""
     try:
-        found = permission.look_up_source(request, bucket, key, version_id)
+        found = authorize.look_up_source(request, bucket, key, version_id)
     except S3Error as error:
         with suppress(S3Error):
             _log_source(request, Lookup(lookup.bucket(request.store, bucket), None), key, version_id, error)
@@ -302,7 +302,7 @@ def _needed_acl(request: S3Request) -> bool:
     if not request.enforces_access or principal.id in owners or access.is_enforced(bucket):
         return False
     action = request.rule.action_for(request.query)
-    return not access.allows(principal, action, bucket, request.target.key, permission.About(request))
+    return not access.allows(principal, action, bucket, request.target.key, authorize.About(request))
 
 
 __all__ = [

@@ -33,32 +33,33 @@ from bleepstore.domain.names import HOST_ID, bucket_of_host, check_key, is_versi
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, FileSpan, Lookup
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
-from bleepstore.s3.body import RequestPayload
-from bleepstore.s3.headers import ENCRYPTED_AT_REST, refuse_unbuilt
+from bleepstore.s3.access.authorize import authorise
+from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, add_context, error_of, note_signer, refusal
 from bleepstore.s3.outcome import Counts, Ending, Handled, Outcome, Recorder, Repeat
-from bleepstore.s3.permission import authorise
-from bleepstore.s3.refusals import MINIO_ADMIN_PATHS, add_context, error_of, note_signer, refusal
+from bleepstore.s3.parsing.body import RequestPayload
+from bleepstore.s3.parsing.headers import ENCRYPTED_AT_REST, refuse_unbuilt
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.routed import OF_TAGS, Api, Incoming, Routed, RoutedAlike, form_of
-from bleepstore.s3.routing import Router
-from bleepstore.s3.rule import Needs, Rule
-from bleepstore.s3.sending import describe
-from bleepstore.s3.target import ACCOUNT_ID, is_control, parse_target
+from bleepstore.s3.response import describe
+from bleepstore.s3.routing.routed import OF_TAGS, Api, Incoming, Routed, RoutedAlike, form_of
+from bleepstore.s3.routing.router import Router
+from bleepstore.s3.routing.rule import Needs, Rule
+from bleepstore.s3.routing.target import ACCOUNT_ID, is_control, parse_target
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.s3 import access_logs, cross_origin, preflight
-    from bleepstore.s3.limits import FailureLimit, RequestLimits
-    from bleepstore.s3.proxies import TrustedProxies
-    from bleepstore.s3.unhashed import UnhashedBodies
+    from bleepstore.s3 import access_logs
+    from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
+    from bleepstore.s3.parsing.proxies import TrustedProxies
+    from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
+    from bleepstore.s3.web import cors_headers, preflight
 else:
     access_logs = Later("bleepstore.s3.access_logs")
-    cross_origin = Later("bleepstore.s3.cross_origin")
-    preflight = Later("bleepstore.s3.preflight")
+    cors_headers = Later("bleepstore.s3.web.cors_headers")
+    preflight = Later("bleepstore.s3.web.preflight")
 
 _CONTROL = Api(
     lambda incoming: is_control(incoming.raw_target, incoming.headers),
-    Later("bleepstore.s3.control"),
+    Later("bleepstore.s3.routing.control"),
 )
 
 # The operations whose answers say how the object's bytes are encrypted.
@@ -266,7 +267,7 @@ class Pipeline:
         ending = Ending(outcome, self._counts, self._record)
         api = None if routed is not None else next((each for each in self._apis if each.is_for(incoming)), None)
         is_of_page = incoming.headers.get("origin") and incoming.method != "OPTIONS"
-        page = cross_origin.Page(incoming.method, incoming.headers, self._origins) if is_of_page else None
+        page = cors_headers.Page(incoming.method, incoming.headers, self._origins) if is_of_page else None
         try:
             try:
                 if self._limits is not None:
@@ -291,7 +292,7 @@ class Pipeline:
         return response, ending
 
     def _answer(
-        self, incoming: Incoming, outcome: Handled, routed: Routed | None, page: cross_origin.Page | None
+        self, incoming: Incoming, outcome: Handled, routed: Routed | None, page: cors_headers.Page | None
     ) -> S3Response:
         headers = incoming.headers
         rule: Rule | None
@@ -366,12 +367,12 @@ class Pipeline:
         incoming: Incoming,
         outcome: Handled,
         routed: Routed | None,
-        page: cross_origin.Page | None,
+        page: cors_headers.Page | None,
         api: Api | None,
     ) -> S3Response:
         """Answer a request that is signed but does not tell the hash of its body."""
         if self._unhashed is None:
-            from bleepstore.s3.unhashed import UnhashedBodies  # few clients sign like this
+            from bleepstore.s3.parsing.unhashed_body import UnhashedBodies  # few clients sign like this
 
             self._unhashed = UnhashedBodies(self._store.monotonic)
         try:
@@ -387,7 +388,7 @@ class Pipeline:
         outcome: Handled,
         bucket: Bucket,
         incoming: Incoming,
-        page: cross_origin.Page | None,
+        page: cors_headers.Page | None,
         request: S3Request | None = None,
     ) -> None:
         outcome.has_bucket = True
@@ -488,7 +489,7 @@ def _say_encrypted(response: S3Response) -> None:
 def _say_varies(response: S3Response, found: Lookup | None, origins: tuple[str, ...]) -> None:
     """Add that the answer depends on the request's origin if the server or the bucket has CORS rules."""
     if origins or (found is not None and documents.CORS in found.bucket.documents):
-        response.headers.append(cross_origin.VARY)
+        response.headers.append(cors_headers.VARY)
 
 
 def _look_up(request: S3Request) -> Lookup | None:

@@ -15,7 +15,7 @@ from bleepstore.domain.types import Body, Bucket, Lookup, Tags, Version
 from bleepstore.s3.outcome import PLAIN, Protocols
 
 if TYPE_CHECKING:
-    from bleepstore.s3.rule import Rule
+    from bleepstore.s3.routing.rule import Rule
 
 
 # The parameters of Signature Version 4, in lower case. They are accepted with every method.

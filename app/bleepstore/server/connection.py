@@ -17,8 +17,8 @@ from typing import Any
 
 from bleepstore.domain.errors import InternalError, RequestTimeout, S3Error
 from bleepstore.s3.outcome import PLAIN, Repeat
-from bleepstore.s3.routed import Incoming, Routed
-from bleepstore.s3.sending import SentBody
+from bleepstore.s3.response import SentBody
+from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.server.body import NO_BODY, NoBody, Wire
 from bleepstore.server.environ import make_environ
 from bleepstore.server.head import HeadReader, RequestHead, check_arriving, refused_request

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import host_and_port
-from bleepstore.s3.service_paths import ADMIN, WEBSITE
+from bleepstore.s3.routing.service_paths import ADMIN, WEBSITE
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

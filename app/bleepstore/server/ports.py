@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore.config.addresses import AUTO
 from bleepstore.config.kinds import host_and_port
-from bleepstore.s3.service_paths import ADMIN, WEBSITE
+from bleepstore.s3.routing.service_paths import ADMIN, WEBSITE
 from bleepstore.server.listeners import CONSOLE, METRICS, listeners, names_of
 from bleepstore.util.file_modes import root_advice
 

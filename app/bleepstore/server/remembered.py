@@ -11,7 +11,7 @@ from mmap import MAP_ANONYMOUS, MAP_PRIVATE, mmap
 from typing import NamedTuple
 
 from bleepstore.s3.request import Headers
-from bleepstore.s3.routed import Routed
+from bleepstore.s3.routing.routed import Routed
 from bleepstore.server.head import RequestHead
 
 Prove = Callable[[Routed, Headers], Routed | None]  # ShortWay.prove

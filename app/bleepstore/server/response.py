@@ -16,7 +16,7 @@ from typing import Any
 
 from bleepstore.domain.types import FileSpan
 from bleepstore.s3.outcome import Repeat
-from bleepstore.s3.sending import SentBody
+from bleepstore.s3.response import SentBody
 from bleepstore.server.body import NoBody, Wire
 from bleepstore.server.head import RequestHead
 from bleepstore.server.limits import WireLimits

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.auth.signature_parser import SIGNATURE_CHARS
 from bleepstore.s3.request import Headers
-from bleepstore.s3.routed import Routed, RoutedAlike
+from bleepstore.s3.routing.routed import Routed, RoutedAlike
 from bleepstore.server.head import RequestHead
 from bleepstore.server.remembered import Remembered
 

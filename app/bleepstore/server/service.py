@@ -17,7 +17,7 @@ from bleepstore.server.runners import Runners
 from bleepstore.server.turns import Turns
 
 if TYPE_CHECKING:
-    from bleepstore.s3.short_way import ShortWay
+    from bleepstore.s3.fast_path import ShortWay
 
 Application = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
 

@@ -23,7 +23,7 @@ from gevent.event import Event
 from gunicorn.workers.base import Worker
 
 from bleepstore import runtime
-from bleepstore.s3.service_paths import WEBSITE
+from bleepstore.s3.routing.service_paths import WEBSITE
 from bleepstore.server.accept import Acceptor, fitting_limits
 from bleepstore.server.limits import WireLimits
 from bleepstore.server.listeners import S3, SERVICE_CONNECTIONS_MAX

@@ -26,7 +26,7 @@ from bleepstore.domain.errors import (
     S3Error,
     SignatureDoesNotMatch,
 )
-from bleepstore.s3.subresources import BUCKET_SUBRESOURCES
+from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
 from tests.unit.auth.examples import CREDENTIAL, OWNER, REGION
 
 DOMAIN = "s3.amazonaws.com"

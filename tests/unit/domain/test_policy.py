@@ -18,7 +18,7 @@ from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.parser import POLICY_MAX_BYTES, load, parse
 from bleepstore.domain.policy.patterns import Pattern, no_values
 from bleepstore.domain.principals import ANONYMOUS, Principal
-from bleepstore.s3.rule import Level
+from bleepstore.s3.routing.rule import Level
 from bleepstore.s3.views import BLUEPRINTS
 
 ALICE = Principal("a" * 64, "alice", "key-of-alice")

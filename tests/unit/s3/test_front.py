@@ -14,7 +14,7 @@ from bleepstore.domain.types import Health
 from bleepstore.observe.endpoints import service_blueprint
 from bleepstore.observe.health import HealthChecks
 from bleepstore.observe.metrics.registry import NoMetrics
-from bleepstore.s3.front import Front
+from bleepstore.s3.wsgi_app import Front
 
 CALLERS = 8
 SIGNED = {"HTTP_AUTHORIZATION": "AWS4-HMAC-SHA256 Credential=…"}

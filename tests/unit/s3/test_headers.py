@@ -17,7 +17,7 @@ from bleepstore.domain.errors import (
     UnresolvableGrantByEmailAddress,
 )
 from bleepstore.domain.types import Attributes, Version, Versioning
-from bleepstore.s3.headers import (
+from bleepstore.s3.parsing.headers import (
     acl_from_headers,
     checksum_algorithm,
     object_headers,

@@ -7,9 +7,9 @@ import os
 import pytest
 
 from bleepstore.domain.principals import Principal
-from bleepstore.s3 import rates
-from bleepstore.s3.limits import RequestLimits, network_of
-from bleepstore.s3.rates import Rate
+from bleepstore.s3.access import rate_counter
+from bleepstore.s3.access.rate_counter import Rate
+from bleepstore.s3.access.rate_limits import RequestLimits, network_of
 
 
 def taken(rate: Rate, name: str, now_s: float, tries: int) -> int:
@@ -62,7 +62,7 @@ def test_processes_that_are_forked_later_count_together() -> None:
 
 
 def test_more_names_than_slots_evict_those_that_were_quiet_for_longest(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rates, "_MASK", 0x7)  # one neighbourhood for all
+    monkeypatch.setattr(rate_counter, "_MASK", 0x7)  # one neighbourhood for all
     rate = Rate(1, 60.0)
     assert all(rate.take(f"name {number}", 10.0 + number) for number in range(8))
     assert not rate.take("name 7", 18.0)

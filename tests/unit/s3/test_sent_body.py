@@ -7,7 +7,7 @@ from pathlib import Path
 
 from bleepstore.domain.types import FileSpan
 from bleepstore.s3.request import S3Response
-from bleepstore.s3.sending import SentBody
+from bleepstore.s3.response import SentBody
 
 
 def _opened(path: Path, content: bytes) -> int:

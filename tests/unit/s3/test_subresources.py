@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import botocore.session
 
-from bleepstore.s3.subresources import ARCHIVE, BUCKET_SUBRESOURCES, OBJECT_SUBRESOURCES, OF_BUCKETS, OF_OBJECTS
+from bleepstore.s3.routing.subresources import ARCHIVE, BUCKET_SUBRESOURCES, OBJECT_SUBRESOURCES, OF_BUCKETS, OF_OBJECTS
 
 # Parameters that the model writes into the request line but that select nothing by themselves: they have a value.
 _WITH_VALUES = {"list-type", "select-type"}

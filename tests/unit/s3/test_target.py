@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore.s3.target import parse_query
+from bleepstore.s3.routing.target import parse_query
 
 SIGNED = (
     "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential=AKIA.x_-~%2F20261121%2Fus-east-1%2Fs3%2Faws4_request"

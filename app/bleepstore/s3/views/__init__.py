@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.s3.blueprint import S3Blueprint
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views import (
     access_logs,
     attributes,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import MissingSecurityHeader, UnexpectedContent
 from bleepstore.s3 import xml
-from bleepstore.s3.body import read_all
-from bleepstore.s3.headers import acl_from_headers
+from bleepstore.s3.parsing.body import read_all
+from bleepstore.s3.parsing.headers import acl_from_headers
 from bleepstore.s3.request import S3Request
 
 

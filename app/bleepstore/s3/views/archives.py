@@ -10,10 +10,10 @@ from bleepstore.domain import conditions
 from bleepstore.domain.errors import InvalidRequest, InvalidURI, S3Error, S3NotImplemented
 from bleepstore.domain.names import check_key, shown
 from bleepstore.domain.types import Condition
-from bleepstore.s3.body import require_client
-from bleepstore.s3.headers import DEFAULT_CONTENT_TYPE, UNPACK
-from bleepstore.s3.kms_access import require_kms_for_new
-from bleepstore.s3.permission import authorise, is_judged
+from bleepstore.s3.access.authorize import authorise, is_judged
+from bleepstore.s3.access.kms import require_kms_for_new
+from bleepstore.s3.parsing.body import require_client
+from bleepstore.s3.parsing.headers import DEFAULT_CONTENT_TYPE, UNPACK
 from bleepstore.s3.request import Headers, S3Request, S3Response
 from bleepstore.s3.views.writing import new_object, sealed_headers
 

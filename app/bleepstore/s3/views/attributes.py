@@ -8,11 +8,11 @@ from bleepstore.domain.dates import http_date
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.types import Part, Version
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.encryption import check_customer_key
-from bleepstore.s3.kms_access import DECRYPT, require_kms
+from bleepstore.s3.access.kms import DECRYPT, require_kms
+from bleepstore.s3.parsing.encryption import check_customer_key
 from bleepstore.s3.request import S3Request, S3Response, xml_response
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import require_object, version_header
 from bleepstore.s3.views.parts import whole_number
 

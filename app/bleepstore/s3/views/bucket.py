@@ -7,12 +7,12 @@ from bleepstore.core.buckets.crud import BucketWish
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import shown
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
-from bleepstore.s3.headers import acl_from_headers
-from bleepstore.s3.permission import authorise, require_for_new_bucket
+from bleepstore.s3.access.authorize import authorise, require_for_new_bucket
+from bleepstore.s3.parsing.body import read_all
+from bleepstore.s3.parsing.headers import acl_from_headers
 from bleepstore.s3.request import S3Request, S3Response, xml_response
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
 
 bp = S3Blueprint("bucket")
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets, public_access
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.acl import requested_acl
 
 bp = S3Blueprint("bucket_acl")

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.tags import BUCKET_TAGS_MAX
-from bleepstore.s3 import bucket_tags, xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
+from bleepstore.s3 import xml
+from bleepstore.s3.access import bucket_tags
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 
 bp = S3Blueprint("bucket_tagging")
 

@@ -8,22 +8,24 @@ from bleepstore.core.objects import copies
 from bleepstore.domain import conditions, encryption
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Lookup, Version, Versioning
-from bleepstore.s3 import copy_source, xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.conditional import write_condition
-from bleepstore.s3.encryption import PREFIX, SOURCE_CUSTOMER, key_of
-from bleepstore.s3.headers import checksum_algorithm
-from bleepstore.s3.permission import require_tags_of_source
+from bleepstore.s3 import xml
+from bleepstore.s3.access.authorize import require_tags_of_source
+from bleepstore.s3.access.conditional import write_condition
+from bleepstore.s3.parsing import copy_source
+from bleepstore.s3.parsing.encryption import PREFIX, SOURCE_CUSTOMER, key_of
+from bleepstore.s3.parsing.headers import checksum_algorithm
 from bleepstore.s3.request import S3Request, S3Response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import expiration_header
 from bleepstore.s3.views.writing import new_object, sealed_headers, version_id_header
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.s3 import access_logs, annotations as annotating
+    from bleepstore.s3 import access_logs
+    from bleepstore.s3.access import annotations as annotating
 else:
     access_logs = Later("bleepstore.s3.access_logs")
-    annotating = Later("bleepstore.s3.annotations")
+    annotating = Later("bleepstore.s3.access.annotations")
 
 bp = S3Blueprint("copy")
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from bleepstore.domain.errors import NoSuchCORSConfiguration
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import Later
 

@@ -14,13 +14,13 @@ from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.types import Condition, Removed
 from bleepstore.runtime import paced
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
-from bleepstore.s3.conditional import may_compare_version
-from bleepstore.s3.object_lock import asks_to_bypass
-from bleepstore.s3.permission import About, may_compare, may_on_keys
+from bleepstore.s3.access.authorize import About, may_compare, may_on_keys
+from bleepstore.s3.access.conditional import may_compare_version
+from bleepstore.s3.access.object_lock import asks_to_bypass
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:

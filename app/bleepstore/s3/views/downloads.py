@@ -19,13 +19,13 @@ from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidReque
 from bleepstore.domain.names import check_key
 from bleepstore.domain.types import ListQuery
 from bleepstore.runtime import paced
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all, require_client
-from bleepstore.s3.encryption import key_of
-from bleepstore.s3.kms_access import DECRYPT, require_kms
-from bleepstore.s3.permission import look_up_source
+from bleepstore.s3.access.authorize import look_up_source
+from bleepstore.s3.access.kms import DECRYPT, require_kms
+from bleepstore.s3.parsing.body import read_all, require_client
+from bleepstore.s3.parsing.encryption import key_of
 from bleepstore.s3.request import S3Request, S3Response
-from bleepstore.s3.subresources import ARCHIVE
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.subresources import ARCHIVE
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.config.lifecycle import ALL_CLASSES, BY_CLASS
 from bleepstore.domain.errors import InvalidArgument
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import is_version_id
 from bleepstore.domain.types import ListQuery, VersionQuery
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import decode_token, encode_token, encodes_urls, limit_parameter
 
 bp = S3Blueprint("listing")

@@ -11,14 +11,14 @@ from bleepstore.domain import ranges
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchUpload
 from bleepstore.domain.types import Checksum, Upload, UploadQuery
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
-from bleepstore.s3.conditional import write_condition
-from bleepstore.s3.encryption import KEY_ID, SOURCE_CUSTOMER, key_of, written_headers
-from bleepstore.s3.headers import checksum_algorithm
-from bleepstore.s3.kms_access import DECRYPT, GENERATE, require_kms
-from bleepstore.s3.permission import authorise, is_judged, may, may_use_any_upload
+from bleepstore.s3.access.authorize import authorise, is_judged, may, may_use_any_upload
+from bleepstore.s3.access.conditional import write_condition
+from bleepstore.s3.access.kms import DECRYPT, GENERATE, require_kms
+from bleepstore.s3.parsing.body import read_all
+from bleepstore.s3.parsing.encryption import KEY_ID, SOURCE_CUSTOMER, key_of, written_headers
+from bleepstore.s3.parsing.headers import checksum_algorithm
 from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import abort_headers, encodes_urls, expiration_header, limit_parameter
 from bleepstore.s3.views.copy import require_source, source_of, source_version_header
 from bleepstore.s3.views.parts import part_number, whole_number
@@ -26,9 +26,9 @@ from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_hea
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.s3 import stored_headers
+    from bleepstore.s3.access import stored_headers
 else:
-    stored_headers = Later("bleepstore.s3.stored_headers")
+    stored_headers = Later("bleepstore.s3.access.stored_headers")
 
 bp = S3Blueprint("multipart")
 

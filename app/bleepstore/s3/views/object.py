@@ -17,10 +17,11 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Checksum, Removed, Version, Versioning
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.conditional import delete_condition, write_condition
-from bleepstore.s3.encryption import PREFIX, check_customer_key, encryption_headers, key_of
-from bleepstore.s3.headers import (
+from bleepstore.s3.access.conditional import delete_condition, write_condition
+from bleepstore.s3.access.kms import DECRYPT, require_kms
+from bleepstore.s3.access.object_lock import bypasses_governance, lock_headers
+from bleepstore.s3.parsing.encryption import PREFIX, check_customer_key, encryption_headers, key_of
+from bleepstore.s3.parsing.headers import (
     WRITE_OFFSET,
     checksum_algorithm,
     is_to_unpack,
@@ -28,19 +29,18 @@ from bleepstore.s3.headers import (
     refuse_unbuilt,
     response_overrides,
 )
-from bleepstore.s3.kms_access import DECRYPT, require_kms
-from bleepstore.s3.object_lock import bypasses_governance, lock_headers
 from bleepstore.s3.request import S3Request, S3Response
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import expiration_header, require_object
 from bleepstore.s3.views.parts import part_number
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
-    from bleepstore.s3.views import appending, archives
+    from bleepstore.s3.views import append as appending, archives
 else:
-    appending, archives = Later("bleepstore.s3.views.appending"), Later("bleepstore.s3.views.archives")
+    appending, archives = Later("bleepstore.s3.views.append"), Later("bleepstore.s3.views.archives")
 
 bp = S3Blueprint("object")
 

@@ -6,9 +6,9 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets, public_access
 from bleepstore.core.objects import versions
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.request import S3Request, S3Response, xml_response
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.acl import requested_acl
 from bleepstore.s3.views.common import require_object, version_header
 

@@ -17,12 +17,12 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Version, Versioning
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
-from bleepstore.s3.encryption import encryption_headers, key_of
-from bleepstore.s3.object_lock import bypasses_governance
+from bleepstore.s3.access.object_lock import bypasses_governance
+from bleepstore.s3.parsing.body import read_all
+from bleepstore.s3.parsing.encryption import encryption_headers, key_of
 from bleepstore.s3.request import S3Request, S3Response, xml_response
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import decode_token, encode_token, limit_parameter, require_object
 from bleepstore.s3.views.writing import checksum_headers
 from bleepstore.util.lazy_import import Later

@@ -8,13 +8,13 @@ from bleepstore.core.buckets import object_lock
 from bleepstore.domain.errors import NoSuchObjectLockConfiguration, ObjectLockConfigurationNotFoundError
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import Version
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
-from bleepstore.s3.lock_headers import until_ms
-from bleepstore.s3.object_lock import bypasses_governance
-from bleepstore.s3.permission import reauthorise
+from bleepstore.s3.access.authorize import reauthorise
+from bleepstore.s3.access.object_lock import bypasses_governance
+from bleepstore.s3.parsing.body import read_all
+from bleepstore.s3.parsing.lock_headers import until_ms
 from bleepstore.s3.request import S3Request, S3Response, xml_response
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import require_object
 from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
 from bleepstore.util.lazy_import import Later

@@ -6,11 +6,11 @@ from bleepstore.core.objects import versions
 from bleepstore.domain.tags import OBJECT_TAGS_MAX
 from bleepstore.domain.types import Tags
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
-from bleepstore.s3.permission import reauthorise
+from bleepstore.s3.access.authorize import reauthorise
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import require_object, version_header
 
 bp = S3Blueprint("object_tagging")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 
 bp = S3Blueprint("ownership")
 

@@ -14,15 +14,15 @@ from bleepstore.domain.names import check_key, shown
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.tags import OBJECT_TAGS_MAX
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import expected_in
-from bleepstore.s3.headers import refuse_unbuilt
-from bleepstore.s3.permission import authorise
+from bleepstore.s3.access.authorize import authorise
+from bleepstore.s3.parsing.body import expected_in
+from bleepstore.s3.parsing.headers import refuse_unbuilt
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
 
 if TYPE_CHECKING:
-    from bleepstore.s3.form import Form
+    from bleepstore.s3.parsing.form import Form
 
 bp = S3Blueprint("post_object")
 
@@ -39,7 +39,9 @@ _STATUSES = {"200": 200, "201": 201, "204": 204}
 
 @bp.post("/<bucket>", action="s3:PutObject")
 def post_object(request: S3Request) -> S3Response:
-    from bleepstore.s3.form import read_form  # imported here because it loads Werkzeug, and most servers get no forms
+    from bleepstore.s3.parsing.form import (
+        read_form,  # imported here because it loads Werkzeug, and most servers get no forms
+    )
 
     form = read_form(request.payload, request.headers.get("content-type"))
     fields = form.fields

@@ -22,21 +22,21 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import check_key
 from bleepstore.domain.renames import Token
 from bleepstore.domain.types import Condition, Published, Version
-from bleepstore.s3 import copy_source
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.conditional import require_comparable
-from bleepstore.s3.kms_access import DECRYPT, require_kms, require_kms_for_new
-from bleepstore.s3.permission import About, authorise, is_judged, may
+from bleepstore.s3.access.authorize import About, authorise, is_judged, may
+from bleepstore.s3.access.conditional import require_comparable
+from bleepstore.s3.access.kms import DECRYPT, require_kms, require_kms_for_new
+from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.request import Headers, S3Request, S3Response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.writing import version_id_header
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.core.objects import renames
-    from bleepstore.s3 import annotations as annotating, stored_headers
+    from bleepstore.s3.access import annotations as annotating, stored_headers
 else:
-    annotating = Later("bleepstore.s3.annotations")
-    stored_headers = Later("bleepstore.s3.stored_headers")
+    annotating = Later("bleepstore.s3.access.annotations")
+    stored_headers = Later("bleepstore.s3.access.stored_headers")
     renames = Later("bleepstore.core.objects.renames")
 
 bp = S3Blueprint("rename")

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.errors import NoSuchTagSet
-from bleepstore.s3 import bucket_tags
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
+from bleepstore.s3.access import bucket_tags
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
-from bleepstore.s3.target import query_items
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.target import query_items
 from bleepstore.s3.xml import control as xml
 
 bp = S3Blueprint("resource_tags")

@@ -6,9 +6,9 @@ from bleepstore.core import lookup
 from bleepstore.core.lifecycle import transitions
 from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import require_object
 
 bp = S3Blueprint("restore")

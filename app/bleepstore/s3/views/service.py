@@ -11,9 +11,9 @@ from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.errors import AccessDenied, NoSuchBucket
 from bleepstore.domain.types import Bucket, BucketQuery
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.permission import About
+from bleepstore.s3.access.authorize import About
 from bleepstore.s3.request import S3Request, S3Response, xml_response
+from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import decode_token, encode_token, limit_parameter
 
 bp = S3Blueprint("list_buckets")

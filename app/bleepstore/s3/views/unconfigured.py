@@ -19,11 +19,11 @@ from bleepstore.domain.errors import (
     S3NotImplemented,
 )
 from bleepstore.s3 import xml
-from bleepstore.s3.blueprint import S3Blueprint
-from bleepstore.s3.body import read_all
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
-from bleepstore.s3.routing import View
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.router import View
+from bleepstore.s3.routing.rule import Needs
 
 bp = S3Blueprint("unconfigured")
 

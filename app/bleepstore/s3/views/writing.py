@@ -9,9 +9,9 @@ from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import AccessControlListNotSupported
 from bleepstore.domain.tags import parse_tagging_header
 from bleepstore.domain.types import Checksum, Published, Tags, Versioning
-from bleepstore.s3.encryption import created_headers, data_key_for, with_bucket_key
-from bleepstore.s3.headers import acl_from_headers, read_attributes
-from bleepstore.s3.object_lock import wished_lock
+from bleepstore.s3.access.object_lock import wished_lock
+from bleepstore.s3.parsing.encryption import created_headers, data_key_for, with_bucket_key
+from bleepstore.s3.parsing.headers import acl_from_headers, read_attributes
 from bleepstore.s3.request import S3Request
 
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from bleepstore import runtime
 from bleepstore.observe.health import NOTHING_HERE, PROBES, SERVICE_HEADERS, HealthChecks
-from bleepstore.s3.service_paths import (
+from bleepstore.s3.routing.service_paths import (
     ADMIN,
     ADMIN_PAGE,
     LISTENER,
@@ -29,8 +29,8 @@ from bleepstore.s3.service_paths import (
 )
 
 if TYPE_CHECKING:
-    from bleepstore.s3.adapter import S3Flask
-    from bleepstore.s3.websites import Websites
+    from bleepstore.s3.flask_adapter import S3Flask
+    from bleepstore.s3.web.website import Websites
 
 Environ = dict[str, Any]
 StartResponse = Callable[..., object]

@@ -20,8 +20,8 @@ from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.policy.condition_keys import EXISTING_TAG, NEW_BUCKET_TAG, REQUEST_TAG
 from bleepstore.domain.tags import parse_tagging_header
 from bleepstore.domain.types import Tags, Version
-from bleepstore.s3 import copy_source
-from bleepstore.s3.lock_headers import lock_in_headers
+from bleepstore.s3.parsing import copy_source
+from bleepstore.s3.parsing.lock_headers import lock_in_headers
 from bleepstore.s3.request import DESCRIBING, S3Request
 
 ROOT_ARN = f"arn:aws:iam::{ACCOUNT_ID}:root"

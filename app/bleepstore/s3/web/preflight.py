@@ -13,8 +13,8 @@ from bleepstore.core.store import Store
 from bleepstore.domain.config.cors import METHODS, find, of_server
 from bleepstore.domain.errors import AccessForbidden, BadRequest
 from bleepstore.domain.types import Bucket
-from bleepstore.s3.cross_origin import REQUEST_METHOD, VARY, allowing, bucket_or_none, requested_headers
 from bleepstore.s3.request import Headers, S3Response, Target
+from bleepstore.s3.web.cors_headers import REQUEST_METHOD, VARY, allowing, bucket_or_none, requested_headers
 
 OPERATION: Final = "Preflight"  # in metrics and logs; AWS has no operation for it
 

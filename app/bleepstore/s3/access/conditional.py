@@ -7,7 +7,7 @@ from bleepstore.core import lookup
 from bleepstore.domain import conditions
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Condition
-from bleepstore.s3.permission import About, may, may_compare
+from bleepstore.s3.access.authorize import About, may, may_compare
 from bleepstore.s3.request import S3Request
 
 

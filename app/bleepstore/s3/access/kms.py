@@ -13,7 +13,7 @@ from bleepstore.domain.encryption import SSE_KMS, Encryption, context_pairs
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import ACCOUNT_ID, VAULT_MOUNT
 from bleepstore.domain.types import Upload, Version
-from bleepstore.s3.permission import About
+from bleepstore.s3.access.authorize import About
 from bleepstore.s3.request import S3Request
 
 if TYPE_CHECKING:

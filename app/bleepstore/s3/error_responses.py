@@ -17,7 +17,7 @@ from bleepstore.domain.principals import Principal
 from bleepstore.s3 import xml
 from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.request import Headers, S3Response
-from bleepstore.s3.routed import Incoming
+from bleepstore.s3.routing.routed import Incoming
 
 BUCKET_REGION = "x-amz-bucket-region"
 

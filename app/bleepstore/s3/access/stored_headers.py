@@ -24,8 +24,8 @@ from bleepstore.domain.encryption import SSE_S3
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.object_lock import Lock, of_new_object
 from bleepstore.domain.types import Upload, Version
-from bleepstore.s3.encryption import KEY_ID, PREFIX, encryption_headers
-from bleepstore.s3.lock_headers import HOLD, MODE, UNTIL
+from bleepstore.s3.parsing.encryption import KEY_ID, PREFIX, encryption_headers
+from bleepstore.s3.parsing.lock_headers import HOLD, MODE, UNTIL
 from bleepstore.s3.request import DESCRIBING, Headers, S3Request
 
 Items = list[tuple[str, str]]

@@ -19,19 +19,19 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Condition, Version
-from bleepstore.s3.conditional import write_condition
-from bleepstore.s3.encryption import PREFIX, key_of, written_headers
-from bleepstore.s3.headers import WRITE_OFFSET
-from bleepstore.s3.permission import is_judged, may, may_compare
+from bleepstore.s3.access.authorize import is_judged, may, may_compare
+from bleepstore.s3.access.conditional import write_condition
+from bleepstore.s3.parsing.encryption import PREFIX, key_of, written_headers
+from bleepstore.s3.parsing.headers import WRITE_OFFSET
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
     from bleepstore.core.objects import appends
-    from bleepstore.s3 import stored_headers
+    from bleepstore.s3.access import stored_headers
 else:
-    stored_headers = Later("bleepstore.s3.stored_headers")
+    stored_headers = Later("bleepstore.s3.access.stored_headers")
     appends = Later("bleepstore.core.objects.appends")
 
 _OFFSET_DIGITS_MAX = 18

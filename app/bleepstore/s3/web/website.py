@@ -30,16 +30,16 @@ from bleepstore.domain.names import HOST_ID, bucket_of_host, check_key, new_requ
 from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.domain.types import Bucket, FileSpan
 from bleepstore.s3 import access_logs
-from bleepstore.s3.cross_origin import VARY, Page
+from bleepstore.s3.access.authorize import authorise
 from bleepstore.s3.outcome import Counts, Ending, Handled, Recorder
-from bleepstore.s3.permission import authorise
 from bleepstore.s3.pipeline import Settings
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.sending import SentBody, start_line
-from bleepstore.s3.service_paths import LISTENER, WEBSITE
-from bleepstore.s3.target import parse_target
+from bleepstore.s3.response import SentBody, start_line
+from bleepstore.s3.routing.service_paths import LISTENER, WEBSITE
+from bleepstore.s3.routing.target import parse_target
 from bleepstore.s3.views.object import bp as object_blueprint
-from bleepstore.s3.websites_page import error_page
+from bleepstore.s3.web.cors_headers import VARY, Page
+from bleepstore.s3.web.error_page import error_page
 
 OPERATIONS: Final = {"GET": "GetWebsiteObject", "HEAD": "HeadWebsiteObject"}  # in metrics and logs
 

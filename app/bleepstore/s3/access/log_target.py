@@ -14,8 +14,8 @@ from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.policy.model import SERVICE, Verdict
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup, Version
-from bleepstore.s3 import stored_headers
-from bleepstore.s3.permission import About, authorise, is_judged
+from bleepstore.s3.access import stored_headers
+from bleepstore.s3.access.authorize import About, authorise, is_judged
 from bleepstore.s3.request import Headers, S3Request
 
 _DELIVERY: Final = "logging.s3.amazonaws.com"

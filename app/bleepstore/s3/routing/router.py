@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable
 
 from bleepstore.domain.errors import InvalidArgument, MethodNotAllowed, S3Error
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.rule import Level, Rule
-from bleepstore.s3.subresources import BUCKET_SUBRESOURCES, OBJECT_SUBRESOURCES
+from bleepstore.s3.routing.rule import Level, Rule
+from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, OBJECT_SUBRESOURCES
 
 View = Callable[[S3Request], S3Response]
 

@@ -12,13 +12,13 @@ from typing import Any
 import flask
 from werkzeug.routing import BaseConverter, Rule as FlaskRule
 
-from bleepstore.s3.blueprint import S3Blueprint
 from bleepstore.s3.outcome import PLAIN, Ending
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Response
-from bleepstore.s3.routed import Incoming
-from bleepstore.s3.sending import SentBody, start_line
-from bleepstore.s3.service_paths import asks_service
+from bleepstore.s3.response import SentBody, start_line
+from bleepstore.s3.routing.blueprint import S3Blueprint
+from bleepstore.s3.routing.routed import Incoming
+from bleepstore.s3.routing.service_paths import asks_service
 
 _S3_ENDPOINT = "s3"
 _S3_RULE = FlaskRule("/", endpoint=_S3_ENDPOINT)

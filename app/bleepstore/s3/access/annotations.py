@@ -10,8 +10,8 @@ from bleepstore.core.objects.write import NewObject
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Bucket, Version
-from bleepstore.s3 import copy_source
-from bleepstore.s3.permission import About
+from bleepstore.s3.access.authorize import About
+from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.request import S3Request
 
 DIRECTIVE: Final = "x-amz-object-annotation-directive"

@@ -6,8 +6,8 @@ from bleepstore.core.buckets import object_lock
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.object_lock import Lock, check_until
 from bleepstore.domain.types import Version
-from bleepstore.s3.lock_headers import HOLD, MODE, UNTIL, lock_in_headers
-from bleepstore.s3.permission import may
+from bleepstore.s3.access.authorize import may
+from bleepstore.s3.parsing.lock_headers import HOLD, MODE, UNTIL, lock_in_headers
 from bleepstore.s3.request import S3Request
 
 BYPASS = "x-amz-bypass-governance-retention"

@@ -11,7 +11,7 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Tags
-from bleepstore.s3.permission import About, is_judged, reauthorise
+from bleepstore.s3.access.authorize import About, is_judged, reauthorise
 from bleepstore.s3.request import S3Request
 
 

@@ -24,7 +24,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import shown
 from bleepstore.domain.payload import Expected, Payload
-from bleepstore.s3.headers import FORM_TYPE, is_form
+from bleepstore.s3.parsing.headers import FORM_TYPE, is_form
 
 FIELDS_MAX_BYTES = 20 * 1024  # of everything before the file; AWS has the same limit
 BOUNDARY_MAX_CHARS = 200

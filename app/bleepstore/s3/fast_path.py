@@ -12,9 +12,9 @@ from collections.abc import Callable
 from bleepstore.s3.outcome import Repeat
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
-from bleepstore.s3.routed import Incoming, Routed, RoutedAlike
-from bleepstore.s3.sending import SentBody, start_line
-from bleepstore.s3.service_paths import SERVICE_PATHS, SERVICE_PREFIX
+from bleepstore.s3.response import SentBody, start_line
+from bleepstore.s3.routing.routed import Incoming, Routed, RoutedAlike
+from bleepstore.s3.routing.service_paths import SERVICE_PATHS, SERVICE_PREFIX
 
 # What applications do with their data all day. The configuration of buckets, pages and probes go the long way.
 HOT_OPERATIONS = frozenset(

@@ -10,10 +10,10 @@ from bleepstore.core import lookup
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, MethodNotAllowed, NoSuchKey, NoSuchVersion, S3Error
 from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.types import Bucket, Lookup, Version
-from bleepstore.s3 import copy_source
-from bleepstore.s3.headers import is_form
+from bleepstore.s3.parsing import copy_source
+from bleepstore.s3.parsing.headers import is_form
 from bleepstore.s3.request import S3Request
-from bleepstore.s3.rule import Needs
+from bleepstore.s3.routing.rule import Needs
 
 if TYPE_CHECKING:
     from bleepstore.domain.policy.patterns import Values
@@ -45,14 +45,14 @@ class About:
         self._request = request
 
     def policy_value(self, name: str, version: Version | None) -> tuple[str, ...] | None:
-        from bleepstore.s3 import circumstances
+        from bleepstore.s3.access import policy_context
 
-        return circumstances.value(self._request, name, version)
+        return policy_context.value(self._request, name, version)
 
     def late_keys(self) -> tuple[str, ...]:
-        from bleepstore.s3 import circumstances
+        from bleepstore.s3.access import policy_context
 
-        return circumstances.late_keys(self._request)
+        return policy_context.late_keys(self._request)
 
     def bucket_name(self) -> str:
         return self._request.target.bucket or ""

@@ -13,10 +13,10 @@ from functools import lru_cache
 from bleepstore.domain.errors import InvalidRequest, S3Error, S3NotImplemented
 from bleepstore.domain.names import HOST_ID, shown
 from bleepstore.s3.request import S3Request, S3Response, Target
-from bleepstore.s3.routed import Incoming, Routed
-from bleepstore.s3.routing import Router
-from bleepstore.s3.rule import Level, Needs, Rule
-from bleepstore.s3.target import CONTROL_PREFIX, decode, parse_query
+from bleepstore.s3.routing.routed import Incoming, Routed
+from bleepstore.s3.routing.router import Router
+from bleepstore.s3.routing.rule import Level, Needs, Rule
+from bleepstore.s3.routing.target import CONTROL_PREFIX, decode, parse_query
 from bleepstore.s3.views import resource_tags
 from bleepstore.s3.xml import control
 

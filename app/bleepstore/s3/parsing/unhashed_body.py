@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from bleepstore import runtime
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.domain.errors import RequestTimeout, SlowDown
-from bleepstore.s3.body import HASHED_IN_PLACE_BYTES, Wire
+from bleepstore.s3.parsing.body import HASHED_IN_PLACE_BYTES, Wire
 
 BODY_MAX_BYTES = 1 << 20
 BODIES_MAX_BYTES = 32 << 20  # of all requests of a worker at the same time

@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from bleepstore.s3.routing import View
-from bleepstore.s3.rule import Level, Needs, Rule
+from bleepstore.s3.routing.router import View
+from bleepstore.s3.routing.rule import Level, Needs, Rule
 
 
 class S3Blueprint:

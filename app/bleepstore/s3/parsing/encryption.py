@@ -25,7 +25,7 @@ from bleepstore.domain.encryption import (
 )
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest, S3NotImplemented
 from bleepstore.domain.types import Upload, Version
-from bleepstore.s3.kms_access import DECRYPT, GENERATE, require_kms, require_kms_for_new
+from bleepstore.s3.access.kms import DECRYPT, GENERATE, require_kms, require_kms_for_new
 from bleepstore.s3.request import Headers, S3Request
 
 PREFIX: Final = "x-amz-server-side-encryption"

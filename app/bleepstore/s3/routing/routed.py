@@ -9,10 +9,10 @@ from bleepstore.auth.parsed_signature import Proof, SignedAlike
 from bleepstore.auth.signer_cache import query_signed_in_header
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import check_key
-from bleepstore.s3.body import Wire
 from bleepstore.s3.outcome import PLAIN, Protocols
+from bleepstore.s3.parsing.body import Wire
 from bleepstore.s3.request import Headers, Query, S3Response, Target
-from bleepstore.s3.rule import Rule
+from bleepstore.s3.routing.rule import Rule
 
 _PLAIN_READS = frozenset({"GetObject", "HeadObject"})
 OF_TAGS = "GET tagging"

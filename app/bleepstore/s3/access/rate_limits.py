@@ -14,7 +14,7 @@ from typing import Final
 
 from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.domain.principals import Principal
-from bleepstore.s3.rates import Rate
+from bleepstore.s3.access.rate_counter import Rate
 
 Note = Callable[[str], object]
 
