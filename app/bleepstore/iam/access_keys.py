@@ -6,7 +6,7 @@ from bleepstore.core.identities import users
 from bleepstore.domain.identities import ARN_PREFIX, AccessKey, User
 from bleepstore.domain.identity_errors import NoSuchEntity, UnmodifiableEntity, ValidationError
 from bleepstore.domain.names import shown
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.s3.xml.text import element
 
@@ -18,7 +18,7 @@ def create_access_key(call: Call) -> str:
     key, secret = users.create_key(call.identities, call.by, user.name, call.request.store.now_ms())
     return (
         f"<AccessKey>{element('UserName', user.name)}{element('AccessKeyId', key.name)}<Status>Active</Status>"
-        f"{element('SecretAccessKey', secret)}{answers.date('CreateDate', key.created_ms)}</AccessKey>"
+        f"{element('SecretAccessKey', secret)}{responses.date('CreateDate', key.created_ms)}</AccessKey>"
     )
 
 
@@ -33,10 +33,10 @@ def list_access_keys(call: Call) -> str:
         return (
             f"{element('UserName', user.name)}{element('AccessKeyId', name)}"
             f"<Status>{'Active' if is_active else 'Inactive'}</Status>"
-            f"{answers.date('CreateDate', 0 if key is None else key.created_ms)}"
+            f"{responses.date('CreateDate', 0 if key is None else key.created_ms)}"
         )
 
-    return answers.page(call, "AccessKeyMetadata", answers.after(call, user.keys), render)
+    return responses.page(call, "AccessKeyMetadata", responses.after(call, user.keys), render)
 
 
 def update_access_key(call: Call) -> None:

@@ -9,7 +9,7 @@ from bleepstore.core.identities import attachments, policies, users
 from bleepstore.domain.identities import Group, ManagedPolicy, Provider, Record, Role, User
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.policy.identity import IDENTITY_POLICY_MAX_CHARS
-from bleepstore.iam import answers
+from bleepstore.iam import responses
 from bleepstore.iam.call import Call
 from bleepstore.iam.policies import Uses
 from bleepstore.runtime import paced
@@ -70,13 +70,13 @@ def get_account_authorization_details(call: Call) -> str:
     chosen = [kind for part, kind, _ in _PARTS if part in wanted or not wanted]
     uses = Uses.of(call.identities, [*call.identities.built_in_policies()] if "policy-aws" in chosen else [])
     everything = chain.from_iterable(_of_kind(call, kind, marker) for kind in chosen)
-    found, is_truncated = answers.first(call, everything)
+    found, is_truncated = responses.first(call, everything)
     lists = (
-        answers.members(name, (_in_detail(call, each, uses) for kind, each in found if kind in kinds))
+        responses.members(name, (_in_detail(call, each, uses) for kind, each in found if kind in kinds))
         for name, kinds in _lists().items()
     )
     last = f"{found[-1][0]}/{found[-1][1].name}" if is_truncated else ""
-    return f"{''.join(lists)}{answers.rest(last)}"
+    return f"{''.join(lists)}{responses.rest(last)}"
 
 
 def _lists() -> dict[str, list[str]]:
@@ -104,16 +104,16 @@ def _of_kind(call: Call, kind: str, marker: str) -> Iterator[tuple[str, Record]]
 def _in_detail(call: Call, found: Record, uses: Uses) -> str:
     identities = call.identities
     if isinstance(found, ManagedPolicy):
-        versions = (answers.version(each, found.default) for each in reversed(found.versions))
-        return f"{answers.policy(found, *uses.counts(found))}{answers.members('PolicyVersionList', versions)}"
+        versions = (responses.version(each, found.default) for each in reversed(found.versions))
+        return f"{responses.policy(found, *uses.counts(found))}{responses.members('PolicyVersionList', versions)}"
     assert isinstance(found, User | Role | Group), "nothing else is in the parts"
     kind = found.kind.title()
-    own = answers.members(f"{kind}PolicyList", (answers.inline(found, name) for name in sorted(found.inline)))
-    managed = (answers.attached(name, identities) for name in found.policies)
-    policies_of = f"{own}{answers.members('AttachedManagedPolicies', managed)}"
+    own = responses.members(f"{kind}PolicyList", (responses.inline(found, name) for name in sorted(found.inline)))
+    managed = (responses.attached(name, identities) for name in found.policies)
+    policies_of = f"{own}{responses.members('AttachedManagedPolicies', managed)}"
     if isinstance(found, User):
-        names = answers.members("GroupList", found.groups)
-        return f"{answers.user_in_full(found, identities)}{names}{policies_of}"
+        names = responses.members("GroupList", found.groups)
+        return f"{responses.user_in_full(found, identities)}{names}{policies_of}"
     if isinstance(found, Role):
-        return f"{answers.role_in_full(found, identities)}{answers.members('InstanceProfileList', ())}{policies_of}"
-    return f"{answers.group(found)}{policies_of}"
+        return f"{responses.role_in_full(found, identities)}{responses.members('InstanceProfileList', ())}{policies_of}"
+    return f"{responses.group(found)}{policies_of}"

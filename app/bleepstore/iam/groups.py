@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.core.identities import groups
 from bleepstore.domain.identities import Group
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.runtime import paced
 
@@ -12,21 +12,21 @@ from bleepstore.runtime import paced
 def create_group(call: Call) -> str:
     name, path = targets.new(call, Group)
     found = groups.create_group(call.identities, call.by, name, call.request.store.now_ms(), path=path)
-    return f"<Group>{answers.group(found)}</Group>"
+    return f"<Group>{responses.group(found)}</Group>"
 
 
 def get_group(call: Call) -> str:
     group = targets.target(call, Group)
     members = groups.members_of(call.identities, group.name, call.get("Marker"))
-    users = answers.page(call, "Users", members, answers.user, lambda user: user.name)
-    return f"<Group>{answers.group(group)}</Group>{users}"
+    users = responses.page(call, "Users", members, responses.user, lambda user: user.name)
+    return f"<Group>{responses.group(group)}</Group>{users}"
 
 
 def list_groups(call: Call) -> str:
     prefix = call.get("PathPrefix", "/")
     call.require(call.action, f"group{prefix}")
     found = (each for each in paced(call.identities.all(Group, call.get("Marker"))) if each.path.startswith(prefix))
-    return answers.page(call, "Groups", found, answers.group, lambda group: group.name)
+    return responses.page(call, "Groups", found, responses.group, lambda group: group.name)
 
 
 def update_group(call: Call) -> None:

@@ -14,7 +14,7 @@ from bleepstore.core.identities.transaction import check_name
 from bleepstore.domain.identities import Group, Holder, ManagedPolicy, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity, ValidationError
 from bleepstore.domain.names import shown
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.runtime import paced
 from bleepstore.s3.xml.text import element, optional
@@ -63,8 +63,12 @@ def list_policies(call: Call) -> str:
 
     first = (each for each in built_in if each.name > marker)
     found = filter(is_wanted, merge(first, own, key=lambda policy: policy.name))
-    return answers.page(
-        call, "Policies", found, lambda policy: answers.policy(policy, *uses.counts(policy)), lambda policy: policy.name
+    return responses.page(
+        call,
+        "Policies",
+        found,
+        lambda policy: responses.policy(policy, *uses.counts(policy)),
+        lambda policy: policy.name,
     )
 
 
@@ -73,8 +77,8 @@ def delete_policy(call: Call) -> None:
 
 
 def _in_full(found: ManagedPolicy, uses: Uses) -> str:
-    told = answers.policy(found, *uses.counts(found))
-    return f"{told}{optional('Description', found.description)}{answers.tags(found.tags) if found.tags else ''}"
+    told = responses.policy(found, *uses.counts(found))
+    return f"{told}{optional('Description', found.description)}{responses.tags(found.tags) if found.tags else ''}"
 
 
 class Uses(NamedTuple):
@@ -123,7 +127,7 @@ def create_policy_version(call: Call) -> str:
     is_default = call.get("SetAsDefault") == "true"
     now_ms = call.request.store.now_ms()
     new = policies.create_version(call.identities, call.by, policy.name, text, now_ms, is_default=is_default)
-    version = answers.version(new, new.number if is_default else policy.default, with_document=False)
+    version = responses.version(new, new.number if is_default else policy.default, with_document=False)
     return f"<PolicyVersion>{version}</PolicyVersion>"
 
 
@@ -131,15 +135,15 @@ def get_policy_version(call: Call) -> str:
     policy, number = targets.policy(call), _number(call)
     for version in policy.versions:
         if version.number == number:
-            return f"<PolicyVersion>{answers.version(version, policy.default)}</PolicyVersion>"
+            return f"<PolicyVersion>{responses.version(version, policy.default)}</PolicyVersion>"
     raise NoSuchEntity(f"Policy {policy.arn} version v{number} does not exist.")
 
 
 def list_policy_versions(call: Call) -> str:
     """Return the versions, newest first, without their documents, and all in one page, because there are few."""
     policy = targets.policy(call)
-    versions = (answers.version(each, policy.default, with_document=False) for each in reversed(policy.versions))
-    return f"{answers.members('Versions', versions)}{answers.rest('')}"
+    versions = (responses.version(each, policy.default, with_document=False) for each in reversed(policy.versions))
+    return f"{responses.members('Versions', versions)}{responses.rest('')}"
 
 
 def set_default_policy_version(call: Call) -> None:
@@ -173,7 +177,7 @@ def list_entities_for_policy(call: Call) -> str:
         is_limited = isinstance(holder, User | Role) and holder.boundary == policy.name
         return (usage != _USAGES[1] and is_limited) or (usage != _USAGES[2] and policy.name in holder.policies)
 
-    found, is_truncated = answers.first(
+    found, is_truncated = responses.first(
         call, filter(has_it, all_holders(call.identities, call.get("Marker"), f'"{policy.name}"'))
     )
 
@@ -184,7 +188,7 @@ def list_entities_for_policy(call: Call) -> str:
             for holder in found
             if isinstance(holder, of)
         )
-        return answers.members(f"Policy{kind}s", entries)
+        return responses.members(f"Policy{kind}s", entries)
 
     marker = f"{found[-1].kind}/{found[-1].name}" if is_truncated else ""
-    return f"{told(Group)}{told(User)}{told(Role)}{answers.rest(marker)}"
+    return f"{told(Group)}{told(User)}{told(Role)}{responses.rest(marker)}"

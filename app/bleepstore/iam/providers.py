@@ -11,7 +11,7 @@ from bleepstore.core.identities import roles
 from bleepstore.domain.identities import Provider
 from bleepstore.domain.identity_errors import InvalidInput, LimitExceeded, ValidationError
 from bleepstore.domain.names import shown
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.runtime import paced
 from bleepstore.s3.xml.text import element, escape
@@ -36,22 +36,22 @@ def create_open_id_connect_provider(call: Call) -> str:
         tags=tags,
     )
     roles.create_provider(call.identities, call.by, found)
-    return f"{element('OpenIDConnectProviderArn', found.arn)}{answers.tags(tags) if tags else ''}"
+    return f"{element('OpenIDConnectProviderArn', found.arn)}{responses.tags(tags) if tags else ''}"
 
 
 def get_open_id_connect_provider(call: Call) -> str:
     found = targets.provider(call)
-    clients = answers.members("ClientIDList", map(escape, found.clients))
+    clients = responses.members("ClientIDList", map(escape, found.clients))
     return (
-        f"{element('Url', found.name)}{clients}{answers.members('ThumbprintList', found.thumbprints)}"
-        f"{answers.date('CreateDate', found.created_ms)}{answers.tags(found.tags)}"
+        f"{element('Url', found.name)}{clients}{responses.members('ThumbprintList', found.thumbprints)}"
+        f"{responses.date('CreateDate', found.created_ms)}{responses.tags(found.tags)}"
     )
 
 
 def list_open_id_connect_providers(call: Call) -> str:
     call.require(call.action, "oidc-provider/*")
     found = (element("Arn", provider.arn) for provider in paced(call.identities.all(Provider)))
-    return answers.members("OpenIDConnectProviderList", found)
+    return responses.members("OpenIDConnectProviderList", found)
 
 
 def delete_open_id_connect_provider(call: Call) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.core.identities import roles
 from bleepstore.domain.identities import Role
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.runtime import paced
 
@@ -26,18 +26,18 @@ def create_role(call: Call) -> str:
         tags=tags,
         boundary=targets.need_policy(call.identities, boundary).name if boundary else "",
     )
-    return f"<Role>{answers.role_in_full(found, call.identities)}</Role>"
+    return f"<Role>{responses.role_in_full(found, call.identities)}</Role>"
 
 
 def get_role(call: Call) -> str:
-    return f"<Role>{answers.role_in_full(targets.target(call, Role), call.identities)}</Role>"
+    return f"<Role>{responses.role_in_full(targets.target(call, Role), call.identities)}</Role>"
 
 
 def list_roles(call: Call) -> str:
     prefix = call.get("PathPrefix", "/")
     call.require(call.action, f"role{prefix}")
     found = (each for each in paced(call.identities.all(Role, call.get("Marker"))) if each.path.startswith(prefix))
-    return answers.page(call, "Roles", found, answers.role, lambda role: role.name)
+    return responses.page(call, "Roles", found, responses.role, lambda role: role.name)
 
 
 def update_role(call: Call) -> str:
@@ -52,7 +52,7 @@ def update_role_description(call: Call) -> str:
     role = targets.target(call, Role)
     roles.update_role(call.identities, call.by, role.name, description=call.get("Description"))
     changed = call.identities.need(Role, role.name)
-    return f"<Role>{answers.role_in_full(changed, call.identities)}</Role>"
+    return f"<Role>{responses.role_in_full(changed, call.identities)}</Role>"
 
 
 def update_assume_role_policy(call: Call) -> None:
@@ -67,7 +67,7 @@ def delete_role(call: Call) -> None:
 def list_instance_profiles_for_role(call: Call) -> str:
     """There are no instances, and so no profiles. Terraform asks for them before it deletes a role."""
     targets.target(call, Role)
-    return f"{answers.members('InstanceProfiles', ())}{answers.rest('')}"
+    return f"{responses.members('InstanceProfiles', ())}{responses.rest('')}"
 
 
 def _session_max_s(call: Call, default: int) -> int:

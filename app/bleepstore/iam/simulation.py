@@ -15,7 +15,7 @@ from bleepstore.domain.names import shown
 from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.model import Policy, Verdict
 from bleepstore.domain.principals import Principal
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.runtime import Pace, paced
 from bleepstore.s3.xml.text import element
@@ -84,14 +84,14 @@ def _simulate(call: Call, policies: list[Policy], limits: list[list[Policy]], ke
 
     after = call.number("Marker", 0, 0, len(actions) * len(arns))
     pairs = [(action, arn) for action in actions for arn in arns][after:]
-    found, is_truncated = answers.first(call, pairs)
+    found, is_truncated = responses.first(call, pairs)
     results = (
         f"{element('EvalActionName', action)}{element('EvalResourceName', arn)}"
         f"<EvalDecision>{decide(action, arn)}</EvalDecision><MatchedStatements/><MissingContextValues/>"
         for action, arn in found
     )
     marker = str(after + len(found)) if is_truncated else ""
-    return f"{answers.members('EvaluationResults', results)}{answers.rest(marker)}"
+    return f"{responses.members('EvaluationResults', results)}{responses.rest(marker)}"
 
 
 def _given(call: Call, name: str) -> list[Policy]:

@@ -7,7 +7,7 @@ from functools import partial
 
 from bleepstore.core.identities import attachments
 from bleepstore.domain.identities import Record, Role, User
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.iam.targets import Keys
 
@@ -28,7 +28,7 @@ def _untag(find: Find, call: Call) -> None:
 
 def _list(find: Find, call: Call) -> str:
     """Return all tags in one page, because there are few."""
-    return f"{answers.tags(find(call, {}).tags)}{answers.rest('')}"
+    return f"{responses.tags(find(call, {}).tags)}{responses.rest('')}"
 
 
 def _user(call: Call, keys: Keys) -> Record:

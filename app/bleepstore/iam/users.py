@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.core.identities import users
 from bleepstore.domain.identities import Group, User
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 
 
@@ -14,18 +14,18 @@ def create_user(call: Call) -> str:
     limit = targets.need_policy(call.identities, boundary).name if boundary else ""
     now_ms = call.request.store.now_ms()
     found = users.create_user(call.identities, call.by, name, now_ms, path=path, tags=tags, boundary=limit)
-    return f"<User>{answers.user_in_full(found, call.identities)}</User>"
+    return f"<User>{responses.user_in_full(found, call.identities)}</User>"
 
 
 def get_user(call: Call) -> str:
-    return f"<User>{answers.user_in_full(targets.target(call, User), call.identities)}</User>"
+    return f"<User>{responses.user_in_full(targets.target(call, User), call.identities)}</User>"
 
 
 def list_users(call: Call) -> str:
     prefix = call.get("PathPrefix", "/")
     call.require(call.action, f"user{prefix}")
     found = (user for user in call.identities.users(call.get("Marker")) if user.path.startswith(prefix))
-    return answers.page(call, "Users", found, answers.user, lambda user: user.name)
+    return responses.page(call, "Users", found, responses.user, lambda user: user.name)
 
 
 def update_user(call: Call) -> None:
@@ -44,6 +44,6 @@ def delete_user(call: Call) -> None:
 
 def list_groups_for_user(call: Call) -> str:
     call.need("UserName")
-    names = answers.after(call, targets.target(call, User).groups)
+    names = responses.after(call, targets.target(call, User).groups)
     found = (group for name in names if (group := call.identities.find(Group, name)) is not None)
-    return answers.page(call, "Groups", found, answers.group, lambda group: group.name)
+    return responses.page(call, "Groups", found, responses.group, lambda group: group.name)

@@ -10,7 +10,7 @@ from bleepstore.core.identities.condition_keys import BOUNDARY_KEY, POLICY_KEY
 from bleepstore.domain.identities import Group, Holder, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.domain.names import shown
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.s3.xml.text import element
 
@@ -41,9 +41,9 @@ def _with_policy(of: type[Holder], call: Call) -> tuple[Holder, str]:
 
 def _list_attached(of: type[Holder], call: Call) -> str:
     call.need(targets.PARAMETERS[of])
-    names, prefix = answers.after(call, targets.target(call, of).policies), call.get("PathPrefix", "/")
+    names, prefix = responses.after(call, targets.target(call, of).policies), call.get("PathPrefix", "/")
     found = (name for name in names if _path_of(call, name).startswith(prefix))
-    return answers.page(call, "AttachedPolicies", found, lambda name: answers.attached(name, call.identities))
+    return responses.page(call, "AttachedPolicies", found, lambda name: responses.attached(name, call.identities))
 
 
 def _path_of(call: Call, policy: str) -> str:
@@ -60,7 +60,7 @@ def _get(of: type[Holder], call: Call) -> str:
     name, holder = call.need("PolicyName"), _named(of, call)
     if name not in holder.inline:
         raise NoSuchEntity(f"The {of.kind} policy with name {shown(name)} cannot be found.")
-    return f"{element(targets.PARAMETERS[of], holder.name)}{answers.inline(holder, name)}"
+    return f"{element(targets.PARAMETERS[of], holder.name)}{responses.inline(holder, name)}"
 
 
 def _delete(of: type[Holder], call: Call) -> None:
@@ -69,7 +69,7 @@ def _delete(of: type[Holder], call: Call) -> None:
 
 
 def _list(of: type[Holder], call: Call) -> str:
-    return answers.page(call, "PolicyNames", answers.after(call, _named(of, call).inline), lambda name: name)
+    return responses.page(call, "PolicyNames", responses.after(call, _named(of, call).inline), lambda name: name)
 
 
 def _named(of: type[Holder], call: Call) -> Holder:

@@ -7,18 +7,18 @@ from functools import partial
 
 from bleepstore.domain.identities import User
 from bleepstore.domain.identity_errors import NoSuchEntity
-from bleepstore.iam import answers, targets
+from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 
 
 def _none_of_user(name: str, call: Call) -> str:
     targets.target(call, User)
-    return f"{answers.members(name, ())}{answers.rest('')}"
+    return f"{responses.members(name, ())}{responses.rest('')}"
 
 
 def _none(name: str, call: Call) -> str:
     call.require(call.action, "*")
-    return f"{answers.members(name, ())}{answers.rest('')}"
+    return f"{responses.members(name, ())}{responses.rest('')}"
 
 
 View = Callable[[Call], str]
