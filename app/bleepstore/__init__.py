@@ -433,7 +433,7 @@ def _knows_scraper(config: Config, store: Store, proxies: TrustedProxies | None)
     find_credential = _credential_finder(config, store)
 
     def knows(token: str) -> bool:
-        from bleepstore.admin.minio_tokens import reads_metrics
+        from bleepstore.admin.minio.tokens import reads_metrics
 
         return reads_metrics(token, find_credential, store, proxies)
 

@@ -35,4 +35,4 @@ def _api(is_for: Any, module: str) -> Api:
     return Api(is_for, Later(module))
 
 
-APIS: Final = (_api(_is_for_iam, "bleepstore.iam.wire"), _api(_is_for_minio_admin, "bleepstore.admin.minio"))
+APIS: Final = (_api(_is_for_iam, "bleepstore.iam.wire"), _api(_is_for_minio_admin, "bleepstore.admin.minio.api"))

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import urlencode
 
-from bleepstore.admin import minio_sealing
+from bleepstore.admin.minio import encryption as minio_sealing
 from tests.server.wire import Answer, ask
 from tests.signing import Draft, Keys, sign
 

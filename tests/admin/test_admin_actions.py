@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from bleepstore.admin.minio_operations import OPERATIONS
+from bleepstore.admin.minio.operations import OPERATIONS
 from tests.admin.api import operation_of, operations
 from tests.admin.callers import BUILT_IN, IAM_ARN, Caller, Statement, allow, deny, document, done, new_name
 from tests.conftest import StartServer

@@ -15,9 +15,14 @@ from contextlib import suppress
 from functools import cache, partial
 from typing import Any, Final, NamedTuple
 
-from bleepstore.admin import minio_call, minio_policies, minio_sealing, minio_tokens
 from bleepstore.admin.call import PAGE_MAX, Paging
 from bleepstore.admin.fields import Fields
+from bleepstore.admin.minio import (
+    call as minio_call,
+    encryption as minio_sealing,
+    policies as minio_policies,
+    tokens as minio_tokens,
+)
 from bleepstore.core.archives.tar_reader import File, TarReader
 from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import Identities, OpenId

@@ -14,9 +14,9 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.httpsession import URLLib3Session
 
-from bleepstore.admin import minio_sealing
-from bleepstore.admin.minio_call import BODY_MAX_BYTES
-from bleepstore.admin.minio_operations import OPERATIONS
+from bleepstore.admin.minio import encryption as minio_sealing
+from bleepstore.admin.minio.call import BODY_MAX_BYTES
+from bleepstore.admin.minio.operations import OPERATIONS
 from bleepstore.domain.identities import new_secret
 from tests.servers import RunningServer
 

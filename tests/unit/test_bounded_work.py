@@ -14,7 +14,7 @@ from types import FrameType
 import pytest
 
 from bleepstore import runtime
-from bleepstore.admin import minio_call
+from bleepstore.admin.minio import call as minio_call
 from bleepstore.auth import post_policy
 from bleepstore.auth.authz import admin_actions
 from bleepstore.auth.authz.identity_policies import S3_ARN, Rights

@@ -5,7 +5,7 @@ from __future__ import annotations
 import yaml
 from openapi_spec_validator import validate
 
-from bleepstore.admin.minio_operations import OPERATIONS
+from bleepstore.admin.minio.operations import OPERATIONS
 from tests.servers import ROOT
 
 SCHEMA = ROOT / "schemas" / "minio-admin-api.openapi.yaml"

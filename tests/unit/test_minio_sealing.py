@@ -6,8 +6,8 @@ import io
 
 import pytest
 
-from bleepstore.admin import minio_sealing
-from bleepstore.admin.minio_sealing import HEADER_BYTES, PIECE_BYTES, TAG_BYTES, Unreadable
+from bleepstore.admin.minio import encryption as minio_sealing
+from bleepstore.admin.minio.encryption import HEADER_BYTES, PIECE_BYTES, TAG_BYTES, Unreadable
 from tests.components import require_python
 
 SECRET = "sécret-key-1"

@@ -8,7 +8,7 @@ from typing import Any
 
 import flask
 
-from bleepstore.admin import described
+from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.core.identities import users
 from bleepstore.core.identities.directory import Identities
@@ -33,7 +33,7 @@ def list_credentials() -> dict[str, Any]:
         for each in _all(call().identities, paging.after)
         if user in (None, each.user) and not permissions.is_denied("ListAccessKeys", User, each.user)
     )
-    return paging.page("credentials", found, described.credential, "access_key")
+    return paging.page("credentials", found, serializers.credential, "access_key")
 
 
 @bp.post("")
@@ -55,7 +55,7 @@ def create_credential() -> tuple[dict[str, Any], int]:
         policy=fields.document("policy") or "",
         expires_ms=_future(fields.moment_ms("expires")),
     )
-    return described.credential(key) | {"secret_key": secret}, 201
+    return serializers.credential(key) | {"secret_key": secret}, 201
 
 
 @bp.get("/<access_key>")
@@ -63,7 +63,7 @@ def create_credential() -> tuple[dict[str, Any], int]:
 def get_credential(access_key: str) -> dict[str, Any]:
     key = _need(access_key)
     call().permissions.as_iam("ListAccessKeys", User, key.user)
-    return described.credential(key)
+    return serializers.credential(key)
 
 
 @bp.patch("/<access_key>")
@@ -85,7 +85,7 @@ def update_credential(access_key: str) -> dict[str, Any]:
         expires_ms=_future(fields.moment_ms("expires")),
         never_expires=fields.has("expires") and fields.text("expires") is None,
     )
-    return described.credential(_need(access_key))
+    return serializers.credential(_need(access_key))
 
 
 @bp.delete("/<access_key>")

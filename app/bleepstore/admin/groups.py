@@ -6,7 +6,7 @@ from typing import Any
 
 import flask
 
-from bleepstore.admin import described
+from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.core.identities import attachments, groups
 from bleepstore.domain.identities import Group
@@ -19,7 +19,7 @@ bp = flask.Blueprint("groups", __name__, url_prefix="/groups")
 def list_groups() -> dict[str, Any]:
     call().permissions.as_iam("ListGroups", Group)
     paging = Paging.of(call().query(*PAGED))
-    return paging.page("groups", call().identities.all(Group, paging.after), described.group)
+    return paging.page("groups", call().identities.all(Group, paging.after), serializers.group)
 
 
 @bp.post("")
@@ -29,7 +29,7 @@ def create_group() -> tuple[dict[str, Any], int]:
     name, path = fields.need("name"), fields.text("path") or "/"
     call().permissions.as_iam("CreateGroup", Group, name, path=path)
     made = groups.create_group(call().identities, call().by, name, call().store.now_ms(), path=path)
-    return described.group(made), 201
+    return serializers.group(made), 201
 
 
 @bp.get("/<name>")
@@ -45,7 +45,7 @@ def list_group_members(name: str) -> dict[str, Any]:
     paging = Paging.of(call().query(*PAGED))
     call().permissions.as_iam("GetGroup", Group, name)
     call().identities.need(Group, name)
-    return paging.page("members", groups.members_of(call().identities, name, paging.after), described.user)
+    return paging.page("members", groups.members_of(call().identities, name, paging.after), serializers.user)
 
 
 @bp.patch("/<name>")
@@ -87,7 +87,7 @@ def remove_group_member(name: str, user: str) -> dict[str, Any]:
 
 
 @bp.put("/<name>/policies/<policy>")
-@allowed(*described.ATTACHES)
+@allowed(*serializers.ATTACHES)
 def attach_group_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(Group, name, added=[policy])
     attachments.attach_policy(call().identities, call().by, Group, name, policy)
@@ -95,7 +95,7 @@ def attach_group_policy(name: str, policy: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>/policies/<policy>")
-@allowed(*described.ATTACHES)
+@allowed(*serializers.ATTACHES)
 def detach_group_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(Group, name, removed=[policy])
     attachments.detach_policy(call().identities, call().by, Group, name, policy)
@@ -103,4 +103,4 @@ def detach_group_policy(name: str, policy: str) -> dict[str, Any]:
 
 
 def _described(name: str) -> dict[str, Any]:
-    return described.group(call().identities.need(Group, name))
+    return serializers.group(call().identities.need(Group, name))

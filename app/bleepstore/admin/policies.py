@@ -10,7 +10,7 @@ from typing import Any
 
 import flask
 
-from bleepstore.admin import described
+from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.admin.fields import text_of
 from bleepstore.core.identities import policies
@@ -27,7 +27,7 @@ bp = flask.Blueprint("policies", __name__, url_prefix="/policies")
 def list_policies() -> dict[str, Any]:
     call().permissions.as_iam("ListPolicies", ManagedPolicy)
     paging = Paging.of(call().query(*PAGED))
-    return paging.page("policies", _all(call().identities, paging.after), described.policy)
+    return paging.page("policies", _all(call().identities, paging.after), serializers.policy)
 
 
 @bp.get("/<name>")
@@ -74,7 +74,7 @@ def delete_policy(name: str) -> tuple[str, int]:
 
 def _described(name: str) -> dict[str, Any]:
     policy = _need(name)
-    return described.policy(policy) | {"document": json.loads(policy.document)}
+    return serializers.policy(policy) | {"document": json.loads(policy.document)}
 
 
 def _need(name: str) -> ManagedPolicy:

@@ -9,7 +9,7 @@ from typing import Any
 
 import flask
 
-from bleepstore.admin import described
+from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.core.identities import attachments, minio_users, users
 from bleepstore.core.identities.directory import Identities
@@ -24,7 +24,7 @@ bp = flask.Blueprint("users", __name__, url_prefix="/users")
 def list_users() -> dict[str, Any]:
     call().permissions.as_iam("ListUsers", User)
     paging = Paging.of(call().query(*PAGED))
-    return paging.page("users", _everybody(call().identities, paging.after), described.user)
+    return paging.page("users", _everybody(call().identities, paging.after), serializers.user)
 
 
 @bp.post("")
@@ -37,7 +37,7 @@ def create_user() -> tuple[dict[str, Any], int]:
     permissions = call().permissions
     permissions.as_iam("CreateUser", User, name, path=path)
     if policies:
-        permissions.require(*described.ATTACHES)
+        permissions.require(*serializers.ATTACHES)
         permissions.change_policies(User, name, added=policies[: attachments.POLICIES_MAX], path=path)
     if groups:
         permissions.require("admin:AddUserToGroup")
@@ -46,7 +46,7 @@ def create_user() -> tuple[dict[str, Any], int]:
     made = users.create_user(
         call().identities, call().by, name, call().store.now_ms(), path=path, policies=policies, groups=groups
     )
-    return described.user(made), 201
+    return serializers.user(made), 201
 
 
 @bp.get("/<name>")
@@ -87,7 +87,7 @@ def revoke_user_sessions(name: str) -> tuple[str, int]:
 
 
 @bp.put("/<name>/policies/<policy>")
-@allowed(*described.ATTACHES)
+@allowed(*serializers.ATTACHES)
 def attach_user_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(User, name, added=[policy])
     attachments.attach_policy(call().identities, call().by, User, name, policy)
@@ -95,7 +95,7 @@ def attach_user_policy(name: str, policy: str) -> dict[str, Any]:
 
 
 @bp.delete("/<name>/policies/<policy>")
-@allowed(*described.ATTACHES)
+@allowed(*serializers.ATTACHES)
 def detach_user_policy(name: str, policy: str) -> dict[str, Any]:
     call().permissions.change_policies(User, name, removed=[policy])
     attachments.detach_policy(call().identities, call().by, User, name, policy)
@@ -107,7 +107,7 @@ def _described(name: str) -> dict[str, Any]:
     user = identities.root_user() if name == ROOT else identities.user(name)
     if user is None:
         raise NoSuchEntity(f"The user with name {name} cannot be found.")
-    return described.user(user)
+    return serializers.user(user)
 
 
 def _everybody(identities: Identities, after: str) -> Iterator[User]:

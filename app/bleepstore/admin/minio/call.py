@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import parse_qs
 
-from bleepstore.admin import minio_sealing
 from bleepstore.admin.fields import read_json
+from bleepstore.admin.minio import encryption as minio_sealing
 from bleepstore.admin.permissions import Permissions
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities.directory import Identities

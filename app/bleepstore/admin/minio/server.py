@@ -6,7 +6,7 @@ import os
 import time
 
 from bleepstore import runtime
-from bleepstore.admin.minio_call import Call, NoSuchOperation, answer
+from bleepstore.admin.minio.call import Call, NoSuchOperation, answer
 from bleepstore.observe.metrics.process_collector import begun_s
 from bleepstore.s3.request import S3Response
 from bleepstore.version import __version__

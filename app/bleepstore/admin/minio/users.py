@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bleepstore import runtime
-from bleepstore.admin.minio_call import Call, answer, joined, read_status, status
+from bleepstore.admin.minio.call import Call, answer, joined, read_status, status
 from bleepstore.core.identities import minio_users, users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import User

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from bleepstore import runtime
-from bleepstore.admin.minio_call import NO_GROUP, NO_POLICY, BadRequest, Call, Fields, absent, answer
+from bleepstore.admin.minio.call import NO_GROUP, NO_POLICY, BadRequest, Call, Fields, absent, answer
 from bleepstore.core.identities import minio_users, policies
 from bleepstore.core.identities.directory import BUILT_IN
 from bleepstore.domain.dates import iso_date

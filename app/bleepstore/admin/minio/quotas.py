@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.admin.minio_call import BadRequest, Call, NoSuchOperation, answer
+from bleepstore.admin.minio.call import BadRequest, Call, NoSuchOperation, answer
 from bleepstore.core.buckets import quotas
 from bleepstore.s3.request import S3Response
 

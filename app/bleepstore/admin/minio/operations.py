@@ -8,8 +8,15 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from bleepstore.admin import minio_groups, minio_keys, minio_policies, minio_quotas, minio_server, minio_users
-from bleepstore.admin.minio_call import NO_GROUP, NO_KEY, NO_POLICY, NO_USER, Call
+from bleepstore.admin.minio import (
+    groups as minio_groups,
+    keys as minio_keys,
+    policies as minio_policies,
+    quotas as minio_quotas,
+    server as minio_server,
+    users as minio_users,
+)
+from bleepstore.admin.minio.call import NO_GROUP, NO_KEY, NO_POLICY, NO_USER, Call
 from bleepstore.s3.request import S3Response
 
 

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from bleepstore import runtime
-from bleepstore.admin.minio_call import NO_KEY, BadRequest, Call, Fields, MinioError, done, read_status
-from bleepstore.admin.minio_policies import readable
+from bleepstore.admin.minio.call import NO_KEY, BadRequest, Call, Fields, MinioError, done, read_status
+from bleepstore.admin.minio.policies import readable
 from bleepstore.core.identities import users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import ROOT, AccessKey, User

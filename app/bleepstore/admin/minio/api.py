@@ -10,8 +10,8 @@ import json
 import re
 from typing import Final
 
-from bleepstore.admin.minio_call import Call, MinioError, NoSuchOperation, absent
-from bleepstore.admin.minio_operations import OPERATIONS, advice
+from bleepstore.admin.minio.call import Call, MinioError, NoSuchOperation, absent
+from bleepstore.admin.minio.operations import OPERATIONS, advice
 from bleepstore.domain.errors import AccessDenied, MethodNotAllowed, S3Error
 from bleepstore.domain.identity_errors import MalformedPolicyDocument, NoSuchEntity
 from bleepstore.domain.names import HOST_ID, shown

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.admin.minio_call import NO_USER, Call, MinioError, absent, answer, joined, status
+from bleepstore.admin.minio.call import NO_USER, Call, MinioError, absent, answer, joined, status
 from bleepstore.core.identities import groups, minio_users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group
