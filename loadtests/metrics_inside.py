@@ -32,10 +32,10 @@ from gevent.socket import socket as gevent_socket
 from bleepstore import Lifecycle, create_app, ensure_default_buckets, runtime
 from bleepstore.config import load_config
 from bleepstore.observe.metrics import registry as metrics, worker_files
-from bleepstore.server.connection import Connection
-from bleepstore.server.environ import base_environ
-from bleepstore.server.limits import WireLimits
-from bleepstore.server.service import Service
+from bleepstore.server.http.connection import Connection
+from bleepstore.server.http.environ import base_environ
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.worker_state import Service
 from loadtests.prepare import Signer
 
 CONNECTIONS = 16

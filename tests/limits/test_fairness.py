@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import gevent
 import pytest
 
-from bleepstore.server.turns import Turns
+from bleepstore.server.http.next_tick import Turns
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.limits.laps import Laps

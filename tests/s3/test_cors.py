@@ -13,9 +13,9 @@ from bleepstore import create_app
 from bleepstore.config import load_config
 from bleepstore.s3.fast_path import ShortWay
 from bleepstore.s3.routing.routed import Incoming
-from bleepstore.server.body import NO_BODY
-from bleepstore.server.head import parse_head
-from bleepstore.server.limits import WireLimits
+from bleepstore.server.http.body import NO_BODY
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.parser import parse_head
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.conftest import Crowd

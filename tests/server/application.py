@@ -222,7 +222,7 @@ VIEWS = {
 
 def main(options: dict[str, Any]) -> None:
     from bleepstore.config import Config, Metadata, Server, Storage, Tls
-    from bleepstore.server.limits import WireLimits
+    from bleepstore.server.http.limits import WireLimits
     from bleepstore.server.run import run_gunicorn
     from bleepstore.server.settings import gunicorn_settings
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.server.congestion import is_paced, send_freely_within_machine
+from bleepstore.server.http.congestion import is_paced, send_freely_within_machine
 
 AVAILABLE = Path("/proc/sys/net/ipv4/tcp_available_congestion_control")
 

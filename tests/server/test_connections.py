@@ -16,11 +16,11 @@ import gevent.event
 import gevent.socket
 import pytest
 
-from bleepstore.server.connection import Connection
-from bleepstore.server.limits import WireLimits
-from bleepstore.server.runners import RUNNERS_KEPT_MAX, Runners
-from bleepstore.server.service import Service
-from bleepstore.server.shares import SLOTS_MAX, Shares
+from bleepstore.server.http.balancing import SLOTS_MAX, Shares
+from bleepstore.server.http.connection import Connection
+from bleepstore.server.http.greenlet_pool import RUNNERS_KEPT_MAX, Runners
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.worker_state import Service
 from tests.server.application import application
 from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp, paused
 from tests.server.wire import Wire, get

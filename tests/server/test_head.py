@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, strategies as st
 
 from bleepstore.domain.errors import S3Error
-from bleepstore.server.head import RequestHead, check_arriving, parse_head, refused_request
-from bleepstore.server.limits import WireLimits
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.parser import RequestHead, check_arriving, parse_head, refused_request
 
 LIMITS = WireLimits()
 HEAD = (

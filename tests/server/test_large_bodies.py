@@ -16,12 +16,12 @@ import gevent
 import pytest
 
 from bleepstore.domain.errors import BadRequest, IncompleteBody, RequestTimeout
-from bleepstore.server import receiver
-from bleepstore.server.body import Wire as BodyWire
-from bleepstore.server.head import parse_head
-from bleepstore.server.limits import WireLimits
-from bleepstore.server.transport import Transport
-from bleepstore.server.turns import Turns
+from bleepstore.server.http import receiver
+from bleepstore.server.http.body import Wire as BodyWire
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.next_tick import Turns
+from bleepstore.server.http.parser import parse_head
+from bleepstore.server.http.transport import Transport
 from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin
 from tests.server.test_bodies import SHORT_STALL, drip_bodies, fall_silent
 from tests.server.wire import get

@@ -14,8 +14,8 @@ from typing import Any, cast
 import pytest
 
 from bleepstore.s3.routing.routed import Routed
-from bleepstore.server.head import RequestHead
-from bleepstore.server.remembered import BLOCK_MAX_BYTES, GENERATION_MAX_BYTES, PARSED_BYTES, RememberedHeads
+from bleepstore.server.http.head_cache import BLOCK_MAX_BYTES, GENERATION_MAX_BYTES, PARSED_BYTES, RememberedHeads
+from bleepstore.server.http.parser import RequestHead
 from tests.conftest import StartServer
 from tests.server.clocked import Clock
 from tests.server.wire import Answer, Wire

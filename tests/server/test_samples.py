@@ -16,9 +16,9 @@ from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.config import load_config
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.fast_path import ShortWay
-from bleepstore.server.head import parse_head
-from bleepstore.server.limits import WireLimits
-from bleepstore.server.samples import Samples
+from bleepstore.server.http.head_template import Samples
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.parser import parse_head
 from tests.server.wire import Answer, Wire
 from tests.servers import RunningServer
 from tests.signing import Draft, Keys, Signed, sign

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from bleepstore.config import load_config
-from bleepstore.server.processes import resolve_workers
 from bleepstore.server.settings import gunicorn_settings
+from bleepstore.server.worker_count import resolve_workers
 from tests.servers import ROOT, RunningServer
 
 IN_MEMORY = {"BLEEPSTORE_METADATA_ENGINE": "memory", "BLEEPSTORE_STORAGE_BACKEND": "memory"}

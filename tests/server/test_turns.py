@@ -13,7 +13,7 @@ from typing import Any
 import gevent
 import pytest
 
-from bleepstore.server.turns import Turns
+from bleepstore.server.http.next_tick import Turns
 from tests.conftest import StartServer
 from tests.server.conftest import AppServer, announced, begin, paused
 from tests.server.wire import Wire, get

@@ -23,7 +23,7 @@ from bleepstore.core.ownership.monitor import Custodian
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.metadata.base import STORE_NOTE, MetadataDenied, MetadataMissing, MetadataStore
 from bleepstore.metadata.sqlite.connections import SchemaOutdated
-from bleepstore.server import announce, permissions, ports
+from bleepstore.server import bind_errors, permission_errors, startup_log
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.recovery import unusable_back_ends
 
@@ -42,7 +42,7 @@ def check(invocation: Invocation) -> int:
         _warn("auth.enabled is false: everybody who reaches the server may do everything")
     for data in config.elsewhere:
         _warn(f"{data.path} is not in the configuration file's folder; add this line to the file: {data.line}")
-    for event, fields in announce.doubts(config):
+    for event, fields in startup_log.doubts(config):
         _warn(f"{event}: {'; '.join(fields.values())}")
     problems = [] if invocation.options.offline else [*_of_machine(config), *_of_data(config)]
     for problem in problems:
@@ -54,9 +54,9 @@ def check(invocation: Invocation) -> int:
 
 
 def _of_machine(config: Config) -> Iterator[str]:
-    if reason := permissions.complaint(config):
+    if reason := permission_errors.complaint(config):
         yield reason
-    for error, reason in ports.obstacles(config):
+    for error, reason in bind_errors.obstacles(config):
         if error.errno == errno.EADDRINUSE:
             _warn(f"unless this server is running already, {reason}")
         else:
@@ -75,7 +75,7 @@ def _of_data(config: Config) -> Iterator[str]:
             # The start would create empty metadata. Those in memory stand in for them.
             _check_existing(replace(config, metadata=replace(config.metadata, engine="memory")))
     except (S3Error, OSError) as error:
-        yield permissions.with_path(reason_of(error), error)
+        yield permission_errors.with_path(reason_of(error), error)
 
 
 def _check_existing(config: Config) -> bool:

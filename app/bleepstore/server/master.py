@@ -22,15 +22,15 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
 from bleepstore.observe.metrics import registry as metrics
 from bleepstore.s3 import xml
-from bleepstore.server.announce import announce, warn
+from bleepstore.server.bind_errors import complaint
 from bleepstore.server.certificate import check_certificate
-from bleepstore.server.limits import WireLimits
+from bleepstore.server.http.balancing import Shares
+from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import names_of
 from bleepstore.server.locks import DataLock, DataLocked
-from bleepstore.server.ports import complaint
 from bleepstore.server.recovery import needs_recovery, recover_in_child
 from bleepstore.server.reload import Reloading, reload
-from bleepstore.server.shares import Shares
+from bleepstore.server.startup_log import announce, warn
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -21,7 +21,7 @@ from bleepstore.core.ownership.monitor import Custodian
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.server.locks import DataLock, DataLocked
-from bleepstore.server.permissions import with_path
+from bleepstore.server.permission_errors import with_path
 from bleepstore.storage.base import MAIN, PlaceUnavailable
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from bleepstore.util.lazy_import import import_later
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
+    from bleepstore.server.http.worker_state import Application
     from bleepstore.server.reload import Reread
-    from bleepstore.server.service import Application
 
 # Gunicorn imports them for functions that this server does not call. They take more than a megabyte.
 GUNICORN_MAY_WAIT_FOR = ("html", "importlib.metadata")
@@ -24,7 +24,7 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
 
     `reread` reads the configuration again when SIGHUP arrives.
     """
-    from bleepstore.server.permissions import complaint
+    from bleepstore.server.permission_errors import complaint
     from bleepstore.server.settings import gunicorn_settings
 
     reason = complaint(config)

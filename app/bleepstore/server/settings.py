@@ -6,11 +6,11 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from bleepstore import registry
-from bleepstore.server.limits import WireLimits, wire_limits
+from bleepstore.server.http.limits import WireLimits, wire_limits
 from bleepstore.server.listeners import listeners
 from bleepstore.server.master import MasterHooks
-from bleepstore.server.processes import CGROUP_ROOT, heartbeat_dir, resolve_workers, usable_cpus
 from bleepstore.server.reload import Reloading, Reread
+from bleepstore.server.worker_count import CGROUP_ROOT, heartbeat_dir, resolve_workers, usable_cpus
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -24,12 +24,12 @@ from gunicorn.workers.base import Worker
 
 from bleepstore import runtime
 from bleepstore.s3.routing.service_paths import WEBSITE
-from bleepstore.server.accept import Acceptor, fitting_limits
-from bleepstore.server.limits import WireLimits
+from bleepstore.server.http.accept import Acceptor, fitting_limits
+from bleepstore.server.http.balancing import Shares
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.locks import DataLock
-from bleepstore.server.service import Service
-from bleepstore.server.shares import Shares
 from bleepstore.util.text_files import plain_path
 
 if TYPE_CHECKING:

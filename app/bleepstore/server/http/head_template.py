@@ -13,8 +13,8 @@ from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.auth.signature_parser import SIGNATURE_CHARS
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Routed, RoutedAlike
-from bleepstore.server.head import RequestHead
-from bleepstore.server.remembered import Remembered
+from bleepstore.server.http.head_cache import Remembered
+from bleepstore.server.http.parser import RequestHead
 
 LINE_MAX_CHARS = 2_048
 

@@ -13,8 +13,8 @@ from functools import lru_cache
 
 from bleepstore.domain.errors import BadRequest, InvalidURI, MethodNotAllowed, S3NotImplemented
 from bleepstore.s3.request import Headers, Names
-from bleepstore.server.limits import WireLimits
-from bleepstore.server.section import bare_line_end, parse_section, section_too_large
+from bleepstore.server.http.header_parser import bare_line_end, parse_section, section_too_large
+from bleepstore.server.http.limits import WireLimits
 
 METHODS = frozenset({"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS", "PATCH"})
 CONTENT_LENGTH_MAX_DIGITS = 18

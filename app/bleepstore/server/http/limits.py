@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from bleepstore.server.pace import Pace
+from bleepstore.server.http.min_rate import Pace
 
 if TYPE_CHECKING:
     from bleepstore.config import Config

@@ -7,8 +7,8 @@ import sys
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from bleepstore.server.body import NoBody, Wire, WireFile
-from bleepstore.server.head import RequestHead
+from bleepstore.server.http.body import NoBody, Wire, WireFile
+from bleepstore.server.http.parser import RequestHead
 
 
 def base_environ(

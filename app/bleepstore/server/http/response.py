@@ -17,12 +17,12 @@ from typing import Any
 from bleepstore.domain.types import FileSpan
 from bleepstore.s3.outcome import Repeat
 from bleepstore.s3.response import SentBody
-from bleepstore.server.body import NoBody, Wire
-from bleepstore.server.head import RequestHead
-from bleepstore.server.limits import WireLimits
-from bleepstore.server.pace import Pace
-from bleepstore.server.refusals import SERVER_NAME
-from bleepstore.server.transport import Transport
+from bleepstore.server.http.body import NoBody, Wire
+from bleepstore.server.http.error_responses import SERVER_NAME
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.min_rate import Pace
+from bleepstore.server.http.parser import RequestHead
+from bleepstore.server.http.transport import Transport
 
 JOIN_MAX_BYTES = 1 << 16  # copying up to this much costs less than another system call
 COPY_MAX_BYTES = 1 << 13  # copying up to this much costs less than one system call that gathers two buffers

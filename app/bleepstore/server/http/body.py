@@ -9,12 +9,12 @@ from copy import copy
 from typing import TYPE_CHECKING
 
 from bleepstore.domain.errors import IncompleteBody, RequestTimeout, S3Error
-from bleepstore.server.chunks import Chunks, Source
-from bleepstore.server.head import RequestHead
-from bleepstore.server.limits import WireLimits
-from bleepstore.server.pace import TooSlow
-from bleepstore.server.receiver import Disconnected
-from bleepstore.server.transport import Transport
+from bleepstore.server.http.chunks import Chunks, Source
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.min_rate import TooSlow
+from bleepstore.server.http.parser import RequestHead
+from bleepstore.server.http.receiver import Disconnected
+from bleepstore.server.http.transport import Transport
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 
 from bleepstore.domain.errors import BadRequest, IncompleteBody
-from bleepstore.server.limits import WireLimits
-from bleepstore.server.pace import Pace
-from bleepstore.server.section import FIELD_LINE
-from bleepstore.server.transport import Transport
+from bleepstore.server.http.header_parser import FIELD_LINE
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.min_rate import Pace
+from bleepstore.server.http.transport import Transport
 
 CHUNK_LINE_MAX_BYTES = 1_024
 CHUNK_MAX_BYTES = 1 << 50

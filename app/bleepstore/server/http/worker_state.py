@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 import gevent
 from gevent.event import Event
 
-from bleepstore.server.limits import WireLimits
-from bleepstore.server.remembered import RememberedHeads
-from bleepstore.server.runners import Runners
-from bleepstore.server.turns import Turns
+from bleepstore.server.http.greenlet_pool import Runners
+from bleepstore.server.http.head_cache import RememberedHeads
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.next_tick import Turns
 
 if TYPE_CHECKING:
     from bleepstore.s3.fast_path import ShortWay

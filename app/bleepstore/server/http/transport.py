@@ -11,9 +11,9 @@ from typing import Any
 from gevent import socket
 
 from bleepstore import runtime
-from bleepstore.server.pace import Pace
-from bleepstore.server.receiver import HEAD_RECEIVE_BYTES, TLS_RECORD_BYTES, Disconnected, Receiver
-from bleepstore.server.turns import Turns
+from bleepstore.server.http.min_rate import Pace
+from bleepstore.server.http.next_tick import Turns
+from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, TLS_RECORD_BYTES, Disconnected, Receiver
 
 SENDFILE_SLICE_BYTES = 1 << 20
 SOCKET_ROOM_BYTES = 1 << 14  # at least this much has been sent when a full socket becomes writable again

@@ -18,7 +18,7 @@ from typing import Any
 
 from gevent import socket
 
-from bleepstore.server.pace import Pace
+from bleepstore.server.http.min_rate import Pace
 
 RECEIVE_MAX_BYTES = 1 << 20  # by one recv of a body; larger ones only cost memory
 HEAD_RECEIVE_BYTES = (1 << 16) + (1 << 13)  # one call can receive a head together with a body that is stored inline

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Routed
-from bleepstore.server.head import RequestHead
+from bleepstore.server.http.parser import RequestHead
 
 Prove = Callable[[Routed, Headers], Routed | None]  # ShortWay.prove
 

@@ -4,7 +4,7 @@ Between requests no greenlet waits. When bytes arrive the loop calls `_on_readab
 request at once in a runner. From there on it is ordinary code that may wait. Most requests do not wait, and are
 answered before the callback returns. Requests of one connection are answered in order, one in each turn of the loop.
 
-This module knows no S3 operation. Requests that it refuses itself get S3 errors (bleepstore.server.refusals).
+This module knows no S3 operation. Requests that it refuses itself get S3 errors (bleepstore.server.http.error_responses).
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from bleepstore.domain.errors import InternalError, RequestTimeout, S3Error
 from bleepstore.s3.outcome import PLAIN, Repeat
 from bleepstore.s3.response import SentBody
 from bleepstore.s3.routing.routed import Incoming, Routed
-from bleepstore.server.body import NO_BODY, NoBody, Wire
-from bleepstore.server.environ import make_environ
-from bleepstore.server.head import HeadReader, RequestHead, check_arriving, refused_request
-from bleepstore.server.pace import TooSlow
-from bleepstore.server.receiver import HEAD_RECEIVE_BYTES, Disconnected, TimedOut
-from bleepstore.server.refusals import render_refusal
-from bleepstore.server.remembered import Remembered
-from bleepstore.server.response import Response, repeated
-from bleepstore.server.samples import Samples
-from bleepstore.server.service import Service
-from bleepstore.server.transport import Transport
+from bleepstore.server.http.body import NO_BODY, NoBody, Wire
+from bleepstore.server.http.environ import make_environ
+from bleepstore.server.http.error_responses import render_refusal
+from bleepstore.server.http.head_cache import Remembered
+from bleepstore.server.http.head_template import Samples
+from bleepstore.server.http.min_rate import TooSlow
+from bleepstore.server.http.parser import HeadReader, RequestHead, check_arriving, refused_request
+from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, Disconnected, TimedOut
+from bleepstore.server.http.response import Response, repeated
+from bleepstore.server.http.transport import Transport
+from bleepstore.server.http.worker_state import Service
 
 READING_METHODS = frozenset({"GET", "HEAD"})
 _READS = frozenset({b"GET ", b"HEAD"})

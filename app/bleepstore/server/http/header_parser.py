@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from functools import lru_cache
 
 from bleepstore.domain.errors import BadRequest, RequestHeaderSectionTooLarge, S3Error
-from bleepstore.server.limits import WireLimits
+from bleepstore.server.http.limits import WireLimits
 
 # A name, a colon, then visible characters, blanks and bytes above 127, which user metadata may hold. The quantifiers
 # are possessive, so the match cannot backtrack.

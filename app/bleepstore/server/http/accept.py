@@ -9,13 +9,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from bleepstore.server.congestion import is_paced, send_freely_within_machine
-from bleepstore.server.connection import READABLE, Connection
-from bleepstore.server.environ import base_environ
-from bleepstore.server.limits import WireLimits
+from bleepstore.server.http.congestion import is_paced, send_freely_within_machine
+from bleepstore.server.http.connection import READABLE, Connection
+from bleepstore.server.http.environ import base_environ
+from bleepstore.server.http.limits import WireLimits
+from bleepstore.server.http.tls_connection import SecureConnection
+from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import S3
-from bleepstore.server.secure import SecureConnection
-from bleepstore.server.service import Service
 
 TAKEN_AT_ONCE_MAX = 16
 FULL_PAUSE_S = 0.1  # a full worker waits this long before it tries to accept again

@@ -11,11 +11,11 @@ from greenlet import getcurrent, greenlet
 
 from bleepstore.domain.errors import BadRequest
 from bleepstore.s3.outcome import over_tls
-from bleepstore.server.connection import Connection
-from bleepstore.server.pace import TooSlow
-from bleepstore.server.receiver import Disconnected, TimedOut
-from bleepstore.server.service import Service
-from bleepstore.server.transport import Transport
+from bleepstore.server.http.connection import Connection
+from bleepstore.server.http.min_rate import TooSlow
+from bleepstore.server.http.receiver import Disconnected, TimedOut
+from bleepstore.server.http.transport import Transport
+from bleepstore.server.http.worker_state import Service
 
 _HANDSHAKE = b"\x16"  # the first byte of a TLS client's first record
 
