@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 from botocore.exceptions import ClientError
 
-from bleepstore.cli import admin_apply
+from bleepstore.cli.admin import apply as admin_apply
 from tests.admin.api import Admin, Keys
 from tests.admin.conftest import TOKEN, Run
 from tests.admin.test_identities import client_of

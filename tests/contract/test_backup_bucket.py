@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bleepstore import backup_bucket
+from bleepstore.cli.backup import repo_s3
 from bleepstore.core.backup import format as backup_format
 from bleepstore.domain.types import BlobRef
 from tests.servers import RunningServer
@@ -21,10 +21,10 @@ def test_uploads_of_killed_backups_are_aborted_and_no_others(
     others = ["of/another/upload", "of/a/store/objects/mine", "of/a/store/snapshots/mine"]
     for key in (f"of/a/store/{blob}", f"of/a/store/{listed}", *others):
         s3.create_multipart_upload(Bucket=bucket, Key=key)
-    target = backup_bucket.BucketTarget(bucket, "of/a/store", server.endpoint, "us-east-1")
+    target = repo_s3.BucketTarget(bucket, "of/a/store", server.endpoint, "us-east-1")
     target.clean_up()
     assert len(s3.list_multipart_uploads(Bucket=bucket)["Uploads"]) == 5, "they may be of a backup that runs"
-    monkeypatch.setattr(backup_bucket, "ABANDONED_AFTER_S", -1)
+    monkeypatch.setattr(repo_s3, "ABANDONED_AFTER_S", -1)
     target.clean_up()
     assert [each["Key"] for each in s3.list_multipart_uploads(Bucket=bucket)["Uploads"]] == sorted(others)
     target.close()

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore import build_store
-from bleepstore.cli.shown_config import rendered
+from bleepstore.cli.config_show import rendered
 from bleepstore.config import Config, ConfigError, load_config
 from bleepstore.core.identities import sealing_key
 

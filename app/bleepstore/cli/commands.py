@@ -13,7 +13,8 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
-from bleepstore.cli import backup, exchange
+from bleepstore.cli import export_import
+from bleepstore.cli.backup import command as backup
 from bleepstore.cli.invocation import INTERRUPTED, OK, PROBLEMS, USAGE, Command, Invocation
 from bleepstore.config import ConfigError, all_settings, load_with_places, minio, minio_data
 from bleepstore.config.kinds import Setting, nearest
@@ -59,7 +60,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if "certs_dir" in options and options.certs_dir is None and (warning := minio_data.certificate_warning()):
             print(f"bleepstore: {warning}", file=sys.stderr)  # now, because only root can look into its home
         if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
-            from bleepstore.cli.rights import load_and_drop
+            from bleepstore.cli.privileges import load_and_drop
 
             folder = data_dir(overrides, os.environ) or "data"
             config, places = load_and_drop(run_as, read, folder, arguments, uses_data=uses_data)
@@ -185,7 +186,7 @@ def config_check(invocation: Invocation) -> int:
 
 
 def config_show(invocation: Invocation) -> int:
-    from bleepstore.cli import shown_config
+    from bleepstore.cli import config_show as shown_config
 
     print(shown_config.rendered(invocation.config, invocation.places), end="")
     return OK
@@ -270,7 +271,7 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
         help="first set the store's date to this machine's clock, which must be right: what is due by it is deleted",
     )
     backup.add_commands(add)
-    exchange.add_commands(add)
+    export_import.add_commands(add)
     health = add(
         "healthcheck", healthcheck, "Check whether the configured server is ready. The exit code is 0 if it is."
     )
@@ -300,7 +301,7 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
         "admin", help="Administer a running server: users, keys, buckets, …", allow_abbrev=False
     )
     if with_admin:
-        from bleepstore.cli import admin
+        from bleepstore.cli.admin import command as admin
 
         admin.add_commands(group, add)
     shells = commands.add_parser("completion", help="Print a script that completes commands.", allow_abbrev=False)

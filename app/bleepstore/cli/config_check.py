@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from bleepstore import build_store, check_master_keys, create_app
-from bleepstore.cli import shown_config
+from bleepstore.cli import config_show
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.core.export.import_state import require_finished
@@ -49,7 +49,7 @@ def check(invocation: Invocation) -> int:
         print(f"bleepstore: the server would not start: {problem}", file=sys.stderr)
     if not problems:
         print("the configuration is valid")
-    print(shown_config.where(config, invocation.places), end="")
+    print(config_show.where(config, invocation.places), end="")
     return PROBLEMS if problems else OK
 
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from bleepstore import build_store
 from bleepstore.cli.failures import reason_of, tell
-from bleepstore.cli.stop import stopping_aside
+from bleepstore.cli.suspend import stopping_aside
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.clock.store_clock import StoreClock

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.backup_folder import FolderTarget
+from bleepstore.cli.backup.repo_folder import FolderTarget
 from bleepstore.core.backup import format as backup_format
 from bleepstore.core.backup.create import Backup
 from bleepstore.core.backup.format import Manifest
@@ -512,7 +512,7 @@ def test_a_full_target_ends_the_backup_and_harms_no_other(site: Site, monkeypatc
 
     run = site.begin()
     with monkeypatch.context() as patch:
-        patch.setattr("bleepstore.backup_folder.os.write", write)
+        patch.setattr("bleepstore.cli.backup.repo_folder.os.write", write)
         with pytest.raises(TargetError, match="backups: .*: No space left on device"):
             run.run()
     assert find(site.target(), None) == first

@@ -34,12 +34,12 @@ def opened_target(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Tar
         if not bucket:
             raise ConfigError(f"{place}: expected s3://bucket/prefix")
         try:
-            from bleepstore.backup_bucket import BucketTarget
+            from bleepstore.cli.backup.repo_s3 import BucketTarget
         except ImportError as error:
             raise ConfigError(f"{place} needs the package {error.name}: pip install 'bleepstore[aws]'") from None
         target = BucketTarget(bucket, prefix.strip("/"), endpoint_url)
     else:
-        from bleepstore.backup_folder import FolderTarget
+        from bleepstore.cli.backup.repo_folder import FolderTarget
 
         target = FolderTarget(place, makes=makes)
     try:

@@ -89,7 +89,7 @@ def restore(invocation: Invocation) -> int:
 
 
 def _back_up(options: argparse.Namespace, config: Config) -> int:
-    from bleepstore.backup_places import opened_target, refuse_own, scratch
+    from bleepstore.cli.backup.repo_factory import opened_target, refuse_own, scratch
     from bleepstore.cli.store import opened
     from bleepstore.core.backup.create import Backup
     from bleepstore.core.backup.prune import prune
@@ -125,7 +125,7 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
 
 
 def _list(options: argparse.Namespace) -> int:
-    from bleepstore.backup_places import opened_target
+    from bleepstore.cli.backup.repo_factory import opened_target
     from bleepstore.core.backup import format as backup_format
     from bleepstore.core.backup.repository import BackupError
 
@@ -143,7 +143,7 @@ def _list(options: argparse.Namespace) -> int:
 
 def _verify(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
-    from bleepstore.backup_places import opened_target, seen
+    from bleepstore.cli.backup.repo_factory import opened_target, seen
     from bleepstore.core.backup.restore import Reader, find
 
     with ExitStack() as stack:
@@ -166,7 +166,7 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
 
 def _restore(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
-    from bleepstore.backup_places import opened_target, seen
+    from bleepstore.cli.backup.repo_factory import opened_target, seen
     from bleepstore.core.backup.restore import Restore, find
     from bleepstore.server.locks import DataLock
     from bleepstore.server.recovery import run_recovery

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, Final, Protocol
 
 from bleepstore.cli import tables
-from bleepstore.cli.admin_client import AdminClient
+from bleepstore.cli.admin.client import AdminClient
 from bleepstore.config.kinds import Size
 from bleepstore.config.model import SIZE_MAX_BYTES
 

@@ -19,8 +19,8 @@ import time
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from bleepstore.cli.admin_client import AdminClient, Refused
-from bleepstore.cli.admin_common import Add, Options, print_rows
+from bleepstore.cli.admin.client import AdminClient, Refused
+from bleepstore.cli.admin.common import Add, Options, print_rows
 from bleepstore.config import ConfigError
 from bleepstore.config.file_formats import read_document
 from bleepstore.config.kinds import nearest, without_value

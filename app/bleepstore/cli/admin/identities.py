@@ -7,8 +7,8 @@ import sys
 from functools import partial
 from typing import Any, Final
 
-from bleepstore.cli.admin_client import AdminClient, Refused
-from bleepstore.cli.admin_common import (
+from bleepstore.cli.admin.client import AdminClient, Refused
+from bleepstore.cli.admin.common import (
     Add,
     Options,
     add_quota,
@@ -22,7 +22,7 @@ from bleepstore.cli.admin_common import (
     remove,
     show,
 )
-from bleepstore.cli.admin_input import expiry, policy_of, read_file, secret_from_stdin
+from bleepstore.cli.admin.user_input import expiry, policy_of, read_file, secret_from_stdin
 from bleepstore.domain.identities import replacement_warning
 
 _USER_COLUMNS: Final = ("name", "enabled", "source", "groups", "policies", "access_keys")

@@ -10,10 +10,11 @@ from contextlib import closing
 from functools import partial
 from typing import Final
 
-from bleepstore.cli import admin_identities as identities, tables
-from bleepstore.cli.admin_apply import add_apply
-from bleepstore.cli.admin_client import ENDPOINT_VARIABLE, AdminClient, Refused
-from bleepstore.cli.admin_common import Add, Options, Work, add_quota, named, print_json, print_rows, prints_json, show
+from bleepstore.cli import tables
+from bleepstore.cli.admin import identities
+from bleepstore.cli.admin.apply import add_apply
+from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient, Refused
+from bleepstore.cli.admin.common import Add, Options, Work, add_quota, named, print_json, print_rows, prints_json, show
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.config.display import Shown
 
@@ -124,7 +125,7 @@ def _storage(client: AdminClient, options: Options) -> None:
 
 
 def _config(client: AdminClient, options: Options) -> None:
-    from bleepstore.cli.shown_config import as_yaml
+    from bleepstore.cli.config_show import as_yaml
 
     found = client.ask("GET", "config")
     if not prints_json(found, options):
