@@ -10,7 +10,7 @@ import time
 from functools import partial
 from typing import TYPE_CHECKING
 
-from bleepstore.process_lifecycle import Lifecycle
+from bleepstore.bootstrap.worker_hooks import Lifecycle
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:
@@ -210,9 +210,9 @@ def _guard(config: Config, custodian: Custodian) -> Callable[[str, ObjectStorage
 
 def create_app(config: Config) -> Front:
     """Return the whole server as a WSGI application. Nothing is opened before `Lifecycle.open`."""
+    from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.config.addresses import domains_in
     from bleepstore.observe.metrics import registry as metrics
-    from bleepstore.recorders import request_recorder
     from bleepstore.s3.fast_path import ShortWay
     from bleepstore.s3.pipeline import Settings
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
@@ -367,9 +367,9 @@ def _pipeline(
     settings: Settings,
     record: Recorder,
 ) -> Pipeline:
-    from bleepstore.apis import APIS
     from bleepstore.auth.disabled import Unchecked
     from bleepstore.auth.sigv4 import Authenticator
+    from bleepstore.bootstrap.api_dispatch import APIS
     from bleepstore.s3.pipeline import Pipeline
     from bleepstore.s3.routing.router import Router
     from bleepstore.s3.views import BLUEPRINTS
