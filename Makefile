@@ -131,7 +131,7 @@ lock: ## Choose the packages' versions anew
 
 .PHONY: sbom
 sbom: $(VENV)/.run ## Write sbom.json, the bill of materials (CycloneDX) of the image's Python packages
-	@$(BIN)/python -m tests.sbom requirements-image.lock > sbom.json
+	@$(BIN)/python -m tests.support.sbom requirements-image.lock > sbom.json
 
 .PHONY: clean
 clean: ## Remove the environment and what tools left; ./data stays

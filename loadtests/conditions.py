@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 from loadtests import wrk
-from tests.process_tree import machine_cpu_s
+from tests.support.process_tree import machine_cpu_s
 
 
 def conditions(directory: Path, wrk_program: str | None) -> dict[str, str]:

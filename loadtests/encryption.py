@@ -21,7 +21,7 @@ from pathlib import Path
 
 from loadtests.interrupts import end_in_order
 from loadtests.sequential import MIB, Client
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 SIZES = (MIB, 64 * MIB)
 KINDS = {"plain": (), "encrypted": (("x-amz-server-side-encryption", "AES256"),)}

@@ -23,8 +23,8 @@ from loadtests.engines_fill import fill, key_of
 from loadtests.interrupts import end_in_order
 from loadtests.measure import Job, Result, Target, measure, median_of
 from loadtests.prepare import LIST_KEYS, Signer, others, puts
-from tests import engines
-from tests.servers import OWN, RunningServer, with_own_place
+from tests.support import engines
+from tests.support.servers import OWN, RunningServer, with_own_place
 
 OPERATIONS = ("PUT", "GET", "LIST")
 AMONG = "LIST among many"

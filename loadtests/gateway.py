@@ -9,9 +9,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from loadtests.presigner import Presigner
-from tests.gateways import BUCKET, aws_environment
-from tests.process_tree import tree
-from tests.servers import RunningServer
+from tests.support.gateways import BUCKET, aws_environment
+from tests.support.process_tree import tree
+from tests.support.servers import RunningServer
 
 PIECE_BYTES = 1 << 20
 TIMEOUT_S = 120.0

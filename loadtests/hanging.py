@@ -18,9 +18,9 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from loadtests.gateway import OBJECTS, PIECE_BYTES, client_of, servers
-from tests.fault_proxy import ALWAYS, Fault, FaultProxy, hang
-from tests.gateways import aws_environment
-from tests.servers import RunningServer
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, hang
+from tests.support.gateways import aws_environment
+from tests.support.servers import RunningServer
 
 SETTLE_S = 1.0
 REST_S = 0.002  # so that this process does not take the core from the server

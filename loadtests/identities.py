@@ -28,8 +28,8 @@ from loadtests.conditions import settle
 from loadtests.interrupts import end_in_order
 from loadtests.measure import Job, Result, Target, watched
 from loadtests.prepare import Signer
-from tests.identities import identities_of
-from tests.servers import RunningServer
+from tests.support.identities import identities_of
+from tests.support.servers import RunningServer
 
 BUCKET, OBJECTS, OBJECT_BYTES = "identities", 1_000, 1_024
 CONNECTIONS = 16

@@ -18,7 +18,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.servers import ROOT, RunningServer
+from tests.support.servers import ROOT, RunningServer
 
 BODY = bytes(1024)
 START_S = 600.0

@@ -23,8 +23,8 @@ from loadtests.filling import BUCKET, FOLDERS, fill, key_of
 from loadtests.interrupts import end_in_order
 from loadtests.measure import quantile
 from loadtests.sequential import Client
-from tests.process_tree import cpu_s
-from tests.servers import RunningServer
+from tests.support.process_tree import cpu_s
+from tests.support.servers import RunningServer
 
 DAY_S = 40  # the server looks for work four times a day
 DAYS = 1_000  # the objects that are not due are younger than this for the whole measurement

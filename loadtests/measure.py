@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from loadtests.client import Load, Outcome
 from loadtests.interrupts import held
-from tests.process_tree import cpu_s, machine_cpu_s, pss_bytes
+from tests.support.process_tree import cpu_s, machine_cpu_s, pss_bytes
 
 PATIENCE_S = 120.0
 

@@ -26,9 +26,9 @@ from bleepstore.version import __version__
 from loadtests.interrupts import held
 from loadtests.measure import Target
 from loadtests.prepare import Signer
-from tests.ports import free_port
-from tests.process_tree import tree
-from tests.servers import RunningServer
+from tests.support.ports import free_port
+from tests.support.process_tree import tree
+from tests.support.servers import RunningServer
 
 OURS = "bleepstore"
 REGION = "us-east-1"

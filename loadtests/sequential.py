@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import sign_headers
 from bleepstore.domain.principals import Principal
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 MIB = 1 << 20
 

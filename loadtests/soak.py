@@ -28,8 +28,8 @@ from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import Pairs, sign_headers
 from bleepstore.domain.principals import Principal
 from loadtests.interrupts import end_in_order
-from tests.process_tree import own_bytes, tree
-from tests.servers import RunningServer
+from tests.support.process_tree import own_bytes, tree
+from tests.support.servers import RunningServer
 
 CLIENTS = 8
 KEYS_OF_EACH = 400

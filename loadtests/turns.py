@@ -13,7 +13,7 @@ from loadtests.measure import Answers, Job, run_clients, watched
 from loadtests.peers import Server
 from loadtests.results import Cell, Comparison, Round
 from loadtests.stage import Prepared, Stage, StageFailed
-from tests.process_tree import pss_bytes
+from tests.support.process_tree import pss_bytes
 
 CLIENT_PROCESSES = 2
 WARM_UP_S = 0.3

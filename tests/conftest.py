@@ -14,12 +14,12 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
-from tests import emulators, engines, storages
-from tests.components import MISSING
 from tests.guard import sitecustomize  # noqa: F401 - importing it is what it takes
 from tests.guard.long_timeouts import real_timeouts
-from tests.nowhere import NO_IDENTITY
-from tests.servers import RunningServer
+from tests.support import emulators, engines, storages
+from tests.support.components import MISSING
+from tests.support.nowhere import NO_IDENTITY
+from tests.support.servers import RunningServer
 
 # Every run draws the same examples. Only --hypothesis-seed changes them, which tests/groups.py passes with these profiles.
 settings.register_profile(

@@ -18,10 +18,10 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
-from tests import engines, storages
-from tests.components import PYTHON_ONLY
 from tests.s3 import endpoint
-from tests.servers import EMBEDDED_ENGINES, ROOT
+from tests.support import engines, storages
+from tests.support.components import PYTHON_ONLY
+from tests.support.servers import EMBEDDED_ENGINES, ROOT
 
 WITH_ENGINE = ROOT / ".ci" / "with-container-engine"
 ENDPOINT = (endpoint.URL, endpoint.ACCESS_KEY, endpoint.SECRET_KEY, endpoint.REGION)

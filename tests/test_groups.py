@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 from hypothesis import given, settings, strategies
 
-from tests import components
 from tests.groups import CI_MARKS, FULL, OTHERS, ROOT, USUAL, Group, group_of
+from tests.support import components
 
 TESTS = ROOT / "tests"
 FILES = {

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.log_scan import PIECE_BYTES, leaks, secrets_in
+from tests.support.log_scan import PIECE_BYTES, leaks, secrets_in
 
 
 @pytest.mark.parametrize(

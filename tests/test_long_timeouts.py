@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.guard.long_timeouts import TIMEOUTS, real_timeouts
-from tests.servers import ROOT, RunningServer
-from tests.waiting import NEVER_S
+from tests.support.servers import ROOT, RunningServer
+from tests.support.waiting import NEVER_S
 
 
 def values_in_a_server(tmp_path: Path, names: list[str], environ: dict[str, str]) -> list[object]:

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.guard.sitecustomize import gives_identities
-from tests.nowhere import ADDRESS, NO_IDENTITY, NO_WAY_OUT
-from tests.servers import RunningServer
+from tests.support.nowhere import ADDRESS, NO_IDENTITY, NO_WAY_OUT
+from tests.support.servers import RunningServer
 
 
 def test_the_libraries_are_led_to_a_port_where_nobody_listens(tmp_path: Path) -> None:

@@ -17,8 +17,8 @@ import yaml
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import sign_headers
 from bleepstore.domain.principals import Principal
-from tests.components import require_python
-from tests.waiting import PATIENCE_S
+from tests.support.components import require_python
+from tests.support.waiting import PATIENCE_S
 
 SCHEMA = Path(__file__).parents[2] / "schemas" / "admin-api.openapi.yaml"
 METHODS = ("get", "post", "put", "patch", "delete")

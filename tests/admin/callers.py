@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 
 from bleepstore.admin.minio import encryption as minio_sealing
 from tests.server.wire import Answer, ask
-from tests.signing import Draft, Keys, sign
+from tests.support.signing import Draft, Keys, sign
 
 IAM_ARN, BUILT_IN = "arn:aws:iam::000000000000:", "arn:aws:iam::aws:policy/"
 

@@ -13,11 +13,11 @@ from typing import NamedTuple
 import pytest
 
 from bleepstore.cli import main
-from tests import signing
 from tests.admin.api import Admin, Keys
 from tests.admin.callers import Caller
-from tests.ports import free_port
-from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer
+from tests.support import signing
+from tests.support.ports import free_port
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
 
 TOKEN = "token-of-the-operator-0123456789"
 ROOT = Keys(ACCESS_KEY, SECRET_KEY)

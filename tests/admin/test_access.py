@@ -10,10 +10,10 @@ import pytest
 from tests.admin.api import Admin, Keys, Operation, operations, signed
 from tests.admin.conftest import CONFIGURED, ROOT, TOKEN, user_with
 from tests.conftest import StartServer
-from tests.ports import free_port
 from tests.s3 import raw
 from tests.server.clocked import Clock
-from tests.servers import RunningServer
+from tests.support.ports import free_port
+from tests.support.servers import RunningServer
 
 
 def target_of(operation: Operation) -> str:

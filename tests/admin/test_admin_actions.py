@@ -14,9 +14,9 @@ from bleepstore.admin.minio.operations import OPERATIONS
 from tests.admin.api import operation_of, operations
 from tests.admin.callers import BUILT_IN, IAM_ARN, Caller, Statement, allow, deny, document, done, new_name
 from tests.conftest import StartServer
-from tests.ports import free_port
 from tests.server import wire
-from tests.signing import Keys
+from tests.support.ports import free_port
+from tests.support.signing import Keys
 
 ALL_OF_S3 = "arn:aws:s3:::*"
 PAST = {"DateGreaterThan": {"aws:CurrentTime": "2020-01-01T00:00:00Z"}}

@@ -12,8 +12,8 @@ import pytest
 
 from tests.admin.api import Admin
 from tests.conftest import StartServer
-from tests.ports import free_port
-from tests.servers import ACCESS_KEY, ROOT, SECRET_KEY
+from tests.support.ports import free_port
+from tests.support.servers import ACCESS_KEY, ROOT, SECRET_KEY
 
 pytestmark = pytest.mark.full
 

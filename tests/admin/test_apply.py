@@ -14,8 +14,8 @@ from bleepstore.cli.admin import apply as admin_apply
 from tests.admin.api import Admin, Keys
 from tests.admin.conftest import TOKEN, Run
 from tests.admin.test_identities import client_of
-from tests.ports import free_port
-from tests.servers import RunningServer
+from tests.support.ports import free_port
+from tests.support.servers import RunningServer
 
 SECRET = "secret-of-the-file"
 POLICY = """

@@ -11,9 +11,9 @@ import yaml
 from tests.admin.api import Admin, Keys
 from tests.admin.conftest import ROOT, TOKEN, Run
 from tests.admin.test_identities import client_of
-from tests.nowhere import ADDRESS
-from tests.ports import free_port
-from tests.servers import RunningServer
+from tests.support.nowhere import ADDRESS
+from tests.support.ports import free_port
+from tests.support.servers import RunningServer
 
 
 def test_a_user_from_his_creation_to_his_end(run: Run, administered: RunningServer, name: str) -> None:

@@ -13,10 +13,10 @@ import pytest
 from bleepstore.core.identities.inheritance import LIMITS_MAX
 from tests.admin.callers import Caller, allow, deny, document, done, element, new_name, text
 from tests.admin.conftest import CONFIGURED, Run
-from tests.identities import identities_of
-from tests.servers import RunningServer
-from tests.signing import Keys
-from tests.waiting import wait_until
+from tests.support.identities import identities_of
+from tests.support.servers import RunningServer
+from tests.support.signing import Keys
+from tests.support.waiting import wait_until
 
 NO_PUT = (allow("*"), deny("s3:PutObject"))
 NO_GET = (allow("*"), deny("s3:GetObject"))

@@ -12,9 +12,9 @@ import pytest
 
 from bleepstore.cli import main
 from bleepstore.config import DEFAULT_SECRET_KEY
-from tests.components import require
-from tests.ports import free_port
-from tests.servers import ROOT, RunningServer
+from tests.support.components import require
+from tests.support.ports import free_port
+from tests.support.servers import ROOT, RunningServer
 
 
 @dataclass

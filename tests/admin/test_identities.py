@@ -9,7 +9,7 @@ from botocore.exceptions import ClientError
 
 from tests.admin.api import Admin, Keys
 from tests.admin.conftest import CONFIGURED, user_with
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 
 def client_of(server: RunningServer, keys: Keys) -> Any:

@@ -10,8 +10,8 @@ import pytest
 from tests.admin.api import Admin, Keys
 from tests.admin.conftest import Run
 from tests.admin.test_identities import client_of
-from tests.saved_as import ENCODED, WAYS, saved_as
-from tests.servers import RunningServer
+from tests.support.saved_as import ENCODED, WAYS, saved_as
+from tests.support.servers import RunningServer
 
 QUICK = ("notepad", "powershell", "pipe")
 SECRET = "a secret of a test "

@@ -14,8 +14,8 @@ from tests.admin.conftest import Run
 from tests.conftest import StartServer
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.reliability.aftermath import run as run_command
-from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer
-from tests.signing import Keys
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
+from tests.support.signing import Keys
 
 LISTING = allow("iam:ListGroups")
 

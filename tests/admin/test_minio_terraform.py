@@ -7,7 +7,7 @@ import pytest
 from bleepstore.core.identities.users import GROUPS_MAX
 from tests.admin.callers import Caller, allow, deny, done, element, text
 from tests.server.wire import Answer
-from tests.signing import Keys
+from tests.support.signing import Keys
 
 NO_POLICY = {"Version": "", "Statement": None}
 

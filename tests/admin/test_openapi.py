@@ -11,8 +11,8 @@ import pytest
 from bleepstore.admin.api import BLUEPRINTS
 from bleepstore.version import __version__
 from tests.admin.api import METHODS, Admin, document, operations
-from tests.components import require_python
-from tests.servers import RunningServer
+from tests.support.components import require_python
+from tests.support.servers import RunningServer
 
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}]}
 

@@ -12,11 +12,11 @@ from bleepstore.metadata.features.identities import IdentityEdit
 from tests.admin.callers import IAM_ARN, Caller, allow, document, done, text
 from tests.admin.conftest import TOKEN, Run
 from tests.conftest import StartServer
-from tests.identities import identities_of
-from tests.ports import free_port
-from tests.servers import RunningServer
-from tests.signing import Keys
-from tests.waiting import wait_until
+from tests.support.identities import identities_of
+from tests.support.ports import free_port
+from tests.support.servers import RunningServer
+from tests.support.signing import Keys
+from tests.support.waiting import wait_until
 
 OTHER = "111122223333"
 

@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 from tests.admin.api import Admin
 from tests.admin.conftest import user_with
 from tests.s3.tars import tar
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 
 def used(admin: Admin, name: str) -> tuple[int, int]:

@@ -8,9 +8,9 @@ from tests.admin.api import Admin
 from tests.admin.conftest import user_with
 from tests.server.test_audit import lines as audit_lines
 from tests.server.wire import Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, sign
-from tests.waiting import eventually
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, sign
+from tests.support.waiting import eventually
 
 
 def test_who_was_refused_what_is_logged(administered: RunningServer, admin: Admin, name: str) -> None:

@@ -13,9 +13,9 @@ from bleepstore.domain.dates import iso_date
 from bleepstore.metadata.features.identities import IdentityEdit
 from tests.admin.callers import Caller, allow, done, element, new_name, text
 from tests.admin.conftest import CONFIGURED, Run
-from tests.identities import identities_of
-from tests.servers import RunningServer
-from tests.signing import Keys
+from tests.support.identities import identities_of
+from tests.support.servers import RunningServer
+from tests.support.signing import Keys
 
 
 def sessions_of(user: Caller, role: str) -> list[Caller]:

@@ -11,8 +11,8 @@ from tests.admin.api import Admin
 from tests.admin.conftest import ROOT, TOKEN
 from tests.server.test_audit import lines as audit_lines
 from tests.server.test_scrape import START_EARLY_S
-from tests.servers import SECRET_KEY, RunningServer
-from tests.waiting import eventually
+from tests.support.servers import SECRET_KEY, RunningServer
+from tests.support.waiting import eventually
 
 IMPORTED_S = time.time()  # before the server starts
 

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from tests.clients import DOMAIN
-from tests.components import require
-from tests.servers import RunningServer
+from tests.support.components import require
+from tests.support.servers import RunningServer
 
 
 @pytest.fixture(scope="session")

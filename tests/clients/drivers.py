@@ -21,8 +21,8 @@ import pytest
 
 from tests.clients import DOMAIN
 from tests.clients.scenarios import Refused
-from tests.components import require, require_aws_cli, require_node_module
-from tests.servers import RunningServer
+from tests.support.components import require, require_aws_cli, require_node_module
+from tests.support.servers import RunningServer
 
 REGION = "us-east-1"
 TIMEOUT_S = 120

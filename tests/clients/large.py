@@ -16,7 +16,7 @@ from boto3.s3.transfer import TransferConfig
 
 from tests.clients.conftest import tls_flags
 from tests.conftest import StartServer
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 MIB = 1024 * 1024
 SIZES = [

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from tests.clients.drivers import run
-from tests.components import require_mc
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.components import require_mc
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 
 @dataclass

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from tests.clients.drivers import run as run_command
-from tests.components import require_aws_cli, require_mc
 from tests.s3.tars import tar
-from tests.servers import ROOT, RunningServer
+from tests.support.components import require_aws_cli, require_mc
+from tests.support.servers import ROOT, RunningServer
 
 PAGE = (ROOT / "docs" / "archives.md").read_text()
 

@@ -12,8 +12,8 @@ import pytest
 from tests.clients import DOMAIN
 from tests.clients.drivers import AwsCli, resolving
 from tests.clients.scenarios import ODD_KEY, RECENT_SCENARIOS, SCENARIOS, Refused, Scenario, deletion_of_many, objects
-from tests.servers import RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S
+from tests.support.servers import RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S
 
 IN_CI = (objects, deletion_of_many)  # only a few scenarios, because each call is a process
 

@@ -18,8 +18,8 @@ from botocore.exceptions import ClientError, WaiterError
 from tests.clients import DOMAIN
 from tests.clients.drivers import Boto3Call
 from tests.clients.scenarios import ODD_KEY, RECENT_SCENARIOS, SCENARIOS, Scenario
-from tests.servers import RunningServer, boto_client
-from tests.waiting import NEVER_S, PATIENCE_S
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import NEVER_S, PATIENCE_S
 
 pytestmark = pytest.mark.ci
 

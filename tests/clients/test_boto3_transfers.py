@@ -11,8 +11,8 @@ import pytest
 from boto3.s3.transfer import TransferConfig
 
 from tests.clients.scenarios import ODD_KEY, PART_BYTES
-from tests.components import require_python
-from tests.servers import RunningServer
+from tests.support.components import require_python
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.ci
 

@@ -16,11 +16,18 @@ import pytest
 import yaml
 
 from tests.clients.drivers import run
-from tests.components import require, require_aws_cli, require_node_module, require_path, require_python, require_root
 from tests.conftest import StartServer
 from tests.s3.naming import refusal
-from tests.servers import ROOT, RunningServer, boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.components import (
+    require,
+    require_aws_cli,
+    require_node_module,
+    require_path,
+    require_python,
+    require_root,
+)
+from tests.support.servers import ROOT, RunningServer, boto_client
+from tests.support.waiting import PATIENCE_S
 
 README, CLIENTS, USERS = ((ROOT / name).read_text() for name in ("README.md", "docs/clients.md", "docs/users.md"))
 ADDRESS = "127.0.0.1:9000"

@@ -12,8 +12,8 @@ import pytest
 
 from tests.clients.drivers import NodeSdk
 from tests.clients.scenarios import ODD_KEY, PART_BYTES, RECENT_SCENARIOS, SCENARIOS, Scenario
-from tests.servers import RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S
+from tests.support.servers import RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S
 
 
 @pytest.fixture(scope="module")

@@ -20,10 +20,10 @@ import pytest
 
 from tests.clients.conftest import tls_flags
 from tests.clients.drivers import TIMEOUT_S
-from tests.components import require_python
-from tests.ports import free_port
-from tests.servers import ROOT, RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S, eventually
+from tests.support.components import require_python
+from tests.support.ports import free_port
+from tests.support.servers import ROOT, RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
 
 KEYS = 250
 SIZES = ("--medium-size", "256KiB", "--large-size", "1MiB")

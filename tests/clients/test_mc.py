@@ -16,8 +16,8 @@ import pytest
 
 from tests.clients.drivers import run
 from tests.clients.mc import Mc, mc_and_server
-from tests.components import require
-from tests.waiting import PATIENCE_S
+from tests.support.components import require
+from tests.support.waiting import PATIENCE_S
 
 
 @pytest.fixture(scope="module")

@@ -15,8 +15,8 @@ import yaml
 from botocore.exceptions import ClientError
 
 from tests.clients.mc import Mc, mc_and_server
-from tests.servers import boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.servers import boto_client
+from tests.support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.ci
 

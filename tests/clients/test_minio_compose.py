@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.components import require_mc
-from tests.servers import ROOT, RunningServer
+from tests.support.components import require_mc
+from tests.support.servers import ROOT, RunningServer
 
 pytestmark = pytest.mark.ci
 

@@ -13,11 +13,11 @@ from typing import Any
 import pytest
 
 from tests.clients.scenarios import ODD_KEY, PART_BYTES
-from tests.components import require_python
 from tests.conftest import StartServer
 from tests.server.clocked import TEN_MINUTES_S, Clock
-from tests.servers import RunningServer, boto_client
-from tests.waiting import NEVER_S, PATIENCE_S
+from tests.support.components import require_python
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import NEVER_S, PATIENCE_S
 
 
 @pytest.fixture

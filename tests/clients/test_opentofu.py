@@ -18,11 +18,11 @@ import boto3
 import pytest
 
 from tests.clients.drivers import run
-from tests.components import require_opentofu
 from tests.conftest import StartServer
-from tests.nowhere import NO_IDENTITY
-from tests.servers import ROOT, RunningServer
-from tests.waiting import PATIENCE_S, wait_until
+from tests.support.components import require_opentofu
+from tests.support.nowhere import NO_IDENTITY
+from tests.support.servers import ROOT, RunningServer
+from tests.support.waiting import PATIENCE_S, wait_until
 
 TIMEOUT_S = 600  # each command loads the provider several times, and it is larger than 1 GB
 

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from tests.clients.scenarios import ODD_KEY, PART_BYTES
-from tests.components import require_python
-from tests.servers import RunningServer
+from tests.support.components import require_python
+from tests.support.servers import RunningServer
 
 
 @pytest.fixture(params=[False, True], ids=["waits", "in-background"])

@@ -15,9 +15,9 @@ import pytest
 
 from tests.clients.drivers import run
 from tests.clients.scenarios import PART_BYTES
-from tests.components import require
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.components import require
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.ci
 

@@ -8,8 +8,8 @@ import random
 from pathlib import Path
 
 from tests.clients.drivers import environment, run
-from tests.components import require
-from tests.servers import RunningServer
+from tests.support.components import require
+from tests.support.servers import RunningServer
 
 
 def test_a_repository_lives_in_a_bucket(service: RunningServer, bucket: str, tmp_path: Path) -> None:

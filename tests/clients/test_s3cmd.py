@@ -17,9 +17,9 @@ import pytest
 from tests.clients import DOMAIN
 from tests.clients.drivers import resolving, run
 from tests.clients.scenarios import ODD_KEY, PART_BYTES
-from tests.components import require
-from tests.servers import RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S
+from tests.support.components import require
+from tests.support.servers import RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S
 
 
 @dataclass

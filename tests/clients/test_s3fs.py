@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 
 from tests.clients.drivers import run
-from tests.components import require, require_path, require_root
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, wait_until
+from tests.support.components import require, require_path, require_root
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, wait_until
 
 
 @pytest.fixture

@@ -15,9 +15,9 @@ import requests
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from tests.components import require
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.components import require
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS, checksum_of
 from tests.s3.conftest import customer_key
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 DESCRIBED = {
     "CacheControl": "no-store", "ContentDisposition": "attachment", "ContentEncoding": "gzip", "ContentLanguage": "de",

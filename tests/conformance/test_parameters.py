@@ -12,7 +12,7 @@ from bleepstore.s3.views import BLUEPRINTS
 from tests.conformance.model import operations
 from tests.iam.conftest import Account
 from tests.s3 import raw
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 RULES = [
     pytest.param(rule, id=rule.operation)

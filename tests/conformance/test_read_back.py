@@ -23,7 +23,7 @@ from tests.conformance.read_back import BODY, LOGS, NOT_STORED, Example, Members
 from tests.conftest import StartServer
 from tests.s3.conftest import ring
 from tests.s3.naming import refusal
-from tests.servers import RunningServer, _boto_session
+from tests.support.servers import RunningServer, _boto_session
 
 SETTING = ("Add", "Attach", "Copy", "Create", "Put", "Set", "Tag", "Update")  # how the operations' names begin
 OBJECT_WRITES = ("PutObject", "CopyObject", "CreateMultipartUpload")

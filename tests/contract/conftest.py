@@ -11,7 +11,7 @@ import pytest
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.registry import METADATA_STORES
 from tests.contract.patience import lift_common_timeouts
-from tests.nowhere import NO_WAY_OUT
+from tests.support.nowhere import NO_WAY_OUT
 
 pytest.register_assert_rewrite("tests.contract.metadata")
 

@@ -12,7 +12,7 @@ from bleepstore.metadata.engines import group_commit
 from bleepstore.metadata.sqlite import connections, store as sqlite
 from bleepstore.storage.remote import credentials, part_memory, probe as remote_probe, retry
 from bleepstore.storage.sqlite import database as sqlite_file
-from tests.waiting import NEVER_S
+from tests.support.waiting import NEVER_S
 
 
 def lift_common_timeouts(patch: pytest.MonkeyPatch) -> None:

@@ -26,11 +26,11 @@ from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.storage.remote.part_memory import PART_BYTES
 from bleepstore.storage.remote.probe import WAIT_MAX_S
 from bleepstore.storage.remote.retry import ATTEMPTS_MAX
-from tests import fault_proxy
 from tests.contract.patience import set_default
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put, read_all
-from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer
-from tests.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
+from tests.support import fault_proxy
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
+from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 
 WRITES = "PUT|POST"
 MIDDLE = Random(2).randbytes(3 * CHUNK_MAX_BYTES + 7)  # one request, several chunks

@@ -20,7 +20,7 @@ import pytest
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan
 from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, BlobInfo, BlobMissing, ObjectStorage
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 FAR_FUTURE_MS = 1 << 50
 COARSE_MS = 2_000  # file systems and services round the time of a blob

@@ -7,7 +7,7 @@ import pytest
 from bleepstore.cli.backup import repo_s3
 from bleepstore.core.backup import format as backup_format
 from bleepstore.domain.types import BlobRef
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 
 def test_uploads_of_killed_backups_are_aborted_and_no_others(

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.components import require_python
 from tests.contract.keyed import KeyedContract, Make, copies
 from tests.contract.patience import lift
 from tests.contract.suites import CheapCasesInMakeTest
+from tests.support.components import require_python
 
 
 class TestRocksdb(CheapCasesInMakeTest, KeyedContract):

@@ -36,7 +36,7 @@ from bleepstore.metadata.kv.sweeping import Sweeping
 from bleepstore.metadata.kv.uploads import Uploads
 from tests.contract.metadata_contract import MetadataContract
 from tests.contract.runner import Finder, Patch, Seed, first_failure
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 FAR_MS = 1 << 50
 

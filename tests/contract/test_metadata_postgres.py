@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests import databases
 from tests.contract.keyed import KeyedContract, Make
 from tests.contract.patience import lift, set_default
 from tests.contract.suites import CheapCasesInCi
-from tests.waiting import NEVER_S
+from tests.support import databases
+from tests.support.waiting import NEVER_S
 
 
 @pytest.fixture(scope="session")

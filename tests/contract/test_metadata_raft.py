@@ -10,12 +10,12 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines import rqlite_client
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_client import RqliteClient
-from tests import databases
 from tests.contract.metadata.durable import Reopen
 from tests.contract.metadata_contract import DurableMetadataContract
 from tests.contract.patience import lift, set_default
 from tests.contract.suites import CheapCasesInCi
-from tests.waiting import NEVER_S
+from tests.support import databases
+from tests.support.waiting import NEVER_S
 
 
 @pytest.fixture(scope="module")

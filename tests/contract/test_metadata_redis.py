@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests import databases
 from tests.contract.keyed import KeyedContract, Make
 from tests.contract.patience import lift
+from tests.support import databases
 
 pytestmark = pytest.mark.full
 

@@ -15,8 +15,6 @@ from bleepstore.domain.errors import KeyTooLongError
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.kv.keyspace import Batch
-from tests import emulators
-from tests.components import require_python
 from tests.contract.keyed import KeyedContract, Make, Reopening
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.durable import DurableContract
@@ -25,8 +23,10 @@ from tests.contract.metadata.identities import IdentityContract
 from tests.contract.metadata.notes import NotesContract
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, set_default
-from tests.fault_proxy import FaultProxy
-from tests.waiting import NEVER_S
+from tests.support import emulators
+from tests.support.components import require_python
+from tests.support.fault_proxy import FaultProxy
+from tests.support.waiting import NEVER_S
 
 pytestmark = pytest.mark.full
 

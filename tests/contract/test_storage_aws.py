@@ -14,12 +14,12 @@ from bleepstore.config import Config, load_config
 from bleepstore.registry import object_storage
 from bleepstore.storage.aws import backend as aws
 from bleepstore.storage.aws.backend import AwsStorage
-from tests.components import require_python
 from tests.contract.patience import lift
 from tests.contract.remote_contract import SILENCE_S, RemoteContract
 from tests.contract.storage_contract import LastingStorageContract
-from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer
-from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
+from tests.support.components import require_python
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 
 BUCKET = "blobs-of-the-contract"
 FULL = b"<Error><Code>XMinioStorageFull</Code><Message>full</Message></Error>"

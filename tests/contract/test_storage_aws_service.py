@@ -17,8 +17,8 @@ from bleepstore.storage.remote import retry
 from bleepstore.storage.remote.part_memory import PART_BYTES
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put, read_all
 from tests.contract.test_storage_aws import BUCKET, client_of, config_of, make_storage, patient_client  # noqa: F401 - the last is an autouse fixture
-from tests.servers import RunningServer
-from tests.waiting import let_pass, wait_until
+from tests.support.servers import RunningServer
+from tests.support.waiting import let_pass, wait_until
 
 LARGE = b"seventeen bytes.\n" * (1 << 20)
 ABANDONED_S = 3_600

@@ -15,13 +15,13 @@ from bleepstore.config.storage import Azure
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.remote.backend import RemoteStorage
-from tests import emulators
-from tests.components import require_python
 from tests.contract.patience import lift
 from tests.contract.remote_contract import LARGE, SILENCE_S, RemoteContract
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, LastingStorageContract, put, read_all
-from tests.emulators import AZURITE_ACCOUNT, AZURITE_KEY, azure_connection
-from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer, late
+from tests.support import emulators
+from tests.support.components import require_python
+from tests.support.emulators import AZURITE_ACCOUNT, AZURITE_KEY, azure_connection
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer, late
 
 pytestmark = pytest.mark.full
 

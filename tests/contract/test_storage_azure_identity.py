@@ -14,11 +14,11 @@ from bleepstore.config.storage import Azure
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.remote import retry
-from tests import emulators
 from tests.contract.storage_contract import SHORT, put, read_all
 from tests.contract.test_storage_azure import patient_client  # noqa: F401 - an autouse fixture
-from tests.credential_service import SECRET, AzureTokens
 from tests.server.certificates import self_signed
+from tests.support import emulators
+from tests.support.credential_service import SECRET, AzureTokens
 
 pytestmark = pytest.mark.full
 

@@ -18,13 +18,13 @@ from bleepstore.storage.remote import retry
 from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.storage.remote.part_memory import PART_BYTES
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S
-from tests import emulators
-from tests.components import require_python
 from tests.contract.remote_contract import BOUND_S, LARGE, MIDDLE, SILENCE_S, WRITES, RemoteContract
 from tests.contract.storage_contract import FAR_FUTURE_MS, LastingStorageContract, put, read_all
-from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer, spoil_upload
-from tests.resumable import UNIT_BYTES, ResumableProxy, resumable_proxy
-from tests.waiting import NEVER_S, wait_until
+from tests.support import emulators
+from tests.support.components import require_python
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer, spoil_upload
+from tests.support.resumable import UNIT_BYTES, ResumableProxy, resumable_proxy
+from tests.support.waiting import NEVER_S, wait_until
 
 pytestmark = pytest.mark.full
 

@@ -22,10 +22,10 @@ from bleepstore.storage.buffers import BUFFER_BYTES, PLENTY_MAX, Buffers
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.local.cached_open import open_cached
 from bleepstore.storage.local.files import GIB, MIB, default_reserve_bytes
-from tests.components import require, require_root
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, LastingStorageContract, move_away, put, read_all
-from tests.disks import mount_tmpfs, unmount
-from tests.process_tree import open_files
+from tests.support.components import require, require_root
+from tests.support.disks import mount_tmpfs, unmount
+from tests.support.process_tree import open_files
 
 # A writer that never ends by itself: it says where it is, and waits to be killed.
 WRITER = """

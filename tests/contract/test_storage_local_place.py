@@ -18,10 +18,10 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import BlobMissing, PlaceGone
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.local.temp_dir import HeldDirectory
-from tests.components import require, require_root
 from tests.contract.metadata.scene import race, task
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
-from tests.disks import unmount
+from tests.support.components import require, require_root
+from tests.support.disks import unmount
 
 
 @pytest.fixture

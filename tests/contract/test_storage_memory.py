@@ -15,8 +15,8 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.memory.backend import CHUNK_BYTES, MemoryStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, StorageContract, put, read_all
-from tests.servers import ROOT
-from tests.waiting import eventually
+from tests.support.servers import ROOT
+from tests.support.waiting import eventually
 
 
 class TestMemoryStorage(StorageContract):

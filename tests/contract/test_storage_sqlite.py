@@ -27,9 +27,9 @@ from tests.contract.storage_contract import (
     read_all,
     run_all,
 )
-from tests.disks import mount_tmpfs, unmount
-from tests.servers import ROOT
-from tests.waiting import PATIENCE_S
+from tests.support.disks import mount_tmpfs, unmount
+from tests.support.servers import ROOT
+from tests.support.waiting import PATIENCE_S
 
 
 class TestSqliteStorage(LastingStorageContract):

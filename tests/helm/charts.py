@@ -12,7 +12,7 @@ from typing import Any
 
 import yaml
 
-from tests.components import require_helm
+from tests.support.components import require_helm
 
 ROOT = Path(__file__).parents[2]
 CHART = ROOT / "helm/bleepstore"

@@ -13,9 +13,9 @@ import pytest
 
 from tests.helm.charts import Rendered, rendered
 from tests.helm.pods import Sandbox, image_environment
-from tests.ports import free_port
 from tests.server.certificates import self_signed
-from tests.servers import GUARD, PASSED_ON, ROOT, RunningServer
+from tests.support.ports import free_port
+from tests.support.servers import GUARD, PASSED_ON, ROOT, RunningServer
 
 PLUGIN = "example-sql"
 

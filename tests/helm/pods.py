@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.helm.charts import ROOT, Manifest, Rendered
-from tests.nowhere import NO_IDENTITY
+from tests.support.nowhere import NO_IDENTITY
 
 SNAPSHOT = "..2026_01_01"  # the kubelet's directory of one state of a volume; `..data` leads to it
 

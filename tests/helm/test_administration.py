@@ -15,8 +15,8 @@ from botocore.exceptions import ClientError
 from tests.helm.charts import MAJORS, Rendered, rendered, with_values
 from tests.helm.conftest import SECRETS, PodServer
 from tests.helm.pods import Sandbox, image_environment
-from tests.servers import ROOT, boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.servers import ROOT, boto_client
+from tests.support.waiting import PATIENCE_S
 
 TIMEOUT_S = 120
 

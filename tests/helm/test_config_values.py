@@ -13,8 +13,8 @@ from bleepstore.config.addresses import printable
 from bleepstore.domain.errors import InvalidBucketName
 from bleepstore.domain.names import check_bucket_name
 from helm.config_schema import is_decided
-from tests.components import require_python
 from tests.helm.charts import CHART, MAJORS, ROOT, rendered, with_values
+from tests.support.components import require_python
 
 pytestmark = pytest.mark.ci
 

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from tests.clients.test_locust import COUNTER, counting
-from tests.components import require_python
 from tests.helm.charts import ROOT, Manifest, Rendered, rendered
 from tests.helm.pods import Sandbox
-from tests.servers import RunningServer, boto_client
-from tests.waiting import NEVER_S
+from tests.support.components import require_python
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import NEVER_S
 
 KEYS = ("admin", "a-long-random-text")
 TIMEOUT_S = 120

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.components import require_python
 from tests.helm.charts import CHART, KUBERNETES, MAJORS, VALUE_SETS, VALUES, Manifest, helm, rendered
+from tests.support.components import require_python
 
 OLDEST = (1, 28)
 SETS_MIN = 8

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.components import require_promtool
 from tests.helm.charts import CHART, MAJORS, Refused, rendered
+from tests.support.components import require_promtool
 
 RULES = yaml.safe_load((CHART / "files/rules.yaml").read_text())
 SWITCHES = {"files/rules.yaml": "metrics.prometheusRule", "files/dashboard.json": "metrics.dashboard"}

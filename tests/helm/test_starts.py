@@ -12,12 +12,12 @@ from typing import Any
 
 import pytest
 
-from tests.components import require_python
 from tests.helm.charts import VALUE_SETS, rendered
 from tests.helm.conftest import SECRETS, PodServer, boxed
 from tests.helm.pods import image_entrypoint, image_environment
-from tests.servers import ROOT, boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.components import require_python
+from tests.support.servers import ROOT, boto_client
+from tests.support.waiting import PATIENCE_S
 
 
 def get(url: str, token: str | None = None, host: str | None = None) -> tuple[int, bytes]:

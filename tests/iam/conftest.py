@@ -22,7 +22,7 @@ from botocore.validate import ParamValidator
 
 from bleepstore.domain.names import canonical_id
 from tests.s3 import raw
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 ANSWERED: set[str] = set()  # the actions whose answers had AWS's shape in this session
 _making_clients = threading.Lock()

@@ -14,7 +14,7 @@ from typing import Any
 from joserfc import jws, jwt
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 CLIENT = "bleepstore"
 CONFIGURATION = "/.well-known/openid-configuration"

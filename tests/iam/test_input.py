@@ -14,7 +14,7 @@ from bleepstore.domain.identities import Kind, User, new_id
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 from tests.conftest import StartServer
 from tests.iam.conftest import Account, code_of, policy
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 USERS = 10_000
 ARN = "arn:aws:iam::000000000000"

@@ -11,7 +11,7 @@ from tests.conftest import StartServer
 from tests.iam.conftest import Account, code_of
 from tests.s3.conftest import ring
 from tests.s3.naming import fresh_name
-from tests.servers import ACCESS_KEY, SECRET_KEY
+from tests.support.servers import ACCESS_KEY, SECRET_KEY
 
 SPELLINGS = ("second", "arn:aws:kms:second")
 DEFAULT = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "arn:aws:kms:second"}

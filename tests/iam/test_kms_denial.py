@@ -18,8 +18,8 @@ from tests.conftest import StartServer
 from tests.iam.conftest import Account, User, code_of, policy
 from tests.s3 import raw
 from tests.s3.conftest import ring
-from tests.servers import ACCESS_KEY, SECRET_KEY, boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, boto_client
+from tests.support.waiting import PATIENCE_S
 
 DECRYPT, GENERATE = "kms:Decrypt", "kms:GenerateDataKey"
 KMS = {"ServerSideEncryption": "aws:kms"}

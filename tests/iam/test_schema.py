@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from tests.components import require_python
 from tests.iam import schema
+from tests.support.components import require_python
 
 
 @pytest.mark.parametrize("service", schema.PATHS)

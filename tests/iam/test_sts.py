@@ -16,7 +16,7 @@ from minio import Minio
 from minio.credentials import AssumeRoleProvider
 
 from tests.iam.conftest import Account, User, code_of, policy
-from tests.servers import boto_client
+from tests.support.servers import boto_client
 
 ACCOUNT = "000000000000"
 READ = policy("s3:GetObject", resource="arn:aws:s3:::*")

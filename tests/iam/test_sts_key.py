@@ -13,8 +13,8 @@ from bleepstore.core.identities.sealing_key import IdentityKey
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.iam.conftest import Account, code_of
 from tests.server.test_reload import Configured
-from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
+from tests.support.waiting import PATIENCE_S, eventually
 
 OTHER = "another-secret-key-0123456789"
 

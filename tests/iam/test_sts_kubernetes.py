@@ -18,7 +18,7 @@ from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.iam.test_sts import s3_with
 from tests.iam.test_sts_openid import refusal, role_for, secured, unsigned_client  # noqa: F401 - a fixture
 from tests.server.certificates import LOOPBACK, self_signed
-from tests.waiting import NEVER_S
+from tests.support.waiting import NEVER_S
 
 CLUSTER = "kubernetes.default.svc.cluster.local"  # only a name in tokens: nobody connects to it
 POD_TOKEN = "token-of-the-pod"

@@ -37,11 +37,11 @@ from tests.guard.long_timeouts import real_timeouts
 from tests.iam.conftest import Account, code_of, policy
 from tests.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.iam.test_sts import ACCOUNT, NO_ROLE, s3_with, trust
-from tests.ports import free_port
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.server.clocked import Clock
-from tests.servers import GUARD, ROOT, RunningServer
-from tests.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
+from tests.support.ports import free_port
+from tests.support.servers import GUARD, ROOT, RunningServer
+from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 
 CALLERS = 12  # that wait for one provider at the same time
 

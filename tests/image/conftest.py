@@ -15,10 +15,10 @@ from typing import Any
 
 import pytest
 
-from tests.components import require_engine
-from tests.ports import free_port
-from tests.servers import ROOT, ServerDied, boto_client
-from tests.waiting import PATIENCE_S, attempts
+from tests.support.components import require_engine
+from tests.support.ports import free_port
+from tests.support.servers import ROOT, ServerDied, boto_client
+from tests.support.waiting import PATIENCE_S, attempts
 
 TAG = "bleepstore:tested"
 BUILD_TIMEOUT_S = 1_200

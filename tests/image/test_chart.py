@@ -10,8 +10,8 @@ import pytest
 from tests.helm.charts import Manifest, rendered
 from tests.helm.pods import Sandbox
 from tests.image.conftest import Container, docker, wait_until_answered
-from tests.ports import free_port
-from tests.servers import boto_client
+from tests.support.ports import free_port
+from tests.support.servers import boto_client
 
 pytestmark = pytest.mark.image
 

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.components import require_engine
 from tests.image.conftest import (
     ACCESS_KEY,
     BODY,
@@ -23,8 +22,9 @@ from tests.image.conftest import (
     wait_until_healthy,
     writable_by_all,
 )
-from tests.ports import free_port
-from tests.waiting import NEVER_S, PATIENCE_S
+from tests.support.components import require_engine
+from tests.support.ports import free_port
+from tests.support.waiting import NEVER_S, PATIENCE_S
 
 pytestmark = pytest.mark.image
 

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.components import require_root
 from tests.image.conftest import BODY, SECRET_KEY, Container, Run, docker, put_and_get, wait_until_answered
-from tests.ports import free_port
 from tests.server.certificates import self_signed
-from tests.waiting import PATIENCE_S, attempts
+from tests.support.components import require_root
+from tests.support.ports import free_port
+from tests.support.waiting import PATIENCE_S, attempts
 
 pytestmark = pytest.mark.image
 

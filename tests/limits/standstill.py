@@ -11,9 +11,9 @@ import time
 from collections.abc import Sequence
 from typing import Self
 
-from tests.process_tree import running_s
 from tests.server.wire import Answer, Wire, get
-from tests.servers import RunningServer
+from tests.support.process_tree import running_s
+from tests.support.servers import RunningServer
 
 PROBE = get("/healthz")
 ANSWER_MAX_S = 120.0  # longer than any block that a test should report

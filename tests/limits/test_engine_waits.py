@@ -20,10 +20,10 @@ from bleepstore.metadata.kv.keyspace import Batch, Keyspace
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.write_lock import Turnstile
 from bleepstore.storage.remote.probe import Probe
-from tests.databases import Database, Postgres, Redis, RqliteCluster
-from tests.fault_proxy import ALWAYS, Fault, FaultProxy, hang
 from tests.limits.conftest import Figure
-from tests.servers import ROOT
+from tests.support.databases import Database, Postgres, Redis, RqliteCluster
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, hang
+from tests.support.servers import ROOT
 from tests.unit.metadata.sqlite_scenes import made_store
 from tests.unit.metadata.test_databases import S, keyspace_of
 from tests.unit.metadata.test_lost_answers import behind, service  # noqa: F401 - fixtures

@@ -6,15 +6,15 @@ import time
 from pathlib import Path
 from typing import Any
 
-from tests.footprint import MIB, growth
 from tests.limits.conftest import Figure
-from tests.process_tree import cpu_s
 from tests.reliability.body_check import check_refused, cut_bodies, make_place
 from tests.security.conftest import make_scene
 from tests.security.document_check import bait, send_document
 from tests.security.test_sizes import OVERSIZED, check_bounds
 from tests.security.xml_attacks import ATTACKS, ROOTS
-from tests.servers import RunningServer
+from tests.support.footprint import MIB, growth
+from tests.support.process_tree import cpu_s
+from tests.support.servers import RunningServer
 
 REFUSAL_MAX_MS = 100
 TRIES = 4  # the machine may have had something else to do

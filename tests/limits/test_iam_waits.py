@@ -12,7 +12,7 @@ from tests.iam.conftest import Account
 from tests.iam.test_input import USERS, with_users
 from tests.iam.test_sts_openid import CALLERS, hanging, impatient, refusal, secured, unsigned_client  # noqa: F401 - fixtures
 from tests.limits.conftest import Figure
-from tests.waiting import wait_until
+from tests.support.waiting import wait_until
 
 
 def test_long_listings_let_other_requests_run(start_server: StartServer, figure: Figure) -> None:

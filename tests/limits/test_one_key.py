@@ -7,7 +7,7 @@ from typing import Any
 
 from tests.limits.conftest import Figure
 from tests.reliability.races import check_one_key
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 
 def test_sixteen_writers_and_sixteen_readers(server: RunningServer, s3: Any, figure: Figure) -> None:

@@ -13,9 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import StartServer
-from tests.fault_proxy import FaultProxy
 from tests.limits.conftest import Figure
-from tests.process_tree import queued_s
 from tests.reliability import (
     test_full_disk as full_disk,
     test_gateway as hanging_gateway,
@@ -24,8 +22,10 @@ from tests.reliability import (
     test_stopped_command as stopped,
 )
 from tests.reliability.caller import Caller
-from tests.servers import RunningServer
-from tests.waiting import wait_until
+from tests.support.fault_proxy import FaultProxy
+from tests.support.process_tree import queued_s
+from tests.support.servers import RunningServer
+from tests.support.waiting import wait_until
 
 HOLD_S = 3.0
 PAUSE_S = 0.002  # between two probes, so that the prober does not keep the server's core busy

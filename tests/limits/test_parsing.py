@@ -12,7 +12,7 @@ from bleepstore.domain.types import ListQuery, Page
 from bleepstore.s3 import xml
 from tests.limits.conftest import Figure
 from tests.limits.cost import cost_s
-from tests.servers import ROOT
+from tests.support.servers import ROOT
 from tests.unit.auth import test_header_refusals as signing
 from tests.unit.auth.examples import authenticate
 from tests.unit.auth.test_chunked import tiny_chunks

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.limits.conftest import Figure
 from tests.prometheus.conftest import running_scene
-from tests.waiting import wait_until
+from tests.support.waiting import wait_until
 
 
 def test_a_scrape_is_quick(tmp_path: Path, figure: Figure) -> None:

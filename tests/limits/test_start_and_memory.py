@@ -15,11 +15,11 @@ from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Content, NewBucket, NewVersion
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
-from tests.footprint import MIB, own_bytes, resident_bytes
 from tests.limits.conftest import Figure
 from tests.reliability.caller import Caller
 from tests.reliability.test_client_aborts import warmed_up
-from tests.servers import RunningServer
+from tests.support.footprint import MIB, own_bytes, resident_bytes
+from tests.support.servers import RunningServer
 
 START_MAX_S = 1.0
 STARTS = 5

@@ -20,7 +20,7 @@ from tests.contract.conftest import no_way_out  # noqa: F401 - an autouse fixtur
 from tests.contract.test_storage_places import places_in
 from tests.contract.test_storage_sqlite import write_and_read_a_long_blob
 from tests.limits.conftest import Figure
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 EMBEDDED: dict[str, Callable[[Path], ObjectStorage]] = {
     "memory": lambda place: MemoryStorage(),

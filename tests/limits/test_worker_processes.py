@@ -8,12 +8,12 @@ from pathlib import Path
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
-from tests.ports import free_port
 from tests.server import conftest as apps
 from tests.server.conftest import StartApp
 from tests.server.test_listeners import replace_workers_and_stop
 from tests.server.test_locks import LOCAL, kill_the_master_alone, start_twice
 from tests.server.test_processes import flood, interrupt, kill_the_master, kill_workers, stand_still, stop_in_flight
+from tests.support.ports import free_port
 
 start_app = apps.start_app
 

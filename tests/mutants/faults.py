@@ -42,7 +42,7 @@ from bleepstore.s3.views import common, listing
 from bleepstore.s3.web import cors_headers
 from bleepstore.s3.xml import read, tree
 from bleepstore.server.http import body as wire
-from tests.waiting import POLL_S
+from tests.support.waiting import POLL_S
 
 ROOT = Principal(canonical_id("root"), "root", "", is_root=True)
 

@@ -12,7 +12,7 @@ from bleepstore import runtime
 from bleepstore.cli import main
 from bleepstore.domain.types import Condition, NewVersion, Published, Removal, Removed, Versioning
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.waiting import NEVER_S
+from tests.support.waiting import NEVER_S
 
 _publish, _remove = SqliteStore.publish, SqliteStore.remove
 

@@ -11,7 +11,7 @@ from bleepstore.cli import main
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.server import settings
-from tests.waiting import NEVER_S
+from tests.support.waiting import NEVER_S
 
 _submit = SqliteStore.submit
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from dataclasses import dataclass
 
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 
 @dataclass

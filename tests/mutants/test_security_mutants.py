@@ -24,7 +24,7 @@ from tests.security.test_names_elsewhere import check_copy_sources, store_odd_ke
 from tests.security.test_sizes import check_bounds, long_documents
 from tests.security.test_spellings import check_spellings, store_spelled
 from tests.security.test_unsigned_headers import check_unsigned_headers
-from tests.signing import Sign, presign, sign
+from tests.support.signing import Sign, presign, sign
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from tests.components import require, require_python
-from tests.waiting import PATIENCE_S
+from tests.support.components import require, require_python
+from tests.support.waiting import PATIENCE_S
 
 FLAGS = (
     "--no-sandbox",

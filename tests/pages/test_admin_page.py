@@ -6,7 +6,7 @@ from typing import Any
 
 from tests.admin.api import operations
 from tests.conftest import StartServer
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 TOKEN = "token-of-the-page-0123456789"
 

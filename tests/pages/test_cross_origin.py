@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 PART_BYTES = 5 << 20
 METHODS = ["GET", "PUT", "POST"]

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 from tests.unit.openapi import document, operations
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from tests.conftest import StartServer
-from tests.ports import free_port
+from tests.support.ports import free_port
 
 SITE = {
     "index.html": (

@@ -10,9 +10,9 @@ from typing import Any, Self
 
 from botocore.exceptions import ClientError
 
-from tests.fault_proxy import Fault, FaultProxy, answer
-from tests.servers import RunningServer, boto_client
-from tests.waiting import PATIENCE_S, let_pass
+from tests.support.fault_proxy import Fault, FaultProxy, answer
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import PATIENCE_S, let_pass
 
 BUCKETS = ("photos", "films")
 PAUSE_S = 0.01

@@ -15,9 +15,9 @@ from typing import Any
 
 import yaml
 
-from tests.components import require_prometheus
-from tests.ports import free_port
-from tests.waiting import PATIENCE_S, attempts, wait_until
+from tests.support.components import require_prometheus
+from tests.support.ports import free_port
+from tests.support.waiting import PATIENCE_S, attempts, wait_until
 
 SCRAPE_EVERY = "2s"  # also the longest that a scrape may take
 ASK_EVERY_S = 0.2

@@ -12,7 +12,7 @@ import yaml
 
 from tests.prometheus.conftest import DASHBOARD, RULES, Scene
 from tests.prometheus.running import JOB
-from tests.waiting import attempts, eventually
+from tests.support.waiting import attempts, eventually
 
 VARIABLES = {
     "$__rate_interval": "20s", "$__interval": "5s", "$__range": "1m", "$job": JOB, "$instance": ".*", "$bucket": ".*",

@@ -7,10 +7,10 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from tests.components import require_python
 from tests.iam.conftest import Account, policy
 from tests.released.dump import Dump
-from tests.servers import RunningServer, boto_client
+from tests.support.components import require_python
+from tests.support.servers import RunningServer, boto_client
 
 BUCKET = "limited"
 QUOTA_BYTES = 1_000

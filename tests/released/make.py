@@ -15,7 +15,7 @@ from tests.released.dump import dump
 from tests.released.fill import fill
 from tests.released.identities import dump_identities, fill_identities
 from tests.released.stores import DATABASE_DUMP, HERE, SUFFIX, StoreServer, database_for
-from tests.servers import boto_client
+from tests.support.servers import boto_client
 
 CONTENT = ("bleepstore.yaml", "data", "dump.json", "identities.json", DATABASE_DUMP)
 ANN = ("ann-key", "ann-secret-of-a-test")  # the configuration names this user

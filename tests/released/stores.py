@@ -19,8 +19,8 @@ from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.databases import Database, Postgres, Redis, Rqlite
-from tests.servers import RunningServer
+from tests.support.databases import Database, Postgres, Redis, Rqlite
+from tests.support.servers import RunningServer
 
 HERE = Path(__file__).parent
 SUFFIX = ".tar.xz"

@@ -13,11 +13,11 @@ import pytest
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.quotas import Quota
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.databases import Redis
 from tests.released.dump import differences, dump
 from tests.released.identities import dump_identities, outcomes
 from tests.released.stores import NAMES, WITHOUT_IDENTITIES, StoreServer, database_of, restored, unpack
-from tests.waiting import PATIENCE_S
+from tests.support.databases import Redis
+from tests.support.waiting import PATIENCE_S
 
 # Why a command may refuse: the bytes are those of the memory back end, or the store has just come from another machine.
 REFUSALS = ("are in the memory of the server process", "may still be running elsewhere")

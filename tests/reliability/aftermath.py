@@ -7,13 +7,13 @@ import subprocess
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from tests.data_files import blob_files
 from tests.reliability.caller import Caller
 from tests.reliability.history import History, State
 from tests.reliability.writers import BUCKET, read_target
 from tests.s3.raw import NAMESPACE
-from tests.servers import ROOT, RunningServer
-from tests.waiting import let_pass
+from tests.support.data_files import blob_files
+from tests.support.servers import ROOT, RunningServer
+from tests.support.waiting import let_pass
 
 COMMAND_TIMEOUT_S = 120.0
 NO_GRACE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from tests.data_files import leaves_no_files
-from tests.inventory import inventory
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer
-from tests.signing import (
+from tests.support.data_files import leaves_no_files
+from tests.support.inventory import inventory
+from tests.support.servers import RunningServer
+from tests.support.signing import (
     STREAMING,
     STREAMING_TRAILER,
     STREAMING_UNSIGNED_TRAILER,

@@ -9,7 +9,7 @@ from types import TracebackType
 from typing import Self
 
 from tests.s3.raw import Place, Reply, signed
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 
 class NotSent(Exception):

@@ -20,8 +20,8 @@ from bleepstore.auth.credentials import Credential
 from bleepstore.auth.signing import presign
 from bleepstore.domain.principals import Principal
 from tests.server.wire import Truncated, Wire
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, wait_until
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, wait_until
 
 BUCKET = "counted"
 SMALL, LARGE_BYTES = b"x" * 1_000, 600_000

@@ -19,9 +19,9 @@ from typing import Any, NamedTuple, Self
 
 from tests.reliability.counting import kill_one
 from tests.server.wire import Answer, Truncated, Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, anonymous, presign
-from tests.waiting import PATIENCE_S
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, anonymous, presign
+from tests.support.waiting import PATIENCE_S
 
 ROOT = Path(__file__).parent.parent.parent
 KEYS = 6

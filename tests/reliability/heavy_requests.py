@@ -8,11 +8,11 @@ import json
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
-from tests.exchange import exchange
 from tests.limits.cost import slowness
 from tests.limits.standstill import longest_wait
-from tests.servers import RunningServer
-from tests.signing import STREAMING_UNSIGNED_TRAILER, UNSIGNED, Draft, Keys, sign
+from tests.support.exchange import exchange
+from tests.support.servers import RunningServer
+from tests.support.signing import STREAMING_UNSIGNED_TRAILER, UNSIGNED, Draft, Keys, sign
 
 WAIT_MAX_S = 0.05
 TRIES = 3  # a commit may wait for a disk that others use

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
 from tests.reliability.reference_model import NULL, PART_BYTES_MIN, Model, Upload, Version, completed, etag_of
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 NOBODYS = '"00000000000000000000000000000000"'  # an ETag of no object
 STEPS_BETWEEN_REBOOTS = 15  # a start takes as long as hundreds of requests

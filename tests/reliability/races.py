@@ -13,13 +13,13 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
-from tests.exchange import exchange
 from tests.reliability.racing import volley, wire_of_each_worker
 from tests.reliability.register import Operation, violations
 from tests.reliability.ticks import tick
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, sign
+from tests.support.exchange import exchange
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, sign
 
 RACERS = 64
 COMPLETERS = 16

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.process_tree import open_files
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer
-from tests.waiting import attempts, wait_until
+from tests.support.process_tree import open_files
+from tests.support.servers import RunningServer
+from tests.support.waiting import attempts, wait_until
 
 
 class Volley:

@@ -21,8 +21,8 @@ from tests.reliability.caller import Caller, CutOff, NotSent
 from tests.reliability.history import History
 from tests.reliability.ticks import tick
 from tests.reliability.writers import BUCKET, VERSIONED_BUCKET, Tally, Unexpected, Writer, read
-from tests.servers import RunningServer
-from tests.waiting import let_pass, wait_until
+from tests.support.servers import RunningServer
+from tests.support.waiting import let_pass, wait_until
 
 WRITERS = 8
 RETRY_S = 0.01

@@ -18,8 +18,8 @@ import pytest
 
 from bleepstore.core.access_logs.spool import FOLDER
 from tests.s3.access_log_records import Record, delivered, wait_for
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, attempts, eventually
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, attempts, eventually
 
 SOURCE, TARGET = "source", "target"
 LARGE_BYTES = 32 << 20

@@ -15,7 +15,7 @@ from bleepstore.domain import encryption
 from bleepstore.domain.config.access_logs import DOCUMENT, Configuration, Source, dump
 from bleepstore.domain.errors import InvalidTargetBucketForLogging
 from bleepstore.domain.types import ListQuery, NewBucket
-from tests.disks import mount_tmpfs, unmount
+from tests.support.disks import mount_tmpfs, unmount
 from tests.unit.core.world import BUCKET, OWNER, World
 
 NEVER_S = 1e9  # until files are sealed by themselves

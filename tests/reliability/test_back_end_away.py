@@ -12,10 +12,14 @@ from typing import Any
 
 import pytest
 
-from tests import emulators
-from tests.components import require
 from tests.conftest import StartServer
-from tests.credential_service import (
+from tests.reliability.caller import Caller
+from tests.reliability.counting import kill_one
+from tests.s3.raw import Reply
+from tests.server.certificates import self_signed
+from tests.support import emulators
+from tests.support.components import require
+from tests.support.credential_service import (
     SECRET,
     AwsCredentials,
     AzureTokens,
@@ -25,13 +29,9 @@ from tests.credential_service import (
     of_machine,
     without_aws,
 )
-from tests.fault_proxy import FaultProxy
-from tests.reliability.caller import Caller
-from tests.reliability.counting import kill_one
-from tests.s3.raw import Reply
-from tests.server.certificates import self_signed
-from tests.servers import ACCESS_KEY, SECRET_KEY, boto_client
-from tests.waiting import attempts
+from tests.support.fault_proxy import FaultProxy
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, boto_client
+from tests.support.waiting import attempts
 
 PLACE = "bytes-of-one-back-end"
 BLOB = bytes(300_000)

@@ -14,12 +14,12 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.data_files import leaves_no_files
-from tests.inventory import inventory
 from tests.reliability.wrong_bodies import BODY, TABLE, Row
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, sign
+from tests.support.data_files import leaves_no_files
+from tests.support.inventory import inventory
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, sign
 
 
 @pytest.mark.parametrize("inline_max_bytes", [65_536, 8], ids=["inline", "as a file"])

@@ -14,9 +14,9 @@ from urllib.parse import urlsplit
 import pytest
 
 from tests.conftest import StartServer
-from tests.data_files import blob_files, temporary_files
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.data_files import blob_files, temporary_files
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, eventually
 
 ABORTS = 1_000
 DESCRIPTORS_SLACK = 5

@@ -11,7 +11,7 @@ import pytest
 
 from tests.reliability import races
 from tests.reliability.register import Operation, violations
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 NIGHTLY = pytest.mark.nightly
 

@@ -13,12 +13,12 @@ from typing import NamedTuple
 from bleepstore.core.identities import attachments, users
 from bleepstore.domain.identities import User
 from tests.conftest import StartServer
-from tests.identities import BY, identities_of
 from tests.reliability.ticks import tick
 from tests.server.wire import Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, presign, sign
-from tests.waiting import attempts
+from tests.support.identities import BY, identities_of
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, presign, sign
+from tests.support.waiting import attempts
 
 WORKERS = 4
 CLIENTS, CONNECTIONS = 8, 3  # connections of each client: the workers share them

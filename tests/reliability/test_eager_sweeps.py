@@ -17,8 +17,8 @@ from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
 from tests.reliability.aftermath import run
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, let_pass
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, let_pass
 
 NO_GRACE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
 WRITES, SWEEPS = 20, 5  # that each writer and each sweep completes at least

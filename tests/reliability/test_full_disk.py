@@ -20,12 +20,12 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
-from tests.disks import mount_tmpfs, unmount
 from tests.released.stores import unpack
 from tests.reliability import aftermath
 from tests.reliability.instrumented import INSTRUMENTED, NO_BACKGROUND
-from tests.servers import RunningServer, ServerDied
-from tests.waiting import wait_until
+from tests.support.disks import mount_tmpfs, unmount
+from tests.support.servers import RunningServer, ServerDied
+from tests.support.waiting import wait_until
 
 PAGE_BYTES = 4_096
 PAGES_FREE_MAX = 10  # a small request writes no more

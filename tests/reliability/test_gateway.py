@@ -11,16 +11,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.components import require_python
 from tests.conftest import StartServer
-from tests.fault_proxy import ALWAYS, Action, Fault, FaultProxy, cut_download, hang, spoil_download
-from tests.gateways import BUCKET, aws_environment
 from tests.guard.long_timeouts import real_timeouts
 from tests.reliability.caller import Caller, CutOff
 from tests.reliability.counting import wait_for_requests_in_flight
 from tests.s3.raw import Reply
-from tests.servers import RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S, wait_until
+from tests.support.components import require_python
+from tests.support.fault_proxy import ALWAYS, Action, Fault, FaultProxy, cut_download, hang, spoil_download
+from tests.support.gateways import BUCKET, aws_environment
+from tests.support.servers import RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until
 
 BLOB = bytes(300_000)
 MIDDLE, LARGE = os.urandom(300_001), os.urandom(3_000_001)

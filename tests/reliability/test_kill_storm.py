@@ -10,7 +10,7 @@ import pytest
 from tests.conftest import StartServer
 from tests.reliability import aftermath
 from tests.reliability.storm import Plan, Report, Storm
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 SHORT = Plan(uptime_s=(0.7, 1.5), cycles_min=6, writes_min=400)
 LONG = Plan(uptime_s=(2.0, 4.0), cycles_min=60, writes_min=5_000)

@@ -16,9 +16,12 @@ from typing import Any
 
 import pytest
 
-from tests.components import require_python
 from tests.conftest import StartServer
-from tests.fault_proxy import (
+from tests.reliability import aftermath
+from tests.reliability.caller import Caller, CutOff, NotSent
+from tests.reliability.storm import RETRY_S, Plan, Storm
+from tests.support.components import require_python
+from tests.support.fault_proxy import (
     ALWAYS,
     Action,
     Exchange,
@@ -31,12 +34,9 @@ from tests.fault_proxy import (
     passing,
     swallow,
 )
-from tests.gateways import BUCKET, aws_environment
-from tests.reliability import aftermath
-from tests.reliability.caller import Caller, CutOff, NotSent
-from tests.reliability.storm import RETRY_S, Plan, Storm
-from tests.servers import RunningServer
-from tests.waiting import let_pass, wait_until
+from tests.support.gateways import BUCKET, aws_environment
+from tests.support.servers import RunningServer
+from tests.support.waiting import let_pass, wait_until
 
 PLAN = Plan(uptime_s=(1.0, 2.0), cycles_min=3, writes_min=100)
 PREFIX = "gateway/"

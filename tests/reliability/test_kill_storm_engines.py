@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from tests import engines
-from tests.components import require_python
 from tests.conftest import StartServer
-from tests.databases import Database, Postgres, Redis, Rqlite
 from tests.reliability import aftermath
 from tests.reliability.storm import Plan, Storm
-from tests.servers import RunningServer
-from tests.waiting import let_pass
+from tests.support import engines
+from tests.support.components import require_python
+from tests.support.databases import Database, Postgres, Redis, Rqlite
+from tests.support.servers import RunningServer
+from tests.support.waiting import let_pass
 
 PLAN = Plan(uptime_s=(0.7, 1.5), cycles_min=4, writes_min=200)
 DATABASE_PLAN = Plan(uptime_s=(1.5, 2.5), cycles_min=3, writes_min=60, commits_late=True)

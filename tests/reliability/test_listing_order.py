@@ -11,10 +11,10 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from tests.exchange import exchange
 from tests.server.wire import Answer
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, sign
+from tests.support.exchange import exchange
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, sign
 
 NAMESPACE = "{http://s3.amazonaws.com/doc/2006-03-01/}"
 KEYS = 5_000

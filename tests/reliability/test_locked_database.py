@@ -18,8 +18,8 @@ from tests.guard.long_timeouts import real_timeouts
 from tests.reliability.caller import Caller
 from tests.reliability.counting import wait_for_requests_in_flight
 from tests.s3.raw import Reply
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, eventually, takes_at_least
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, eventually, takes_at_least
 
 WAIT_MAX_S = 10.0  # for the turn to write
 WAITING = [f"/bucket/waiting{number}" for number in range(4)]

@@ -15,11 +15,11 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.data_files import blob_files
 from tests.server.wire import Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, sign
-from tests.waiting import NEVER_S, eventually, let_pass
+from tests.support.data_files import blob_files
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, sign
+from tests.support.waiting import NEVER_S, eventually, let_pass
 
 SIZE_BYTES = 12 << 20  # more than the buffers of a connection hold, so the server is still reading the file
 RECEIVE_BUFFER_BYTES = 64 << 10

@@ -17,8 +17,8 @@ from tests.conftest import StartServer
 from tests.guard.long_timeouts import real_timeouts
 from tests.reliability.caller import Caller
 from tests.reliability.counting import kill_one
-from tests.servers import ROOT, RunningServer, ServerDied
-from tests.waiting import PATIENCE_S, eventually, wait_until
+from tests.support.servers import ROOT, RunningServer, ServerDied
+from tests.support.waiting import PATIENCE_S, eventually, wait_until
 
 KEYS = [f"k{number}" for number in range(40)]
 HOLDS_THE_TURN = """

@@ -17,8 +17,8 @@ from tests.reliability.counting import (
     scrape,
     wait_for_requests_in_flight,
 )
-from tests.servers import RunningServer
-from tests.waiting import eventually
+from tests.support.servers import RunningServer
+from tests.support.waiting import eventually
 
 KILLS = 16
 REQUESTS_BETWEEN = 250  # at least, before each kill

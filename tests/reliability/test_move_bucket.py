@@ -20,8 +20,8 @@ from tests.reliability.aftermath import ORPHAN_AGE_S, without_progress
 from tests.reliability.instrumented import INSTRUMENTED, killed_at
 from tests.reliability.ticks import tick
 from tests.s3.backends import MIB, blobs, body, flags
-from tests.servers import ROOT, RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
+from tests.support.servers import ROOT, RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
 
 OBJECTS = 80
 BUCKET = "moving"

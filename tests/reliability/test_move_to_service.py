@@ -18,8 +18,8 @@ from tests.reliability.counting import wait_for_requests_in_flight
 from tests.reliability.instrumented import paused_at, resume, wait_for_pause
 from tests.reliability.test_move_bucket import BUCKET, COPY_BLOB, GRACE_S, OBJECTS, Case, Traffic
 from tests.s3.backends import MIB, blobs, body
-from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S
 
 UPSTREAM = "upstream-bytes"
 HANGING = 50  # more requests than the disk pools of both workers have threads

@@ -20,8 +20,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
-from tests.servers import ROOT, RunningServer, ServerDied
-from tests.waiting import PATIENCE_S, eventually, let_pass
+from tests.support.servers import ROOT, RunningServer, ServerDied
+from tests.support.waiting import PATIENCE_S, eventually, let_pass
 
 BUCKET = "bucket"
 LARGE = b"large" * 40_000  # more than fits a row

@@ -15,7 +15,7 @@ from bleepstore.domain.names import canonical_id, new_op_id
 from bleepstore.domain.quotas import Limits, Quota
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 WRITERS = 64
 SIZES = (1_000, 100_000)  # inline, and as a blob

@@ -11,7 +11,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from tests.conftest import StartServer
 from tests.reliability.model_machine import ServerAndModel
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 # A failing run is reported as it was found: making it shorter would start the server hundreds of times.
 PHASES = (Phase.explicit, Phase.reuse, Phase.generate)

@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.components import require_python
 from tests.conftest import StartServer
-from tests.data_files import blob_files
-from tests.databases import Database, Postgres, Redis, Rqlite
 from tests.reliability.aftermath import run
 from tests.server.test_metadata_engines import status_of, wait_for_status
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, wait_until
+from tests.support.components import require_python
+from tests.support.data_files import blob_files
+from tests.support.databases import Database, Postgres, Redis, Rqlite
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, wait_until
 
 NO_GRACE = ("--storage.orphan_grace_s", "1")
 BODY = os.urandom(200_000)  # too large for a row

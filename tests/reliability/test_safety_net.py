@@ -8,8 +8,8 @@ import urllib.request
 from tests.conftest import StartServer
 from tests.guard import no_safety_net
 from tests.reliability.test_places import LARGE, command, put, read
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, let_pass
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, let_pass
 
 KEYS = ("a", "b", "c")
 A_WEEK = ("--storage.orphan_grace_s", "1", "--storage.orphan_keep_s", "604800")

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
-from tests.file_locks import is_locked
 from tests.reliability.instrumented import INSTRUMENTED, paused_at, resume, wait_for_pause
 from tests.reliability.test_move_bucket import COPY_BLOB
-from tests.waiting import PATIENCE_S, let_pass
+from tests.support.file_locks import is_locked
+from tests.support.waiting import PATIENCE_S, let_pass
 
 TURN_S = 1.0  # for which the turn goes on after the signal: a process that stopped at once would still have it
 STOPS, OBJECTS_BETWEEN = 12, 30

@@ -6,8 +6,8 @@ import http.client
 import os
 
 from tests.conftest import StartServer
-from tests.data_files import blob_files, temporary_files
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.data_files import blob_files, temporary_files
+from tests.support.waiting import PATIENCE_S, eventually
 
 LARGE = os.urandom(300_000)  # above any inline limit
 

@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
-from tests.signing import (
+from tests.support.signing import (
     EMPTY_SHA256,
     STREAMING,
     STREAMING_TRAILER,

@@ -22,7 +22,7 @@ from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.endpoint import FIRST_REGION, URL, Endpoint, Unusable
 from tests.s3.naming import fresh_name
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 ENDPOINT = pytest.StashKey[Endpoint]()
 LOCAL_FIXTURES = {"start_server", "shared_server", "tmp_path"}

@@ -21,7 +21,7 @@ import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.s3 import naming, raw
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 URL, ACCESS_KEY, SECRET_KEY, REGION = (
     f"BLEEPSTORE_{name}" for name in ("ENDPOINT", "ACCESS_KEY", "SECRET_KEY", "REGION")

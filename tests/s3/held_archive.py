@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import Any
 
-from tests.waiting import NEVER_S
+from tests.support.waiting import NEVER_S
 
 HELD = "held"
 

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from tests.released.dump import OBJECT_HEADERS
-from tests.waiting import wait_until
+from tests.support.waiting import wait_until
 
 FOLDER = "in/"  # of all keys
 COLD = "GLACIER"

@@ -12,7 +12,7 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 NAMESPACE = "{http://s3.amazonaws.com/doc/2006-03-01/}"
 TIMEOUT_S = PATIENCE_S

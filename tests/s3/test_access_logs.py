@@ -20,8 +20,8 @@ from tests.s3 import raw
 from tests.s3.access_log_records import Record, wait_for
 from tests.s3.naming import fresh_name, refusal
 from tests.server.certificates import self_signed
-from tests.servers import RunningServer, boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import PATIENCE_S
 
 ROOT_ID = canonical_id("root")
 ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"

@@ -10,7 +10,7 @@ import pytest
 
 from tests.clients.drivers import AwsCli
 from tests.s3.access_log_records import parse, wait_for
-from tests.servers import ROOT, RunningServer
+from tests.support.servers import ROOT, RunningServer
 
 PAGE = (ROOT / "docs/access-logs.md").read_text()
 

@@ -15,7 +15,7 @@ import pytest
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 MIB = 1 << 20
 

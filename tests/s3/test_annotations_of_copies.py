@@ -15,8 +15,8 @@ import pytest
 
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer, boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import PATIENCE_S
 
 RING = "first:" + base64.b64encode(hashlib.sha256(b"first").digest()).decode()
 TEXTS = {"a": b"first text", "b": b"second text " * 30_000}

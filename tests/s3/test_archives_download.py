@@ -22,14 +22,14 @@ from botocore.credentials import Credentials
 
 from bleepstore.core.archives.download import INCOMPLETE
 from bleepstore.s3.views.downloads import KEYS_MAX, LIST_MAX_BYTES
-from tests.process_tree import open_files
 from tests.s3 import raw
 from tests.s3.conftest import Crowd, Person
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
 from tests.s3.tars import tar
-from tests.servers import RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S, eventually
+from tests.support.process_tree import open_files
+from tests.support.servers import RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
 
 MIB = 1 << 20
 ODD = "train/grüße 猫\n%41+.txt"

@@ -14,10 +14,10 @@ import pytest
 from bleepstore.core.archives.hard_links import TARGETS_MAX, HardLinks
 from bleepstore.core.archives.tar_reader import File
 from bleepstore.domain.errors import InvalidRequest
-from tests.components import require
 from tests.conftest import StartServer
 from tests.s3.tars import tar
 from tests.s3.test_archives_upload import keys, put, refusal, stored
+from tests.support.components import require
 
 LARGE = os.urandom(300_000)
 

@@ -19,14 +19,14 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.clients.drivers import run
-from tests.components import require_mc, require_python
 from tests.conftest import StartServer
-from tests.data_files import paths_below
 from tests.s3.conftest import Crowd
 from tests.s3.held_archive import HELD
 from tests.s3.naming import fresh_name
 from tests.s3.tars import tar
-from tests.waiting import NEVER_S, eventually, wait_until
+from tests.support.components import require_mc, require_python
+from tests.support.data_files import paths_below
+from tests.support.waiting import NEVER_S, eventually, wait_until
 
 MIB = 1 << 20
 EXTRACT = {"snowball-auto-extract": "true"}

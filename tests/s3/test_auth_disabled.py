@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.servers import RunningServer, boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.any_storage
 

@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests import storages
 from tests.conftest import StartServer
-from tests.data_files import blob_files
 from tests.s3.backends import MIB, blobs, body, flags
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support import storages
+from tests.support.data_files import blob_files
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 pytestmark = [
     pytest.mark.any_storage,

@@ -15,7 +15,7 @@ from tests.s3 import raw
 from tests.s3.conftest import Crowd, Person
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.any_storage
 

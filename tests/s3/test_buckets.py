@@ -11,7 +11,7 @@ from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.any_storage
 

@@ -23,8 +23,8 @@ from tests.s3.naming import fresh_name
 from tests.s3.test_post_object import BOUNDARY, form, signed as signed_form
 from tests.s3.test_preflight import PAGE, VARY, cors_headers, rule
 from tests.server.wire import Wire
-from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer
-from tests.signing import Draft, Keys, presign, sign
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
+from tests.support.signing import Draft, Keys, presign, sign
 
 ORIGIN = {"Origin": PAGE}
 STRANGER = {"Origin": "https://other.example.com"}

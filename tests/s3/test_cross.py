@@ -16,13 +16,13 @@ from pathlib import Path
 
 import pytest
 
-from tests import engines, storages
-from tests.data_files import blob_files
-from tests.databases import Database, Redis, Rqlite
 from tests.reliability.aftermath import NO_GRACE, run, sweep
 from tests.s3 import kinds
 from tests.s3.kinds import BUCKETS, COLD, CURRENT, FOLDER, Held
-from tests.servers import METADATA_PREFIX, RunningServer
+from tests.support import engines, storages
+from tests.support.data_files import blob_files
+from tests.support.databases import Database, Redis, Rqlite
+from tests.support.servers import METADATA_PREFIX, RunningServer
 
 pytestmark = [
     pytest.mark.any_storage,

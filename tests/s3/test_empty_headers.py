@@ -16,7 +16,7 @@ from botocore.credentials import Credentials
 from tests.s3 import raw
 from tests.s3.naming import fresh_name
 from tests.security.ways_to_write import UNSET
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.any_storage
 

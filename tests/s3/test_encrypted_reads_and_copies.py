@@ -11,7 +11,7 @@ from tests.iam.conftest import code_of
 from tests.s3 import raw
 from tests.s3.conftest import customer_key, ring
 from tests.s3.naming import fresh_name
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.any_storage
 

@@ -21,7 +21,7 @@ from tests.reliability.aftermath import without_progress
 from tests.s3.conftest import Crowd, ring
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 MIB = 1 << 20
 CUSTOMERS = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}

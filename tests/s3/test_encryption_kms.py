@@ -10,9 +10,9 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from tests import nowhere
-from tests.emulators import moto
-from tests.servers import RunningServer, boto_client
+from tests.support import nowhere
+from tests.support.emulators import moto
+from tests.support.servers import RunningServer, boto_client
 
 pytestmark = [pytest.mark.any_storage, pytest.mark.full]
 

@@ -10,9 +10,9 @@ import pytest
 import requests
 from botocore.exceptions import ClientError
 
-from tests.emulators import vault
-from tests.servers import RunningServer, boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.emulators import vault
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.full
 

@@ -13,9 +13,9 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import BlobRef, Checksum, Part
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.conftest import StartServer
-from tests.data_files import blob_files
 from tests.s3.naming import refusal
-from tests.servers import RunningServer
+from tests.support.data_files import blob_files
+from tests.support.servers import RunningServer
 
 pytestmark = [pytest.mark.any_storage, pytest.mark.needs_sqlite]
 

@@ -25,7 +25,7 @@ from tests.guard.long_timeouts import real_timeouts
 from tests.s3.conftest import ring
 from tests.s3.test_encryption_kms import IDENTITY, KMS
 from tests.server.certificates import LOOPBACK, self_signed
-from tests.waiting import NEVER_S, takes_at_least, wait_until
+from tests.support.waiting import NEVER_S, takes_at_least, wait_until
 
 pytestmark = pytest.mark.any_storage
 

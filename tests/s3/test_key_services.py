@@ -14,11 +14,11 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.keys.base import KeyUnavailable, MasterKeys, Wrapped
 from bleepstore.keys.ring import KeyRing
 from bleepstore.keys.vault import Transit
-from tests import nowhere
 from tests.s3.conftest import ring
 from tests.s3.test_encryption_kms import IDENTITY, kms  # noqa: F401 - a fixture
 from tests.s3.test_encryption_vault import Ask, new_token, service  # noqa: F401 - a fixture
-from tests.servers import RunningServer
+from tests.support import nowhere
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.any_storage
 

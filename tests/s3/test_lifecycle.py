@@ -13,8 +13,8 @@ from botocore.exceptions import ClientError
 
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name
-from tests.servers import RunningServer, boto_client
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import PATIENCE_S, eventually
 
 WAIT_MAX_S = 120.0  # for the server's next pass over the rules
 

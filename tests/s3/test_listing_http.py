@@ -17,7 +17,7 @@ from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 pytestmark = pytest.mark.any_storage
 

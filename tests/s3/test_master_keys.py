@@ -12,7 +12,7 @@ from tests.iam.test_sts_key import refusal
 from tests.s3.conftest import ring
 from tests.s3.test_encryption import command
 from tests.server.test_reload import Configured
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.any_storage
 

@@ -15,8 +15,8 @@ from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer
-from tests.waiting import wait_until
+from tests.support.servers import RunningServer
+from tests.support.waiting import wait_until
 
 BOUNDARY = "----8f6e3b"
 

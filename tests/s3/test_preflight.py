@@ -9,9 +9,9 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.s3 import raw
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, presign
-from tests.waiting import eventually
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, presign
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.any_storage
 

@@ -18,7 +18,7 @@ from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.conftest import Crowd, Person
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer, _boto_session, boto_client
+from tests.support.servers import RunningServer, _boto_session, boto_client
 
 ACCOUNT = "000000000000"
 TAGS = [{"Key": "a b", "Value": "1"}, {"Key": "é+=._:/@-", "Value": "日本"}]

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.ports import free_port
 from tests.s3.naming import fresh_name
 from tests.s3.test_preflight import PAGE, VARY, rule
 from tests.server.wire import Answer, Wire, ask, get
-from tests.servers import RunningServer
+from tests.support.ports import free_port
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.any_storage
 

@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests import storages
 from tests.s3.backends import blobs
 from tests.s3.naming import fresh_name
-from tests.servers import RunningServer, boto_client
-from tests.waiting import eventually
+from tests.support import storages
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import eventually
 
 WAIT_MAX_S = 120.0  # for the server's next pass over the rules
 

@@ -9,7 +9,7 @@ import pytest
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 TAGS = [{"Key": "B b", "Value": ""}, {"Key": "a", "Value": "1"}, {"Key": "é+=._:/@-", "Value": "日本"}]
 

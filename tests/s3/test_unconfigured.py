@@ -15,8 +15,8 @@ from bleepstore.s3.views import BLUEPRINTS
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name, refusal
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 # AWS's operations without a rule of ours, and why.
 pytestmark = pytest.mark.any_storage

@@ -18,10 +18,10 @@ from botocore.credentials import Credentials
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.domain.errors import RequestTimeout, SlowDown
 from bleepstore.s3.parsing.unhashed_body import BODIES_MAX_BYTES, BODY_MAX_BYTES, TIME_MAX_S, UnhashedBodies
-from tests.components import require
 from tests.s3.raw import Reply
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.components import require
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 NAME = "unhashed"
 

@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.ports import free_port
 from tests.s3 import raw
 from tests.s3.conftest import Crowd
 from tests.s3.naming import fresh_name
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.ports import free_port
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 DOMAIN = "web.test"
 LARGE = bytes(range(256)) * 4096 * 3  # a file of its own, not a row

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from tests.clients.drivers import AwsCli, run
-from tests.components import require
 from tests.conftest import StartServer
-from tests.servers import ROOT
-from tests.waiting import PATIENCE_S
+from tests.support.components import require
+from tests.support.servers import ROOT
+from tests.support.waiting import PATIENCE_S
 
 PAGE = (ROOT / "docs/websites.md").read_text()
 

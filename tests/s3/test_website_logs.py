@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.s3.access_log_records import wait_for
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 
 @pytest.mark.full

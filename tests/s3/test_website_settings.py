@@ -11,10 +11,10 @@ import pytest
 from bleepstore.config import load_config
 from bleepstore.config.kinds import ConfigError
 from tests.conftest import StartServer
-from tests.ports import free_port
 from tests.server.certificates import self_signed
-from tests.servers import boto_client
-from tests.waiting import PATIENCE_S
+from tests.support.ports import free_port
+from tests.support.servers import boto_client
+from tests.support.waiting import PATIENCE_S
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
 

@@ -11,13 +11,13 @@ from urllib.parse import quote
 import pytest
 
 from tests.conftest import StartServer
-from tests.exchange import exchange
 from tests.s3.conftest import Crowd
 from tests.s3.endpoint import own_server_only
 from tests.s3.naming import fresh_name
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer, boto_client
-from tests.signing import Draft, Keys, Sign, anonymous, presign, sign
+from tests.support.exchange import exchange
+from tests.support.servers import RunningServer, boto_client
+from tests.support.signing import Draft, Keys, Sign, anonymous, presign, sign
 
 
 def ask(server: RunningServer, draft: Draft, by: Sign = sign) -> Answer:

@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from bleepstore.s3.routing.rule import Rule
-from tests.exchange import exchange
 from tests.reliability.races import completion
 from tests.s3.naming import fresh_name
 from tests.security.acl_matrix import ALICE, ANYBODY, BOB, ROOT, UNSIGNED_PAYLOAD, World
@@ -34,7 +33,8 @@ from tests.security.documented_actions import (
 from tests.security.internal_metadata import FORM, form_of
 from tests.security.policies import policy, statement
 from tests.server.wire import Answer
-from tests.signing import Draft
+from tests.support.exchange import exchange
+from tests.support.signing import Draft
 
 # The owner is the last, because she may delete the policy.
 CALLERS = {

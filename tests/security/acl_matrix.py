@@ -11,15 +11,15 @@ from typing import Any
 
 from bleepstore.domain.names import canonical_id
 from bleepstore.s3.routing.rule import Level, Rule
-from tests.data_files import leaves_no_files
-from tests.exchange import exchange
-from tests.inventory import inventory
 from tests.reliability.races import completion
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.conftest import user_keys
 from tests.server.wire import Answer
-from tests.servers import RunningServer, boto_client
-from tests.signing import Draft, Keys, Signed, anonymous, sign
+from tests.support.data_files import leaves_no_files
+from tests.support.exchange import exchange
+from tests.support.inventory import inventory
+from tests.support.servers import RunningServer, boto_client
+from tests.support.signing import Draft, Keys, Signed, anonymous, sign
 
 ALICE, BOB, ROOT, ANYBODY = "alice", "bob", "root", "anonymous"
 CALLERS = (ALICE, BOB, ROOT, ANYBODY)

@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.views import BLUEPRINTS
-from tests.exchange import exchange
 from tests.security.flaws import (
     CHUNKS_WITHOUT_SIGNATURE,
     DENIED,
@@ -22,7 +21,8 @@ from tests.security.flaws import (
     Refusal,
 )
 from tests.server.wire import Answer
-from tests.signing import (
+from tests.support.exchange import exchange
+from tests.support.signing import (
     EMPTY_SHA256,
     STREAMING,
     STREAMING_TRAILER,

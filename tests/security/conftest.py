@@ -11,8 +11,8 @@ import pytest
 from bleepstore.domain.names import canonical_id
 from tests.conftest import StartServer
 from tests.security.auth_matrix import Scene
-from tests.servers import RunningServer
-from tests.signing import Keys
+from tests.support.servers import RunningServer
+from tests.support.signing import Keys
 
 USERS = ("alice", "bob")
 

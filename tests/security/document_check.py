@@ -15,8 +15,8 @@ from pathlib import Path
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.xml_attacks import ATTACKS, ROOTS
 from tests.server.wire import Answer, Wire
-from tests.signing import sign
-from tests.waiting import POLL_S
+from tests.support.signing import sign
+from tests.support.waiting import POLL_S
 
 CODES = frozenset(
     {"MalformedXML", "MalformedACLError", "MaxMessageLengthExceeded", "IllegalVersioningConfigurationException"}

@@ -9,11 +9,11 @@ from statistics import median
 from typing import Any
 
 from bleepstore.s3.routing.rule import Level
-from tests.exchange import exchange
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.conftest import user_keys
 from tests.server.wire import Answer
-from tests.signing import Draft, Keys, Signed, anonymous, sign
+from tests.support.exchange import exchange
+from tests.support.signing import Draft, Keys, Signed, anonymous, sign
 
 THERE, HIDDEN, ABSENT = "key-that-exists", "key-with-marker", "key-that-is-not"  # of one length
 CALLERS: dict[str, Callable[[Draft], Signed]] = {

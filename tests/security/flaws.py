@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple
 
-from tests.signing import Draft, Keys, Sign, Signed, presign, sign
+from tests.support.signing import Draft, Keys, Sign, Signed, presign, sign
 
 
 class Refusal(NamedTuple):

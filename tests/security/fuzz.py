@@ -25,8 +25,8 @@ from tests.security.conftest import make_scene
 from tests.security.odd_names import KEYS, NO_NAMES
 from tests.security.xml_attacks import ROOTS
 from tests.server.wire import TIMEOUT_S
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, Signed, anonymous, presign, sign
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, Signed, anonymous, presign, sign
 
 RECEIVED_MAX_BYTES = 8 << 20
 

@@ -16,15 +16,15 @@ from bleepstore.core.identities import attachments, groups, policies, roles, ses
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.identities import Group, Role, User
 from bleepstore.domain.names import canonical_id
-from tests.exchange import exchange
-from tests.identities import BY
 from tests.security.access_matrix import DOCUMENTED, HERS, HIS, Route, outcome, request_of, routes
 from tests.security.auth_matrix import Scene
 from tests.security.aws_rules import ABOUT_OBJECTS, Document, Place, Question, Thing, Who, may
 from tests.security.conftest import user_keys
 from tests.security.documented_actions import OF_OWNERS_ACCOUNT, ON_KEY, ON_UPLOAD, SIGNED_ONLY
-from tests.servers import RunningServer, boto_client
-from tests.signing import Draft, Keys, Signed, anonymous, sign
+from tests.support.exchange import exchange
+from tests.support.identities import BY
+from tests.support.servers import RunningServer, boto_client
+from tests.support.signing import Draft, Keys, Signed, anonymous, sign
 
 STORE, ALICE = canonical_id("root"), canonical_id("alice")
 IAM = "arn:aws:iam::000000000000"

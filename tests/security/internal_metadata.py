@@ -13,10 +13,10 @@ from typing import Any
 
 import apsw
 
-from tests.exchange import exchange
 from tests.reliability.races import completion
 from tests.security.auth_matrix import Scene
-from tests.signing import Draft, sign
+from tests.support.exchange import exchange
+from tests.support.signing import Draft, sign
 
 Row = dict[str, Any]
 

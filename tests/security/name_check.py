@@ -8,14 +8,14 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from tests.data_files import paths_below
-from tests.exchange import exchange
 from tests.reliability.racing import wire_of_each_worker
 from tests.security.file_watch import foreign_files, foreign_paths, watched_files
 from tests.security.odd_names import KEYS, escaped, escaped_whole
 from tests.server.wire import Answer
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, sign
+from tests.support.data_files import paths_below
+from tests.support.exchange import exchange
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, sign
 
 LARGE_BYTES = 70_000  # over the inline limit: a file is written
 

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from bleepstore.s3.routing.service_paths import DOCS_ASSETS
-from tests.exchange import exchange
 from tests.server.wire import Answer, get
+from tests.support.exchange import exchange
 
 HEALTH = (
     "/health", "/healthz", "/readyz", "/_health", "/_ready", "/minio/health/live", "/minio/health/ready",

@@ -7,7 +7,7 @@ from typing import Any
 from tests.s3 import raw
 from tests.s3.naming import fresh_name
 from tests.security.auth_matrix import RULES
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 FRIEND, STRANGER = "https://friend.example", "https://stranger.example"
 ALLOW = "access-control-allow-"

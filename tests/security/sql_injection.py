@@ -7,11 +7,11 @@ import secrets
 from typing import Any
 from urllib.parse import quote
 
-from tests.exchange import exchange
-from tests.inventory import inventory
 from tests.security.auth_matrix import Scene
 from tests.security.name_check import listed
-from tests.signing import Draft, sign
+from tests.support.exchange import exchange
+from tests.support.inventory import inventory
+from tests.support.signing import Draft, sign
 
 TEXTS = (
     "x' OR '1'='1",

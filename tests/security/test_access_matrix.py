@@ -10,7 +10,7 @@ import pytest
 from tests.security.access_matrix import CALLERS, DOCUMENTED, Means, check_access, routes
 from tests.security.acl_matrix import World
 from tests.security.auth_matrix import RULES
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 
 def test_each_route_has_its_documented_action() -> None:

@@ -17,7 +17,7 @@ from tests.security.acl_matrix import (
     check_refusals_change_nothing,
     check_table,
 )
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 
 @pytest.mark.parametrize("kind", BUCKETS)

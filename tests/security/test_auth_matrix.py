@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from bleepstore.s3.routing.rule import Rule
-from tests.data_files import leaves_no_files
-from tests.inventory import inventory
 from tests.security.auth_matrix import MODES, RULES, SOME_RULES, Scene, check_right_is_let_in, check_wrong_is_denied
 from tests.security.flaws import FLAWS, Flaw
-from tests.servers import RunningServer
+from tests.support.data_files import leaves_no_files
+from tests.support.inventory import inventory
+from tests.support.servers import RunningServer
 
 
 @pytest.mark.parametrize(

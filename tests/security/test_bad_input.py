@@ -16,11 +16,11 @@ import pytest
 
 from bleepstore.s3.routing.rule import Level
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES, OBJECT_SUBRESOURCES
-from tests.exchange import exchange
-from tests.inventory import inventory
 from tests.security.auth_matrix import RULES, Scene
 from tests.server.wire import Answer
-from tests.signing import Draft, anonymous, sign
+from tests.support.exchange import exchange
+from tests.support.inventory import inventory
+from tests.support.signing import Draft, anonymous, sign
 
 REQUEST_ID = re.compile("[0-9A-F]{16}")
 OBJECT = b"0123456789"

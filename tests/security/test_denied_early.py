@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from bleepstore.s3.routing.rule import Rule
-from tests.data_files import leaves_no_files
-from tests.inventory import inventory
 from tests.security.auth_matrix import MODES, RULES, Scene, draft_of
 from tests.security.conftest import user_keys
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, Signed, anonymous, sign
+from tests.support.data_files import leaves_no_files
+from tests.support.inventory import inventory
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, Signed, anonymous, sign
 
 DECLARED_BYTES = 4 << 30
 WRITING = tuple(rule for rule in RULES if rule.method in ("PUT", "POST"))

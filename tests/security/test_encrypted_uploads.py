@@ -7,11 +7,11 @@ import json
 import boto3
 import pytest
 
-from tests.emulators import moto
 from tests.iam.conftest import Account, code_of, policy
 from tests.s3.conftest import customer_key
 from tests.s3.naming import fresh_name
 from tests.security.test_ways_to_write import KEYS, SSE
+from tests.support.emulators import moto
 
 KMS = {"ServerSideEncryption": "aws:kms"}
 KEY_ID = f"s3:{SSE}-aws-kms-key-id"

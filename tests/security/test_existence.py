@@ -21,7 +21,7 @@ from tests.security.existence import (
     compare,
     prepare,
 )
-from tests.servers import RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 
 @pytest.fixture

@@ -15,14 +15,14 @@ from typing import Any
 import boto3
 import pytest
 
-from tests.exchange import exchange
 from tests.reliability.racing import wire_of_each_worker
 from tests.server.clocked import Clock
 from tests.server.test_audit import lines as audit_lines
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, presign, sign
-from tests.waiting import wait_until
+from tests.support.exchange import exchange
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, presign, sign
+from tests.support.waiting import wait_until
 
 PER_MIN = 30
 WRONG = "no secret of anybody"

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.identities import identities_of
 from tests.reliability.instrumented import NO_BACKGROUND
 from tests.security.conftest import users_setting
 from tests.security.identity_matrix import check_identities, places
-from tests.servers import RunningServer
+from tests.support.identities import identities_of
+from tests.support.servers import RunningServer
 
 TYPICAL = ["the account's, with a policy", "another account's, for some"]
 

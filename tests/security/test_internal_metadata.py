@@ -9,7 +9,7 @@ from typing import Any
 
 from tests.security.auth_matrix import Scene
 from tests.security.internal_metadata import check_internal_metadata
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 
 def test_internal_metadata_cannot_be_set_from_outside(guarded: RunningServer, scene: Scene) -> None:

@@ -18,7 +18,7 @@ from bleepstore.admin.minio import encryption as minio_sealing
 from bleepstore.admin.minio.call import BODY_MAX_BYTES
 from bleepstore.admin.minio.operations import OPERATIONS
 from bleepstore.domain.identities import new_secret
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"]}]}
 QUERY = "?accessKey=ann&user=ann&group=g&status=enabled&name=p&policyName=consoleAdmin&userOrGroup=ann&action=stop"

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from tests.exchange import exchange
-from tests.inventory import inventory
 from tests.security.auth_matrix import Scene
 from tests.security.name_check import check_keys_are_opaque, check_no_path_is_made_of_a_key
 from tests.security.odd_names import KEYS, NO_NAMES, escaped
-from tests.servers import RunningServer
-from tests.signing import Draft, sign
+from tests.support.exchange import exchange
+from tests.support.inventory import inventory
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, sign
 
 BUCKET_NAME = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 

@@ -14,14 +14,14 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.exchange import exchange
-from tests.inventory import inventory
 from tests.security.auth_matrix import Scene
 from tests.security.name_check import Asking, body_of, fresh_bucket, listed
 from tests.security.odd_names import KEYS, NO_NAMES, escaped, escaped_whole
 from tests.server.wire import Answer
-from tests.servers import RunningServer
-from tests.signing import Draft, sign
+from tests.support.exchange import exchange
+from tests.support.inventory import inventory
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, sign
 
 # Characters that no XML 1.0 document holds, however they are written.
 NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.ports import free_port
 from tests.security.open_paths import DOCS, HEALTH, METRICS, TOKEN, check_only_these_answer, secrets_of, sweep
-from tests.servers import RunningServer
+from tests.support.ports import free_port
+from tests.support.servers import RunningServer
 
 
 def filled(server: RunningServer) -> RunningServer:

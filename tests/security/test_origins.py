@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from tests.security.origins import check_origins
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 
 def test_no_origin_is_allowed_without_a_rule_and_none_with_credentials_by_a_rule_for_all(

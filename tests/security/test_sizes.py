@@ -13,15 +13,15 @@ from typing import Any
 
 import pytest
 
-from tests.data_files import leaves_no_files
-from tests.footprint import MIB
-from tests.inventory import inventory
 from tests.security.auth_matrix import RULES, Scene, draft_of
 from tests.security.document_check import HASHED
 from tests.security.xml_attacks import ROOTS
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer
-from tests.signing import (
+from tests.support.data_files import leaves_no_files
+from tests.support.footprint import MIB
+from tests.support.inventory import inventory
+from tests.support.servers import RunningServer
+from tests.support.signing import (
     STREAMING,
     STREAMING_UNSIGNED_TRAILER,
     UNSIGNED,

@@ -14,15 +14,15 @@ import pytest
 
 from bleepstore.s3.routing.subresources import OBJECT_SUBRESOURCES
 from tests.conftest import StartServer
-from tests.exchange import exchange
-from tests.inventory import inventory
 from tests.security.auth_matrix import Scene
 from tests.security.conftest import user_keys
 from tests.security.name_check import Asking, body_of, fresh_bucket
 from tests.security.odd_names import escaped, escaped_whole
 from tests.server.wire import Answer
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, Sign, presign, sign
+from tests.support.exchange import exchange
+from tests.support.inventory import inventory
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, Sign, presign, sign
 
 # As they stand in a request target. Some mean the same key, most do not.
 SPELLINGS = (

@@ -14,8 +14,8 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from tests import locks
-from tests.components import MISSING
+from tests.support import locks
+from tests.support.components import MISSING
 
 ROOT = Path(__file__).parents[2]
 ADVISORIES = "BLEEPSTORE_TEST_ADVISORIES"
@@ -53,7 +53,7 @@ def test_the_image_names_a_user_to_whom_root_gives_way() -> None:
 
 def test_a_bill_of_materials_lists_every_package_of_the_image() -> None:
     """S-30."""
-    command = [sys.executable, "-m", "tests.sbom", "requirements-image.lock"]
+    command = [sys.executable, "-m", "tests.support.sbom", "requirements-image.lock"]
     document = json.loads(subprocess.run(command, cwd=ROOT, capture_output=True, check=True, timeout=60).stdout)
     pinned = {f"pkg:pypi/{pin.name}@{pin.version}" for pin in _installed("requirements-image.lock")}
     assert {component["purl"] for component in document["components"]} == pinned

@@ -11,13 +11,13 @@ from email.utils import formatdate
 import pytest
 
 from bleepstore.domain.names import canonical_id
-from tests.exchange import exchange
 from tests.s3.naming import fresh_name
 from tests.security.acl_matrix import ALICE, BOB, World
 from tests.security.policies import Statement, policy, statement
 from tests.server.wire import Answer
-from tests.servers import RunningServer
-from tests.signing import Draft
+from tests.support.exchange import exchange
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft
 
 
 class Shop:

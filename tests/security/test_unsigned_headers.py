@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from tests.exchange import exchange
-from tests.inventory import inventory
 from tests.security.auth_matrix import Scene
-from tests.signing import UNSIGNED, Draft, Sign, presign, sign
+from tests.support.exchange import exchange
+from tests.support.inventory import inventory
+from tests.support.signing import UNSIGNED, Draft, Sign, presign, sign
 
 HEADERS = (
     ("x-amz-acl", "public-read"),

@@ -14,8 +14,8 @@ from tests.s3.naming import fresh_name, refusal
 from tests.security.acl_matrix import ALICE, ANYBODY, BOB, ROOT, World
 from tests.security.policies import Statement, policy, statement
 from tests.server.wire import ask
-from tests.servers import RunningServer
-from tests.signing import Draft
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft
 
 KEY = "big"
 DENIED = (403, "AccessDenied")

@@ -18,7 +18,7 @@ from tests.s3 import raw
 from tests.security import ways_to_write as ways
 from tests.security.auth_matrix import RULES
 from tests.security.ways_to_write import UNSET, WAYS, Headers, Place
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 SSE = "x-amz-server-side-encryption"
 EVERYBODY = "http://acs.amazonaws.com/groups/global/AllUsers"

@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 from bleepstore.s3.views import unconfigured
-from tests.inventory import inventory
 from tests.security.auth_matrix import RULES, Scene
 from tests.security.document_check import bait, check_hostile_documents
 from tests.security.xml_attacks import READ_NO_DOCUMENT, ROOTS
+from tests.support.inventory import inventory
 
 # All operations share one parser. These stand for the others in the quick suite.
 TYPICAL = ("CreateBucket", "PutObjectTagging", "DeleteObjects", "CompleteMultipartUpload")

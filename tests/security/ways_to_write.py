@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from urllib.parse import parse_qsl
 
 from tests.s3 import raw
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 Headers = dict[str, str]
 Keys = tuple[str, str]

@@ -18,11 +18,11 @@ from typing import Any
 
 import pytest
 
-from tests.ports import free_port
 from tests.server.application import READY
 from tests.server.wire import Wire, get
-from tests.servers import ROOT, RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
+from tests.support.ports import free_port
+from tests.support.servers import ROOT, RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
 
 DEADLINES = (
     "head_timeout_ms", "idle_timeout_ms", "body_stall_ms", "body_window_ms", "send_stall_ms", "linger_timeout_ms",

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.components import require_nginx
-from tests.ports import free_port
-from tests.waiting import attempts
+from tests.support.components import require_nginx
+from tests.support.ports import free_port
+from tests.support.waiting import attempts
 
 # {site} is what stands in a file of sites-enabled/.
 _CONFIG = """

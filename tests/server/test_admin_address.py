@@ -9,9 +9,9 @@ import pytest
 
 from bleepstore.config import load_config
 from tests.conftest import StartServer
-from tests.ports import free_port
 from tests.server.test_listeners import IN_MEMORY, status
-from tests.waiting import PATIENCE_S
+from tests.support.ports import free_port
+from tests.support.waiting import PATIENCE_S
 
 AUTO = {"BLEEPSTORE_SERVER_ADMIN_BIND": "auto"}
 

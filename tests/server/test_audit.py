@@ -17,8 +17,8 @@ from botocore.exceptions import ClientError
 
 from bleepstore.observe.audit import AuditFile
 from tests.s3 import raw
-from tests.servers import RunningServer
-from tests.waiting import eventually, let_pass, wait_until
+from tests.support.servers import RunningServer
+from tests.support.waiting import eventually, let_pass, wait_until
 
 
 def lines(path: Path) -> list[dict[str, Any]]:

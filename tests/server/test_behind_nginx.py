@@ -18,8 +18,8 @@ from tests.server.nginx import Nginx, running_nginx
 from tests.server.smuggling import BUCKET, ambiguous
 from tests.server.ways import stream_of
 from tests.server.wire import ask, get
-from tests.servers import RunningServer
-from tests.waiting import eventually
+from tests.support.servers import RunningServer
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.full
 

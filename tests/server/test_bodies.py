@@ -12,7 +12,7 @@ import pytest
 
 from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin, connect_with
 from tests.server.wire import get
-from tests.waiting import attempts, eventually, takes_at_least
+from tests.support.waiting import attempts, eventually, takes_at_least
 
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 # A client that was held up for longer than the stall time can still send the rest, and then read its answer.

@@ -19,8 +19,8 @@ from tests.server.test_framing import REFUSED, SMUGGLED
 from tests.server.ways import Case, Ways, both_ways, events
 from tests.server.ways_callers import GROUPS, cases_of, stalls
 from tests.server.ways_corpus import DOMAIN, ROOT, seed
-from tests.servers import RunningServer
-from tests.waiting import NEVER_S
+from tests.support.servers import RunningServer
+from tests.support.waiting import NEVER_S
 
 STALL_TIMEOUT = "--server.limits.body_stall_timeout_s"
 FLAGS = (STALL_TIMEOUT, str(NEVER_S), "--server.domain", DOMAIN)

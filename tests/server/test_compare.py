@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from tests import components
 from tests.conftest import StartServer
-from tests.servers import ROOT, RunningServer
+from tests.support import components
+from tests.support.servers import ROOT, RunningServer
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_800)]
 

@@ -14,10 +14,10 @@ import boto3
 import pytest
 
 from tests.conftest import StartServer
-from tests.databases import Postgres, Redis
-from tests.ports import free_port
-from tests.servers import ROOT, RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.databases import Postgres, Redis
+from tests.support.ports import free_port
+from tests.support.servers import ROOT, RunningServer
+from tests.support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.full
 

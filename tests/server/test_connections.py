@@ -24,7 +24,7 @@ from bleepstore.server.http.worker_state import Service
 from tests.server.application import application
 from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp, paused
 from tests.server.wire import Wire, get
-from tests.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
+from tests.support.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
 
 CONNECTIONS = 16
 UNEVEN_MAX = 4  # a worker that the kernel lets wait for longer than the others do gets less than its share

@@ -11,9 +11,9 @@ import boto3
 import pytest
 
 from tests.conftest import StartServer
-from tests.databases import Database, Postgres, Rqlite
 from tests.reliability.aftermath import completed, run
-from tests.servers import RunningServer, boto_client
+from tests.support.databases import Database, Postgres, Rqlite
+from tests.support.servers import RunningServer, boto_client
 
 LARGE = b"large" * 200_000
 

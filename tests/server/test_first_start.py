@@ -9,8 +9,8 @@ import pytest
 from botocore.exceptions import ClientError
 
 from tests.conftest import StartServer
-from tests.servers import RunningServer, ServerDied
-from tests.waiting import PATIENCE_S
+from tests.support.servers import RunningServer, ServerDied
+from tests.support.waiting import PATIENCE_S
 
 BROWSER = {"Accept": "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"}
 

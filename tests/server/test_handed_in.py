@@ -11,7 +11,7 @@ import boto3
 import pytest
 
 from tests.server.test_reload import Configured, answer_to
-from tests.servers import ACCESS_KEY, SECRET_KEY, boto_client
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, boto_client
 
 pytestmark = pytest.mark.full
 

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import StartServer
-from tests.nowhere import ADDRESS
 from tests.server.certificates import self_signed
-from tests.servers import GUARD, ROOT, RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.nowhere import ADDRESS
+from tests.support.servers import GUARD, ROOT, RunningServer
+from tests.support.waiting import PATIENCE_S
 
 NOBODY = int(ADDRESS.rpartition(":")[2])
 Check = Callable[..., int]

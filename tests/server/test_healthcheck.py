@@ -11,10 +11,10 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.guard.long_timeouts import real_timeouts
-from tests.nowhere import ADDRESS
 from tests.server.certificates import self_signed
-from tests.servers import GUARD, ROOT, RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.nowhere import ADDRESS
+from tests.support.servers import GUARD, ROOT, RunningServer
+from tests.support.waiting import PATIENCE_S
 
 
 def healthcheck(*arguments: str, **environ: str) -> tuple[int, str]:

@@ -19,7 +19,7 @@ from tests.conftest import StartServer
 from tests.contract.metadata.exchange import load, whole, written
 from tests.contract.metadata.importing import BRANCHED, CutOff, appended
 from tests.reliability.aftermath import COMMAND_TIMEOUT_S, run, sweep
-from tests.servers import ROOT, RunningServer, ServerDied
+from tests.support.servers import ROOT, RunningServer, ServerDied
 from tests.unit.core.world import World
 
 TEXT = "".join(appended(BRANCHED)).encode()

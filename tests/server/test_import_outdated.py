@@ -13,7 +13,7 @@ from tests.conftest import StartServer
 from tests.contract.metadata.exchange import load, whole, written
 from tests.contract.metadata.importing import CutOff
 from tests.reliability.aftermath import run, sweep
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 
 @pytest.mark.full

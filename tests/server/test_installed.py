@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.components import require_python
-from tests.installed import command_of, environ_of, install
-from tests.nowhere import NO_IDENTITY, NO_WAY_OUT
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.components import require_python
+from tests.support.installed import command_of, environ_of, install
+from tests.support.nowhere import NO_IDENTITY, NO_WAY_OUT
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 # Names of our own modules, of modules that Python's library has, and of packages that the server needs.
 NAMES = (

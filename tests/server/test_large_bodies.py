@@ -25,7 +25,7 @@ from bleepstore.server.http.transport import Transport
 from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin
 from tests.server.test_bodies import SHORT_STALL, drip_bodies, fall_silent
 from tests.server.wire import get
-from tests.waiting import NEVER_S, eventually, takes_at_least
+from tests.support.waiting import NEVER_S, eventually, takes_at_least
 
 MIB = 1 << 20
 DISK_THREADS = 16  # bleepstore.runtime.DISK_THREADS

@@ -15,14 +15,14 @@ from urllib.request import urlopen
 import pytest
 
 from tests.conftest import StartServer
-from tests.exchange import exchange
 from tests.server.clocked import Clock
 from tests.server.conftest import paused
 from tests.server.test_metrics import wait_for_workers
 from tests.server.wire import Answer, Wire, get
-from tests.servers import RunningServer, boto_client
-from tests.signing import Draft, Keys, anonymous, sign
-from tests.waiting import NEVER_S, eventually
+from tests.support.exchange import exchange
+from tests.support.servers import RunningServer, boto_client
+from tests.support.signing import Draft, Keys, anonymous, sign
+from tests.support.waiting import NEVER_S, eventually
 
 USERS = [
     {"name": name, "id": digit * 64, "access_key": f"{name}-key", "secret_key": f"{name}-secret-key"}

@@ -14,12 +14,12 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import StartServer
-from tests.ports import free_port
 from tests.server.certificates import self_signed
 from tests.server.conftest import UNTIMED, Timed, paused
 from tests.server.test_settings import PlainGunicorn
-from tests.servers import RunningServer, ServerDied
-from tests.waiting import NEVER_S, PATIENCE_S, eventually
+from tests.support.ports import free_port
+from tests.support.servers import RunningServer, ServerDied
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
 METRICS = ("/metrics", "/minio/v2/metrics/cluster", "/minio/v2/metrics/node", "/minio/v2/metrics/bucket")

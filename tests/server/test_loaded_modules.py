@@ -10,7 +10,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.reliability.caller import Caller
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 # Of what is installed beside the server, and of what our dependencies could bring.
 NEVER = {

@@ -18,8 +18,8 @@ import pytest
 from bleepstore.server.locks import WAIT_MS, DataLock, DataLocked, lock_holders
 from tests.conftest import StartServer
 from tests.server.conftest import UNTIMED, Timed
-from tests.servers import ROOT, RunningServer, ServerDied
-from tests.waiting import NEVER_S, PATIENCE_S, eventually, takes_at_least, wait_until
+from tests.support.servers import ROOT, RunningServer, ServerDied
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, takes_at_least, wait_until
 
 
 @pytest.fixture

@@ -15,15 +15,15 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from tests import engines
 from tests.conftest import StartServer
-from tests.databases import Database, Postgres, Redis, Rqlite
-from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer
-from tests.gateways import BUCKET, aws_environment
-from tests.ports import free_port
 from tests.reliability.aftermath import run
-from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
-from tests.waiting import PATIENCE_S, eventually, wait_until
+from tests.support import engines
+from tests.support.databases import Database, Postgres, Redis, Rqlite
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
+from tests.support.gateways import BUCKET, aws_environment
+from tests.support.ports import free_port
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
+from tests.support.waiting import PATIENCE_S, eventually, wait_until
 
 DATABASES = {Redis: "Redis", Postgres: "PostgreSQL", Rqlite: "rqlite"}  # with their names in the log
 

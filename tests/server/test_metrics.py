@@ -13,12 +13,12 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from bleepstore.observe.metrics.families import FAMILIES, PREFIX
-from tests.components import require_promtool
 from tests.reliability.counting import ask, samples, scrape
 from tests.server.conftest import connect_with, paused
 from tests.server.wire import Wire, get
-from tests.servers import RunningServer
-from tests.waiting import NEVER_S, PATIENCE_S, eventually, wait_until
+from tests.support.components import require_promtool
+from tests.support.servers import RunningServer
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, wait_until
 
 StartServer = Callable[..., RunningServer]
 

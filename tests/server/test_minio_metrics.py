@@ -11,8 +11,8 @@ import pytest
 from tests.conftest import StartServer
 from tests.server.test_listeners import IN_MEMORY, ask, bearer, status
 from tests.server.test_scrape import START_EARLY_S, Sample, scraped
-from tests.servers import RunningServer
-from tests.waiting import eventually
+from tests.support.servers import RunningServer
+from tests.support.waiting import eventually
 
 IMPORTED_S = time.time()  # before any server of this module starts
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from bleepstore.storage.sqlite.backend import SqliteStorage
 from tests.contract.storage_contract import read_all
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 BODY = os.urandom(100_000)
 

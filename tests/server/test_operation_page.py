@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from tests.conftest import StartServer
-from tests.ports import free_port
 from tests.server.certificates import self_signed
 from tests.server.nginx import serving_site
-from tests.servers import ROOT, RunningServer, boto_client
+from tests.support.ports import free_port
+from tests.support.servers import ROOT, RunningServer, boto_client
 
 pytestmark = pytest.mark.full
 

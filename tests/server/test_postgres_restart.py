@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests import databases
 from tests.contract.patience import lift
+from tests.support import databases
 
 
 @pytest.mark.full

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.process_tree import open_files
 from tests.server.conftest import SHORT_MS, UNTIMED, AppServer, StartApp, Timed, begin, state_of
 from tests.server.wire import Truncated, get
-from tests.waiting import NEVER_S, attempts, eventually, takes_at_least, wait_until
+from tests.support.process_tree import open_files
+from tests.support.waiting import NEVER_S, attempts, eventually, takes_at_least, wait_until
 
 
 def is_alive(pid: int) -> bool:

@@ -15,8 +15,8 @@ from botocore.exceptions import ClientError, ConnectionClosedError
 from tests.server.certificates import self_signed
 from tests.server.test_settings import CONF
 from tests.server.wire import Wire
-from tests.servers import RunningServer, boto_client
-from tests.waiting import NEVER_S, eventually
+from tests.support.servers import RunningServer, boto_client
+from tests.support.waiting import NEVER_S, eventually
 
 USER = "  - {name: %s, access_key: %s-key, secret_key: %s-secret-0123456789}\n"
 

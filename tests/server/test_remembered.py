@@ -19,9 +19,9 @@ from bleepstore.server.http.parser import RequestHead
 from tests.conftest import StartServer
 from tests.server.clocked import Clock
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, anonymous, presign, sign
-from tests.waiting import PATIENCE_S, eventually, let_pass
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, anonymous, presign, sign
+from tests.support.waiting import PATIENCE_S, eventually, let_pass
 
 BUCKET = "again"
 GENERATION = GENERATION_MAX_BYTES // (PARSED_BYTES + 40)  # heads as `blocks` makes them

@@ -13,7 +13,7 @@ import pytest
 from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp
 from tests.server.test_framing import check_refusal
 from tests.server.wire import Truncated, Wire, get
-from tests.waiting import eventually, let_pass, takes_at_least, wait_until
+from tests.support.waiting import eventually, let_pass, takes_at_least, wait_until
 
 LARGE_ANSWERS = ["/span?path={file}&length=50000000", "/pieces?count=500&size=100000"]
 

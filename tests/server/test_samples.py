@@ -20,8 +20,8 @@ from bleepstore.server.http.head_template import Samples
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.parser import parse_head
 from tests.server.wire import Answer, Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, Signed, sign
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, Signed, sign
 
 BUCKET = "alike"
 LIMITS = WireLimits()

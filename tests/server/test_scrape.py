@@ -19,9 +19,9 @@ from botocore.exceptions import BotoCoreError, ClientError
 from prometheus_client.parser import text_string_to_metric_families
 
 from tests.conftest import StartServer
-from tests.process_tree import cpu_s
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.process_tree import cpu_s
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, eventually
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
 START_EARLY_S = 1.01  # the kernel rounds the boot time down to a second, and the start of a process to a tick

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import urllib.request
 
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, eventually
 
 
 def read(server: RunningServer, path: str) -> str:

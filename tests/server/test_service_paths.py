@@ -11,8 +11,8 @@ from collections.abc import Iterator
 import pytest
 
 from tests.conftest import StartServer
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S, eventually
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
 

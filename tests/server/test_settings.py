@@ -14,7 +14,7 @@ import pytest
 from bleepstore.config import load_config
 from bleepstore.server.settings import gunicorn_settings
 from bleepstore.server.worker_count import resolve_workers
-from tests.servers import ROOT, RunningServer
+from tests.support.servers import ROOT, RunningServer
 
 IN_MEMORY = {"BLEEPSTORE_METADATA_ENGINE": "memory", "BLEEPSTORE_STORAGE_BACKEND": "memory"}
 CONF = ROOT / "gunicorn.conf.py"

@@ -14,7 +14,7 @@ import pytest
 from tests.server.certificates import self_signed
 from tests.server.conftest import SHORT_MS, SHORT_S, AppServer, StartApp, begin
 from tests.server.wire import Truncated, Wire, get
-from tests.waiting import attempts, takes_at_least
+from tests.support.waiting import attempts, takes_at_least
 
 
 @pytest.fixture(scope="module")

@@ -17,9 +17,9 @@ from bleepstore.server.http.next_tick import Turns
 from tests.conftest import StartServer
 from tests.server.conftest import AppServer, announced, begin, paused
 from tests.server.wire import Wire, get
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, presign
-from tests.waiting import eventually
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, presign
+from tests.support.waiting import eventually
 
 AHEAD = 300
 LANES = 4

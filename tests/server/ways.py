@@ -18,9 +18,9 @@ from pathlib import Path
 from typing import Any
 
 from tests.server.wire import Answer, Truncated, Wire
-from tests.servers import RunningServer
-from tests.signing import Draft, Keys, presign
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.servers import RunningServer
+from tests.support.signing import Draft, Keys, presign
+from tests.support.waiting import PATIENCE_S, eventually
 
 # What each answer has of its own: an id, the time, and versions, uploads and rules that the request made.
 _HEADERS = re.compile(

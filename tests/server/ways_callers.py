@@ -7,8 +7,8 @@ from typing import Any
 
 from tests.server.ways import Case
 from tests.server.ways_corpus import DOMAIN, LARGE, SMALL, by_all, case, reads, writes
-from tests.servers import ACCESS_KEY
-from tests.signing import Draft, Keys, anonymous, presign, sign
+from tests.support.servers import ACCESS_KEY
+from tests.support.signing import Draft, Keys, anonymous, presign, sign
 
 # -- Who asks, and how -------------------------------------------------------------------------------------------
 

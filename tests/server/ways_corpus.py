@@ -13,8 +13,8 @@ from typing import Any
 from urllib.parse import quote
 
 from tests.server.ways import Case
-from tests.servers import ACCESS_KEY, SECRET_KEY, RunningServer
-from tests.signing import (
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer
+from tests.support.signing import (
     STREAMING,
     STREAMING_TRAILER,
     STREAMING_UNSIGNED_TRAILER,

@@ -12,7 +12,7 @@ from loadtests.compare import main
 from loadtests.measure import Job
 from loadtests.prepare import Signer
 from loadtests.results import Cell, Comparison, Memory, Round, ServerFacts, ratios
-from tests.components import require_python
+from tests.support.components import require_python
 
 LENGTH_DIGITS = 8
 

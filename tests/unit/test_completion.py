@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.cli import main
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 # What bash does when somebody presses the tab key.
 ASK = """

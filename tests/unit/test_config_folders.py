@@ -10,8 +10,8 @@ from bleepstore.cli import main
 from bleepstore.config import load_config, minio_data
 from bleepstore.config.buckets import DefaultBucket
 from tests.server.test_like_minio import LikeMinio
-from tests.servers import RunningServer
-from tests.waiting import PATIENCE_S
+from tests.support.servers import RunningServer
+from tests.support.waiting import PATIENCE_S
 
 
 def make(directory: Path, *paths: str) -> None:

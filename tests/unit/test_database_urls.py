@@ -8,7 +8,7 @@ from bleepstore import build_store
 from bleepstore.config import Config, load_config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.locations import places
-from tests.components import require_python
+from tests.support.components import require_python
 
 SCHEMES = {"postgres": "postgresql", "redis": "redis"}
 

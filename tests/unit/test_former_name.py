@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore.version import __version__
-from tests.components import require_python
-from tests.installed import install
-from tests.waiting import PATIENCE_S
+from tests.support.components import require_python
+from tests.support.installed import install
+from tests.support.waiting import PATIENCE_S
 
 Python = Callable[..., subprocess.CompletedProcess[str]]
 

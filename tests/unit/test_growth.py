@@ -13,7 +13,7 @@ from loadtests import filling, ladder
 from loadtests.growth import main
 from loadtests.ladder import Growth, Measured, Size, growth_of
 from loadtests.measure import Result
-from tests.components import require_python
+from tests.support.components import require_python
 
 
 def one_round(server_cpu_us: float | None = 100.0, **changes: object) -> Result:

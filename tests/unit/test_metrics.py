@@ -11,7 +11,7 @@ from pathlib import Path
 from bleepstore.config import load_config
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics, for_config
 from bleepstore.observe.metrics.worker_files import DIRECTORY_PREFIX
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.waiting import PATIENCE_S, eventually
 
 ROOT = Path(__file__).parents[2]
 

@@ -8,7 +8,7 @@ import pytest
 
 from bleepstore.admin.minio import encryption as minio_sealing
 from bleepstore.admin.minio.encryption import HEADER_BYTES, PIECE_BYTES, TAG_BYTES, Unreadable
-from tests.components import require_python
+from tests.support.components import require_python
 
 SECRET = "sécret-key-1"
 

@@ -15,7 +15,7 @@ from bleepstore.s3.routing.rule import Level, Rule
 from bleepstore.s3.routing.subresources import ARCHIVE
 from bleepstore.s3.views import BLUEPRINTS
 from bleepstore.version import __version__
-from tests.components import require_python
+from tests.support.components import require_python
 from tests.unit.openapi import COPY_HEADER, Documented, at, document, errors, operations, references
 
 RULES: dict[str, Rule] = {rule.operation: rule for blueprint in BLUEPRINTS for rule in blueprint.rules}

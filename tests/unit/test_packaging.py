@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore.version import __version__
-from tests import locks
-from tests.components import require_python
-from tests.installed import environ_of, install
+from tests.support import locks
+from tests.support.components import require_python
+from tests.support.installed import environ_of, install
 
 ROOT = Path(__file__).parents[2]
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.util import file_modes
-from tests.components import require_root
+from tests.support.components import require_root
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ import pytest
 
 from bleepstore import runtime
 from bleepstore.domain.errors import SlowDown
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 ROOT = Path(__file__).parent.parent.parent
 
@@ -75,7 +75,7 @@ def test_work_not_begun_in_time_is_withdrawn_and_never_done() -> None:
 PRELUDE = """
 import gevent, threading, time, _thread
 from app import runtime
-from tests.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
+from tests.support.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
 runtime.enable_gevent()
 runtime.SerialThread.submit.__defaults__ = runtime.SerialThread.submit_all.__defaults__ = (PATIENCE_S,)
 begun, go_on = threading.Event(), threading.Event()

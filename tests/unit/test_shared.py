@@ -8,7 +8,7 @@ import pytest
 
 from bleepstore.observe import singleflight as sharing
 from bleepstore.observe.singleflight import CHEAP_S, KEPT_FOR, Kept, Shared
-from tests.waiting import NEVER_S, PATIENCE_S, wait_until
+from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until
 
 
 class Reading:

@@ -18,10 +18,10 @@ from bleepstore.core.export.file_reader import ImportRefused, checked, parse
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.worker import _tls_context
 from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
-from tests.components import require_python
 from tests.contract.metadata.importing import BRANCHED, appended
-from tests.saved_as import ENCODED, WAYS, saved_as
 from tests.server.certificates import self_signed
+from tests.support.components import require_python
+from tests.support.saved_as import ENCODED, WAYS, saved_as
 
 SECRET = "a-secret:#of-a-test"
 ONE, TWO = (base64.b64encode(bytes([each]) * 32).decode() for each in (1, 2))

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import Any, NamedTuple
 
-from tests.servers import RunningServer
-from tests.waiting import let_pass
+from tests.support.servers import RunningServer
+from tests.support.waiting import let_pass
 
 PLAIN, VERSIONED = "plain", "versioned"
 KEYS = 8

@@ -15,11 +15,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.components import require
-from tests.process_tree import tree
 from tests.reliability.strace_order import Call, parse
-from tests.servers import RunningServer
-from tests.waiting import wait_until
+from tests.support.components import require
+from tests.support.process_tree import tree
+from tests.support.servers import RunningServer
+from tests.support.waiting import wait_until
 
 FILES = "openat,mkdir,rename,unlink,rmdir,link,symlink,renameat,renameat2,linkat,unlinkat,mkdirat,symlinkat,truncate"
 DATA = "write,pwrite64,writev,pwritev,pwritev2,ftruncate,fallocate,fsync,fdatasync,sync_file_range"

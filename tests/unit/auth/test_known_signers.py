@@ -11,7 +11,7 @@ from bleepstore.auth.canonical import joined_headers
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.sigv4 import Authenticator
 from bleepstore.domain.errors import S3Error
-from tests.signing import STREAMING, Draft, Keys, Signed, sign
+from tests.support.signing import STREAMING, Draft, Keys, Signed, sign
 from tests.unit.auth.examples import CREDENTIAL, NOW_S, REGION
 
 KEYS = Keys(CREDENTIAL.access_key, CREDENTIAL.secret_key)

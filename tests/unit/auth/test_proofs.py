@@ -8,7 +8,7 @@ from bleepstore.auth.canonical import joined_headers
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.disabled import Unchecked
 from bleepstore.auth.sigv4 import Authenticator, Proof
-from tests.signing import Draft, Keys, Signed, presign, sign
+from tests.support.signing import Draft, Keys, Signed, presign, sign
 from tests.unit.auth.examples import CREDENTIAL, NOW_S, REGION
 
 KEYS = Keys(CREDENTIAL.access_key, CREDENTIAL.secret_key)

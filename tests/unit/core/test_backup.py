@@ -32,7 +32,7 @@ from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.multi import Places
 from bleepstore.storage.sqlite.backend import SqliteStorage
-from tests.components import require_root
+from tests.support.components import require_root
 from tests.unit.core.world import World
 
 MakeStorage = Callable[[Path], ObjectStorage]

@@ -17,7 +17,7 @@ from bleepstore.domain.types import BlobRef, Checksum, Content, Manifest, PartRu
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS
-from tests.faulty import Countdown, Crash, faulty
+from tests.support.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import BUCKET, World, md5
 
 LARGE = os.urandom(1 << 16) * 20

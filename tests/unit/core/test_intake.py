@@ -20,7 +20,7 @@ from bleepstore.storage.base import BlobWriter
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.memory.backend import MemoryStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, read_all
-from tests.faulty import Countdown, faulty
+from tests.support.faulty import Countdown, faulty
 from tests.unit.core.world import World
 from tests.unit.test_runtime import in_gevent
 

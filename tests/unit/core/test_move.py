@@ -25,7 +25,7 @@ from bleepstore.storage.base import ObjectStorage, name_in
 from bleepstore.storage.memory.backend import MemoryStorage, MemoryWriter
 from bleepstore.storage.multi import Places
 from tests.contract.storage_contract import put, read_all
-from tests.faulty import Countdown, Crash, faulty
+from tests.support.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import ALL_PARTS, BUCKET, OWNER, World, md5
 
 OTHER = "other"

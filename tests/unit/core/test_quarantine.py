@@ -19,7 +19,7 @@ from bleepstore.domain.types import BlobRef, Content
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN
 from tests.contract.storage_contract import put, read_all
-from tests.faulty import Countdown, faulty
+from tests.support.faulty import Countdown, faulty
 from tests.unit.core.test_sweep_places import Town, sweep
 from tests.unit.core.world import OWNER, md5
 

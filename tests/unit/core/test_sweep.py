@@ -20,9 +20,9 @@ from bleepstore.domain.types import BlobRef, Content, NewBucket
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
 from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put
-from tests.faulty import Countdown, Crash, faulty
+from tests.support.faulty import Countdown, Crash, faulty
+from tests.support.waiting import PATIENCE_S
 from tests.unit.core.world import ALL_PARTS, BUCKET, OWNER, World, md5
-from tests.waiting import PATIENCE_S
 
 DAY_S = 86_400
 STORAGE_CALLS = ("delete", "scan", "clean_up")

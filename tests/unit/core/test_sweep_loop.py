@@ -15,7 +15,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import BlobInfo, ObjectStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS
-from tests.faulty import Countdown, faulty
+from tests.support.faulty import Countdown, faulty
 from tests.unit.core.world import World
 
 

@@ -22,10 +22,10 @@ from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import MAIN
 from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import SHORT, put
+from tests.support.waiting import wait_until
 from tests.unit.core.test_sweep_loop import Loop
 from tests.unit.core.test_sweep_places import Town
 from tests.unit.core.world import BUCKET, World
-from tests.waiting import wait_until
 
 REASON = "The metadata are older than its blobs."
 

@@ -19,7 +19,7 @@ from bleepstore.metadata.sqlite.space import Bounds, DiskSpace
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.metadata.sqlite.write_lock import Turnstile
 from bleepstore.metadata.sqlite.writer import Writer
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 OWNER = "a" * 64
 BUCKET = "bucket"

@@ -21,7 +21,7 @@ from bleepstore.metadata.sqlite.connections import SchemaMismatch
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.metadata.sqlite.write_lock import Turnstile
-from tests.waiting import NEVER_S
+from tests.support.waiting import NEVER_S
 
 OWNER = "a" * 64
 

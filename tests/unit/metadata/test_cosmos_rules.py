@@ -12,11 +12,11 @@ import pytest
 from bleepstore.domain.errors import MetadataTooLarge, SlowDown
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Keyspace
 from bleepstore.metadata.kv.store import KeyValueStore
-from tests import emulators
 from tests.contract.metadata.scene import Scene, inline
 from tests.contract.patience import lift
+from tests.support import emulators
+from tests.support.waiting import wait_until
 from tests.unit.metadata.test_lost_answers import S, cosmos
-from tests.waiting import wait_until
 
 pytestmark = pytest.mark.full
 

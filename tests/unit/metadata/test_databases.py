@@ -12,9 +12,9 @@ import pytest
 
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Keyspace
-from tests.components import require_python
-from tests.databases import Database, Postgres, Redis
-from tests.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
+from tests.support.components import require_python
+from tests.support.databases import Database, Postgres, Redis
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
 
 S = b"scope"
 REDIS, POSTGRES = pytest.param(Redis, marks=pytest.mark.full), pytest.param(Postgres, marks=pytest.mark.ci)

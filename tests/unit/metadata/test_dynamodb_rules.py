@@ -22,11 +22,11 @@ from bleepstore.metadata.kv.keyspace import Batch, Conflict, Transaction
 from bleepstore.metadata.kv.layout import BUCKET
 from bleepstore.metadata.kv.store import KeyValueStore
 from bleepstore.metadata.kv.usage_delta import SHARDS, Tally
-from tests import emulators
 from tests.contract.metadata.exchange import export, load
 from tests.contract.metadata.scene import Scene, inline
 from tests.contract.patience import lift
-from tests.waiting import wait_until
+from tests.support import emulators
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.full
 

@@ -12,8 +12,8 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.jsonl import LinesKeyspace
 from bleepstore.metadata.kv.keyspace import Batch, Conflict
-from tests.disks import mount_tmpfs, unmount
-from tests.waiting import wait_until
+from tests.support.disks import mount_tmpfs, unmount
+from tests.support.waiting import wait_until
 
 S = b"scope"
 END = b"\xfe"

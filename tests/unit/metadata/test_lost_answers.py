@@ -15,12 +15,12 @@ from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch, Conflict, Keyspace
-from tests import emulators
-from tests.components import require_python
 from tests.contract.metadata.scene import Scene
-from tests.databases import Rqlite
-from tests.fault_proxy import ALWAYS, Action, Exchange, Fault, FaultProxy, answer, hang, sometimes, swallow
-from tests.ports import free_port
+from tests.support import emulators
+from tests.support.components import require_python
+from tests.support.databases import Rqlite
+from tests.support.fault_proxy import ALWAYS, Action, Exchange, Fault, FaultProxy, answer, hang, sometimes, swallow
+from tests.support.ports import free_port
 
 S = b"scope"
 COMMITS = 60

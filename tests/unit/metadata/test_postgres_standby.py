@@ -13,10 +13,10 @@ import pytest
 
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
-from tests.components import require_python
-from tests.databases import Database, Postgres
+from tests.support.components import require_python
+from tests.support.databases import Database, Postgres
+from tests.support.waiting import PATIENCE_S, eventually, wait_until
 from tests.unit.metadata.test_databases import S, keyspace_of, patient, server  # noqa: F401 - fixtures
-from tests.waiting import PATIENCE_S, eventually, wait_until
 
 pytestmark = [
     pytest.mark.full,

@@ -12,10 +12,10 @@ import pytest
 
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
-from tests.components import require_python
 from tests.contract.patience import lift
-from tests.databases import Redis
-from tests.waiting import wait_until
+from tests.support.components import require_python
+from tests.support.databases import Redis
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.full
 

@@ -22,14 +22,14 @@ from bleepstore.metadata.engines import rqlite_client
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from bleepstore.metadata.kv.keyspace import Batch
-from tests.components import require, require_python
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, set_default
-from tests.databases import Database, Postgres, Redis, Rqlite
-from tests.fault_proxy import ALWAYS, Fault, FaultProxy, answer
+from tests.support.components import require, require_python
+from tests.support.databases import Database, Postgres, Redis, Rqlite
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
+from tests.support.waiting import NEVER_S
 from tests.unit.metadata.test_databases import S, keyspace_of, patient, server  # noqa: F401 - fixtures
 from tests.unit.metadata.test_lines import opened
-from tests.waiting import NEVER_S
 
 ONE = Batch({}, {b"key": b"value"})
 

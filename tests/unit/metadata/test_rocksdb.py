@@ -16,9 +16,9 @@ import pytest
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
-from tests.components import require, require_python
 from tests.conftest import StartServer
-from tests.waiting import NEVER_S, PATIENCE_S, takes_at_least
+from tests.support.components import require, require_python
+from tests.support.waiting import NEVER_S, PATIENCE_S, takes_at_least
 
 S = b"scope"
 WAIT_MAX_S = "bleepstore.metadata.engines.rocksdb.WAIT_MAX_S"

@@ -19,9 +19,9 @@ from bleepstore.metadata.engines import rqlite_client
 from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests.contract.metadata.scene import Scene
-from tests.databases import Rqlite, RqliteCluster, wait_for_leader
-from tests.ports import free_port
-from tests.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
+from tests.support.databases import Rqlite, RqliteCluster, wait_for_leader
+from tests.support.ports import free_port
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, let_pass, wait_until
 
 pytestmark = pytest.mark.full
 

@@ -13,8 +13,8 @@ from bleepstore.metadata.engines.rqlite import RqliteStore
 from bleepstore.metadata.engines.rqlite_client import RqliteClient
 from tests.contract.metadata.scene import Scene
 from tests.contract.patience import lift, set_default
-from tests.databases import Rqlite
-from tests.waiting import NEVER_S
+from tests.support.databases import Rqlite
+from tests.support.waiting import NEVER_S
 
 pytestmark = pytest.mark.ci
 

@@ -12,7 +12,7 @@ from bleepstore.domain.errors import InternalError
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.contract.metadata.annotations import annotate
 from tests.contract.metadata.scene import Scene
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 
 @pytest.fixture

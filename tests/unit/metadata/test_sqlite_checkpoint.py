@@ -19,9 +19,9 @@ from bleepstore.metadata.sqlite import checkpoint
 from bleepstore.metadata.sqlite.space import Bounds
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.metadata.sqlite.writer import GROUP_BYTES_MAX, Writer
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, wait_until
 from tests.unit.metadata.sqlite_faults import FaultyDisk
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, new_version, put, running_writer
-from tests.waiting import NEVER_S, PATIENCE_S, eventually, wait_until
 
 pytestmark = pytest.mark.usefixtures("still_writer_clock")
 

@@ -13,7 +13,7 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import ListQuery, Removal
 from bleepstore.metadata.sqlite.space import MIB, Bounds, DiskSpace, bounds_for
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.components import require_root
+from tests.support.components import require_root
 from tests.unit.metadata.sqlite_scenes import BUCKET, OWNER, made_store, new_version
 
 pytestmark = pytest.mark.usefixtures("still_writer_clock")

@@ -12,8 +12,8 @@ import pytest
 from bleepstore.metadata.sqlite.state import Record, State
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.metadata.sqlite.wal_check import ForeignLog, note_complete
+from tests.support.waiting import PATIENCE_S
 from tests.unit.metadata.sqlite_scenes import made_store, new_version
-from tests.waiting import PATIENCE_S
 
 
 def publish(store: SqliteStore, *keys: str) -> None:

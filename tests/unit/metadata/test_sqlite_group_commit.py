@@ -29,9 +29,9 @@ from bleepstore.metadata.sqlite import writer as writer_module
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.metadata.sqlite.write_lock import Turnstile
 from bleepstore.metadata.sqlite.writer import Writer
+from tests.support.waiting import NEVER_S, attempts
 from tests.unit.metadata.sqlite_faults import FaultyDisk
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, put, running_writer
-from tests.waiting import NEVER_S, attempts
 
 pytestmark = pytest.mark.usefixtures("still_writer_clock")
 

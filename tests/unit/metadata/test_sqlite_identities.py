@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.metadata.features.identities import IdentityEdit
-from tests.servers import ROOT
+from tests.support.servers import ROOT
 from tests.unit.metadata.sqlite_scenes import made_store
 from tests.unit.metadata.test_sqlite_foreign_log import publish
 

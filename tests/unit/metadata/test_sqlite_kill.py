@@ -12,8 +12,8 @@ import pytest
 
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.support.waiting import PATIENCE_S
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store
-from tests.waiting import PATIENCE_S
 
 ROOT = Path(__file__).parent.parent.parent.parent
 WRITERS = 2
@@ -23,7 +23,7 @@ import os, sys, threading
 from bleepstore.metadata.sql import space
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import new_version
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 space.WAL_CHECKPOINT_BYTES = int(sys.argv[3])
 store = SqliteStore(sys.argv[1], wait_max_s=PATIENCE_S)
 store.open()
@@ -45,7 +45,7 @@ import os, sys
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import made_store, new_version
 from pathlib import Path
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 store = made_store(Path(sys.argv[1]), wait_max_s=PATIENCE_S)
 children = []
 for child in range(2):

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.components import require
-from tests.servers import ROOT
+from tests.support.components import require
+from tests.support.servers import ROOT
+from tests.support.waiting import NEVER_S
 from tests.unit.metadata.sqlite_scenes import made_store
 from tests.unit.metadata.test_sqlite_foreign_log import keys_of, killed, publish
-from tests.waiting import NEVER_S
 
 pytestmark = pytest.mark.full
 

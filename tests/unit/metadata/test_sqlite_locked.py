@@ -13,9 +13,9 @@ import apsw
 import pytest
 
 from bleepstore.domain.errors import SlowDown
+from tests.support.waiting import PATIENCE_S, eventually, takes_at_least
 from tests.unit.metadata.sqlite_faults import impatient
 from tests.unit.metadata.sqlite_scenes import BUCKET, made_store, new_version
-from tests.waiting import PATIENCE_S, eventually, takes_at_least
 
 ROOT = Path(__file__).parent.parent.parent.parent
 
@@ -26,7 +26,7 @@ runtime.enable_gevent()
 from bleepstore.domain.types import ListQuery
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite_scenes import BUCKET, new_version
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.waiting import PATIENCE_S, eventually
 store = SqliteStore(sys.argv[1], wait_max_s=PATIENCE_S)
 store.open()
 store.publish(new_version("k", b"body"), None, "op")

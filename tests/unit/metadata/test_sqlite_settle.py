@@ -10,9 +10,9 @@ import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.support.waiting import PATIENCE_S
 from tests.unit.metadata.sqlite_scenes import made_store
 from tests.unit.metadata.test_sqlite_foreign_log import keys_of, killed, publish
-from tests.waiting import PATIENCE_S
 
 KEYS = {f"k{number}" for number in range(50)}
 

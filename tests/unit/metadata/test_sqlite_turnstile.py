@@ -15,10 +15,10 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.sqlite.write_lock import Turnstile
-from tests.file_locks import is_locked
+from tests.support.file_locks import is_locked
+from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 from tests.unit.metadata.sqlite_faults import impatient
 from tests.unit.metadata.sqlite_scenes import made_store
-from tests.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 
 ROOT = Path(__file__).parent.parent.parent.parent
 

@@ -11,7 +11,7 @@ import pytest
 from bleepstore import runtime
 from bleepstore.metadata import polled_generation
 from bleepstore.metadata.polled_generation import UNKNOWN, Watched
-from tests.waiting import PATIENCE_S, eventually
+from tests.support.waiting import PATIENCE_S, eventually
 
 
 def test_a_change_is_acknowledged_when_no_process_trusts_the_old_number(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,8 +9,8 @@ import pytest
 from bleepstore.storage.remote import probe as remote_probe
 from bleepstore.storage.remote.probe import FRESH_S, SLOW_S, Probe
 from bleepstore.storage.remote.retry import Kind
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
 from tests.unit.storage.service import Service, TestedStorage
-from tests.waiting import NEVER_S, PATIENCE_S, eventually
 
 
 def test_a_service_that_refuses_is_named_by_its_code() -> None:

@@ -16,10 +16,10 @@ from bleepstore.storage.remote import part_memory, spill, upload as remote_sende
 from bleepstore.storage.remote.part_memory import PartMemory
 from bleepstore.storage.remote.retry import ATTEMPTS_MAX, Kind
 from tests.contract.storage_contract import read_all
-from tests.process_tree import open_files
+from tests.support.process_tree import open_files
+from tests.support.waiting import PATIENCE_S
 from tests.unit.storage import service as service_module
 from tests.unit.storage.service import Service, TestedStorage
-from tests.waiting import PATIENCE_S
 
 PART_BYTES = 40_000
 CAPACITY_BYTES = 45_000

@@ -15,8 +15,8 @@ from bleepstore.storage.remote.part_memory import CAPACITY_BYTES, FREE_MAX, PART
 from bleepstore.storage.remote.retry import ATTEMPTS_MAX, Kind
 from bleepstore.storage.remote.writer import SPILLED_MAX
 from tests.contract.storage_contract import put, read_all
+from tests.support.waiting import PATIENCE_S, eventually, wait_until
 from tests.unit.storage.service import Service, TestedStorage
-from tests.waiting import PATIENCE_S, eventually, wait_until
 
 MIB = 1 << 20
 PATTERN = os.urandom(MIB + 1)

@@ -15,12 +15,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
-from tests.components import require_database, require_python
-from tests.emulators import wait_for
-from tests.ports import free_port
-from tests.process_tree import tree
-from tests.servers import METADATA_PREFIX
-from tests.waiting import PATIENCE_S, attempts, wait_until
+from tests.support.components import require_database, require_python
+from tests.support.emulators import wait_for
+from tests.support.ports import free_port
+from tests.support.process_tree import tree
+from tests.support.servers import METADATA_PREFIX
+from tests.support.waiting import PATIENCE_S, attempts, wait_until
 
 NOBODY = 65534
 

@@ -11,8 +11,8 @@ import functools
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
-from tests import databases, emulators, servers
-from tests.servers import METADATA_PREFIX
+from tests.support import databases, emulators, servers
+from tests.support.servers import METADATA_PREFIX
 
 VARIABLE = "BLEEPSTORE_TEST_METADATA"
 

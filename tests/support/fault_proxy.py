@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import Self
 from urllib.parse import urlsplit
 
-from tests.waiting import PATIENCE_S
+from tests.support.waiting import PATIENCE_S
 
 ALWAYS = 1 << 30
 RECEIVE_BYTES = 1 << 16

@@ -1,4 +1,4 @@
-"""A software bill of materials (CycloneDX 1.6, JSON) from a lock file: python -m tests.sbom requirements-image.lock.
+"""A software bill of materials (CycloneDX 1.6, JSON) from a lock file: python -m tests.support.sbom requirements-image.lock.
 
 Lists what this Python gets of it, with the dependencies between the packages that `make lock` notes in comments.
 """
@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from bleepstore.version import __version__
-from tests.locks import Pin, pins
+from tests.support.locks import Pin, pins
 
 ROOT = f"pkg:pypi/bleepstore@{__version__}"
 PROJECT = "bleepstore (pyproject.toml)"  # how the comments call it

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.components import require, require_root
+from tests.support.components import require, require_root
 
 
 def mount_tmpfs(place: Path, size: str) -> None:

@@ -19,10 +19,10 @@ from pathlib import Path
 from typing import Any
 
 from tests.guard import long_timeouts
-from tests.log_scan import leaks, secrets_in
-from tests.nowhere import NO_IDENTITY, NO_WAY_OUT
-from tests.ports import free_port
-from tests.waiting import PATIENCE_S, attempts
+from tests.support.log_scan import leaks, secrets_in
+from tests.support.nowhere import NO_IDENTITY, NO_WAY_OUT
+from tests.support.ports import free_port
+from tests.support.waiting import PATIENCE_S, attempts
 
 ROOT = Path(__file__).parent.parent
 GUARD = ROOT / "tests" / "guard"

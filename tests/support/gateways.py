@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 BUCKET = "bytes-of-a-gateway"
 

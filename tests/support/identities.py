@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from bleepstore.domain.identities import Actor
-from tests.servers import RunningServer
+from tests.support.servers import RunningServer
 
 if TYPE_CHECKING:
     from bleepstore.core.identities.directory import Identities

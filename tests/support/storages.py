@@ -10,8 +10,8 @@ import contextlib
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
-from tests import emulators
-from tests.servers import ACCESS_KEY, SECRET_KEY, STORAGE_PREFIX, RunningServer, boto_client
+from tests.support import emulators
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, STORAGE_PREFIX, RunningServer, boto_client
 
 VARIABLE = "BLEEPSTORE_TEST_STORAGE"
 BUCKET = "blobs-of-a-run"

@@ -1,4 +1,4 @@
-"""moto's DynamoDB as a server that many clients can use at once: `python -m tests.dynamodb_emulator PORT`.
+"""moto's DynamoDB as a server that many clients can use at once: `python -m tests.support.dynamodb_emulator PORT`.
 
 moto validates requests, evaluates conditions, makes pages, and refuses items above 400 KB. This adds what the service has and
 moto lacks: requests are atomic, a transaction that is repeated with its ClientRequestToken happens once, and a request does

@@ -12,7 +12,7 @@ import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.components import (
+from tests.support.components import (
     require,
     require_azurite,
     require_fake_gcs,
@@ -20,9 +20,9 @@ from tests.components import (
     require_python,
     require_vault,
 )
-from tests.ports import free_port
-from tests.servers import ROOT
-from tests.waiting import PATIENCE_S, attempts, wait_until
+from tests.support.ports import free_port
+from tests.support.servers import ROOT
+from tests.support.waiting import PATIENCE_S, attempts, wait_until
 
 AZURITE_ACCOUNT = "devstoreaccount1"
 # Everybody's: Azurite's documentation has it.
@@ -43,7 +43,7 @@ def dynamodb() -> Iterator[str]:
     """The URL of a DynamoDB that forgets."""
     port = free_port()
     require_python("moto.server", "moto[server]")
-    with running([sys.executable, "-m", "tests.dynamodb_emulator", str(port)], port):
+    with running([sys.executable, "-m", "tests.support.dynamodb_emulator", str(port)], port):
         yield f"http://127.0.0.1:{port}"
 
 
