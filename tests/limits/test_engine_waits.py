@@ -24,12 +24,12 @@ from tests.limits.conftest import Figure
 from tests.support.databases import Database, Postgres, Redis, RqliteCluster
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, hang
 from tests.support.servers import ROOT
-from tests.unit.metadata.sqlite_scenes import made_store
-from tests.unit.metadata.test_databases import S, keyspace_of
-from tests.unit.metadata.test_lost_answers import behind, service  # noqa: F401 - fixtures
-from tests.unit.metadata.test_rqlite_cluster import from_a_follower, read_past_a_frozen_node
-from tests.unit.metadata.test_sqlite_kill import write_until_killed
-from tests.unit.metadata.test_sqlite_locked import serve_beside_a_lock
+from tests.unit.metadata.engines.test_databases import S, keyspace_of
+from tests.unit.metadata.engines.test_lost_replies import behind, service  # noqa: F401 - fixtures
+from tests.unit.metadata.engines.test_rqlite_cluster import from_a_follower, read_past_a_frozen_node
+from tests.unit.metadata.sqlite.scenarios import made_store
+from tests.unit.metadata.sqlite.test_kill import write_until_killed
+from tests.unit.metadata.sqlite.test_locked import serve_beside_a_lock
 
 GREEDY = """
 import sys, time

@@ -13,15 +13,16 @@ from bleepstore.s3 import xml
 from tests.limits.conftest import Figure
 from tests.limits.cost import cost_s
 from tests.support.servers import ROOT
-from tests.unit.auth import test_header_refusals as signing
+from tests.unit.auth import test_header_errors as signing
 from tests.unit.auth.examples import authenticate
 from tests.unit.auth.test_chunked import tiny_chunks
-from tests.unit.domain import test_conditions as conditions, test_policy as policies
+from tests.unit.config.test_buckets import refuse_far_too_many
+from tests.unit.domain import test_conditions as conditions
+from tests.unit.domain.policy import test_policy as policies
 from tests.unit.domain.test_ranges import LONG_RANGES
 from tests.unit.s3 import test_xml_read as documents
 from tests.unit.s3.test_headers import read_long_headers
 from tests.unit.s3.test_xml_write import PEOPLE, version
-from tests.unit.test_config_buckets import refuse_far_too_many
 
 # In a process of its own, because the peak of this one is that of earlier benchmarks.
 PEAK_GROWTH_KIB = """

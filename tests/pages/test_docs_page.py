@@ -10,7 +10,7 @@ import pytest
 
 from tests.conftest import StartServer
 from tests.support.servers import RunningServer
-from tests.unit.openapi import document, operations
+from tests.unit.project.openapi import document, operations
 
 
 @dataclass

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from tests.security.documented_actions import BY_BUCKET_ACL, BY_OBJECT_ACL, OF_OWNERS_ACCOUNT, ON_KEY, ON_OBJECT
-from tests.unit.domain.policy_reference import Values, holds, is_like, listed
+from tests.unit.domain.policy.reference import Values, holds, is_like, listed
 
 Document = Mapping[str, Any]
 Documents = Sequence[Document]

@@ -20,7 +20,7 @@ from tests.s3.tars import entry, tar
 from tests.support.servers import RunningServer, boto_client
 from tests.support.signing import Draft, Keys, sign
 from tests.support.waiting import PATIENCE_S
-from tests.unit.test_bounded_work import long_policy
+from tests.unit.project.test_bounded_work import long_policy
 
 UNPACK = [("x-amz-meta-snowball-auto-extract", "true")]
 

@@ -1,0 +1,106 @@
+"""A key changes between a rule's verdict and its commit. All deletions here happen if the runner names no `Premise`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from bleepstore.core.lifecycle import rules as lifecycle, transitions
+from bleepstore.core.objects.versions import put_tags
+from bleepstore.core.placement import Placement, Rule as PlacementRule
+from bleepstore.domain.config.lifecycle import Filter, Rule
+from bleepstore.domain.types import Versioning
+from bleepstore.storage.memory.backend import MemoryStorage
+from bleepstore.storage.multi import Places
+from tests.unit.core.lifecycle.test_worker import DAY_S, expire, keys, remove, rows, rules, run, world  # noqa: F401
+from tests.unit.core.world import BUCKET, World
+
+# ruff: noqa: F811 - `world` is the imported fixture
+
+TEMPORARY = (("temporary", "yes"),)
+
+
+def before_first(patch: pytest.MonkeyPatch, owner: object, name: str, change: Callable[[], object]) -> None:
+    """Make a change just before the first call of a method."""
+    really, pending = getattr(owner, name), [change]
+
+    def call(*arguments: Any) -> Any:
+        while pending:
+            pending.pop()()
+        return really(*arguments)
+
+    patch.setattr(owner, name, call)
+
+
+def run_with(world: World, patch: pytest.MonkeyPatch, change: Callable[[], object]) -> None:
+    """Let three days pass, and carry out the rules with a change just before their first deletion."""
+    world.later(3 * DAY_S)
+    before_first(patch, world.metadata, "remove_all", change)
+    run(world)
+
+
+def test_a_rule_for_markers_deletes_no_object(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    world.metadata.set_versioning(BUCKET, Versioning.SUSPENDED, world.op())
+    rules(world, Rule("tidy", True, deletes_lone_markers=True))
+    world.delete("k")
+    run_with(world, monkeypatch, lambda: world.put_inline("k", b"new"))
+    assert keys(world) == ["k"]
+
+
+def test_an_object_whose_tag_was_taken_away_stays(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    rules(world, Rule("tagged", True, Filter(tags=TEMPORARY), expiration_days=1))
+    for key in ("kept", "gone"):
+        world.put_inline(key, b"x")
+        put_tags(world.store, world.version(key), TEMPORARY)
+    run_with(world, monkeypatch, lambda: put_tags(world.store, world.version("kept"), ()))
+    assert keys(world) == ["kept"]
+
+
+def test_as_many_noncurrent_versions_stay_as_the_rule_says(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    world.metadata.set_versioning(BUCKET, Versioning.ENABLED, world.op())
+    rules(world, Rule("two", True, noncurrent_days=1, newer_noncurrent=2))
+    for _ in range(4):
+        world.put_inline("k", b"x")
+    run_with(world, monkeypatch, lambda: remove(world, "k", rows(world)[1].version_id))
+    assert len(rows(world)) == 3
+
+
+def test_rules_that_are_deleted_delete_nothing_more(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    rules(world, expire(1))
+    world.put_inline("k", b"x")
+    run_with(world, monkeypatch, lambda: lifecycle.delete_configuration(world.store, world.metadata.bucket(BUCKET)))
+    assert keys(world) == ["k"]
+
+
+def test_what_was_refused_and_is_still_due_goes_in_the_next_round(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Fails without `_judge_again`."""
+    rules(world, expire(1))
+    world.put_inline("k", b"x")
+    run_with(world, monkeypatch, lambda: world.metadata.put_document(BUCKET, "tagging", "[]", world.op()))
+    assert keys(world) == ["k"]
+    world.later(60)
+    run(world)
+    assert keys(world) == []
+
+
+@pytest.mark.parametrize("body", [b"in a blob", None])
+def test_an_object_that_changed_since_its_verdict_is_not_moved(body: bytes | None) -> None:
+    """Fails if `_is_as_judged` is always true."""
+    cold = MemoryStorage()
+    places = Places(MemoryStorage(), {"cold": cold})
+    world = World(storage=places)
+    store = replace(world.store, placement=Placement(places, [PlacementRule("cold", (), "", False, "GLACIER")]))
+    world.put_inline("k", b"inline") if body is None else world.put("k", body)
+    put_tags(store, world.version("k"), TEMPORARY)
+    judged, blobs = world.version("k"), world.blobs()
+    put_tags(store, judged, ())
+    with pytest.raises(transitions.VersionChanged):
+        transitions.move(store, judged, "GLACIER")
+    assert (world.version("k"), world.blobs()) == (judged._replace(tags=()), blobs)
+    transitions.move(store, world.version("k"), "GLACIER")
+    assert world.version("k").storage_class == "GLACIER"

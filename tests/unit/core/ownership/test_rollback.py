@@ -1,0 +1,287 @@
+"""R-34: metadata that went back in time are noticed in an engine that reports no progress, and only then.
+
+The engine is the one of JSON Lines, whose files are copied as a dump. It plays a database server where a test says so.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from bleepstore.core import peers
+from bleepstore.core.clock.ticks import SESSIONS_MAX
+from bleepstore.core.ownership.check import PlaceForeign, PlaceMissing
+from bleepstore.core.ownership.marker_store import BEATS_MIN
+from bleepstore.core.ownership.monitor import WENT_BACK, Custodian
+from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.types import Content, NewBucket, NewVersion
+from bleepstore.metadata.base import STORE_NOTE, MetadataStore
+from bleepstore.metadata.engines.jsonl import LinesKeyspace
+from bleepstore.metadata.kv.keyspace import Keyspace
+from bleepstore.metadata.kv.store import KeyValueStore
+from bleepstore.storage.base import MAIN
+from bleepstore.storage.local.backend import LocalStorage
+from tests.unit.core.ownership.test_monitor import OWNER, Server, token_in
+
+
+class Database:
+    """A keyspace that can be dumped and restored below the stores that use it."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._stores: list[KeyValueStore] = []
+        self.keyspace = self._open()
+
+    def connect(self) -> KeyValueStore:
+        """Return the store of one more process."""
+        store = KeyValueStore(self.keyspace, inline_max_bytes=100)
+        store.is_remote = True
+        self._stores.append(store)
+        return store
+
+    def dump(self, name: str) -> None:
+        shutil.copytree(self._folder / "live", self._folder / name)
+
+    def restore(self, name: str | None) -> None:
+        """None empties the database."""
+        self.keyspace.close()
+        shutil.rmtree(self._folder / "live")
+        if name is not None:
+            shutil.copytree(self._folder / name, self._folder / "live")
+        self.keyspace = self._open()
+        for store in self._stores:
+            store._keyspace = self.keyspace
+
+    def _open(self) -> Keyspace:
+        keyspace = LinesKeyspace(str(self._folder / "live"))
+        keyspace.open()
+        return keyspace
+
+
+@pytest.fixture
+def database(tmp_path: Path) -> Iterator[Database]:
+    database = Database(tmp_path / "database")
+    yield database
+    database.keyspace.close()
+
+
+@pytest.fixture
+def blobs(tmp_path: Path) -> Path:
+    return tmp_path / "objects"
+
+
+def started(database: Database, blobs: Path, **options: str) -> Server:
+    server = Server(database.connect(), blobs, **options)
+    assert server.start() is None
+    return server
+
+
+def test_a_start_notices_a_restored_dump_until_the_operator_decides(database: Database, blobs: Path) -> None:
+    """Fails if marks carry no count."""
+    server = started(database, blobs)
+    server.later(BEATS_MIN + 1)
+    database.dump("night")
+    server.put()
+    server.later()
+    database.restore("night")
+    for _ in range(2):
+        reason = str(started(database, blobs).refusal())
+        assert "an older copy was restored" in reason
+    assert started(database, blobs, adopt=reason.rpartition(" ")[2]).refusal() is None
+
+
+def test_restored_metadata_do_not_catch_up_with_a_place_that_was_away(database: Database, blobs: Path) -> None:
+    """Fails with one count for all sessions."""
+    server = started(database, blobs)
+    server.put()
+    database.dump("night")
+    server.later()
+    database.restore("night")
+    blobs.rename(blobs.with_name("away"))
+    server = Server(database.connect(), blobs)
+    server.custodian._sleep = lambda seconds: None
+    assert isinstance(server.start(), PlaceMissing)
+    for _ in range(10):
+        server.custodian.tick()
+    blobs.with_name("away").rename(blobs)
+    server.later()
+    assert "an older copy was restored" in str(server.refusal())
+
+
+def test_running_servers_notice_a_loss_that_no_mark_has_seen(database: Database, blobs: Path) -> None:
+    """Fails if a permission to delete outlasts the restore, or if processes do not remember the count."""
+    servers = [started(database, blobs) for _ in range(2)]
+    database.dump("replica")
+    for server in servers * 2:
+        server.custodian.tick()
+    assert servers[0].refusal() is None
+    database.restore("replica")
+    assert servers[0].custodian.refusal(MAIN) == WENT_BACK
+    for server in servers:
+        server.custodian.tick()
+        assert server.custodian.is_outdated
+    assert WENT_BACK in str(Server(database.connect(), blobs).refusal())
+
+
+def test_a_new_worker_notices_a_restore_by_the_mark(database: Database, blobs: Path) -> None:
+    """Fails if a beat overwrites the mark without comparing it."""
+    server = started(database, blobs)
+    database.dump("night")
+    server.later()
+    database.restore("night")
+    worker = Server(database.connect(), blobs)
+    assert worker.refusal() is not None
+    worker.later(BEATS_MIN)
+    assert WENT_BACK in str(worker.refusal())
+
+
+def test_a_second_restore_is_noticed_although_its_dump_is_newer(database: Database, blobs: Path) -> None:
+    """What was written between the two is lost too. Fails if the first restore begins no session."""
+    server = started(database, blobs)
+    database.dump("night")
+    server.later(10)
+    database.dump("noon")
+    for dump in ("night", "noon"):
+        database.restore(dump)
+        server.custodian.tick()
+        assert server.custodian.is_outdated
+        server = Server(database.connect(), blobs)
+        assert WENT_BACK in str(server.refusal())
+
+
+def test_servers_that_come_and_go_raise_no_alarm(database: Database, blobs: Path) -> None:
+    """Fails if a session that has made room for others is taken for a lost one."""
+    first = started(database, blobs)
+    first.custodian.tick()
+    for number in range(SESSIONS_MAX + 1):
+        last = started(database, blobs, home=f"machine {number}")
+        last.custodian.tick()
+        last.put()
+        last.later()
+    first.custodian.tick()
+    first.later(BEATS_MIN)
+    assert (first.custodian.is_outdated, first.refusal(), last.refusal()) == (False, None, None)
+
+
+def test_all_processes_together_count_once_a_round(database: Database, blobs: Path) -> None:
+    workers = [started(database, blobs).custodian for _ in range(4)]
+    counts = []
+    for _ in range(5):
+        for worker in workers:
+            worker.tick()
+        counts.append(max(workers[0]._ticks.read().values()))
+    assert counts == list(range(counts[0], counts[0] + 5))
+
+
+@pytest.mark.parametrize("is_complete", [True, False])
+def test_imported_metadata_may_delete_if_they_know_every_blob(
+    database: Database, blobs: Path, is_complete: bool
+) -> None:
+    old = started(database, blobs)
+    store_id, exported = old.metadata.note(STORE_NOTE), old.put()
+    if not is_complete:
+        old.put()
+    database.restore(None)
+    new = Server(database.connect(), blobs)
+    new.metadata.put_note(STORE_NOTE, str(store_id), None)
+    new.metadata.publish(NewVersion("bucket", "k", "v", OWNER, 0, 5, "", Content(blob=exported)), None, "import")
+    assert new.start() is None
+    assert (new.refusal() is None) == is_complete
+
+
+# -- ids that are given out again --------------------------------------------------------------------------------------
+
+
+def put(store: MetadataStore, bucket: str, key: str) -> None:
+    body = f"{bucket}/{key}".encode()
+    store.publish(
+        NewVersion(bucket, key, "null", OWNER, 0, len(body), "", Content(is_inline=True, inline=body)), None, body.hex()
+    )
+
+
+@pytest.mark.parametrize(
+    "use", [lambda store: store.bucket("scratch"), lambda store: put(store, "scratch", "k")], ids=["read", "change"]
+)
+def test_a_remembered_id_does_not_lead_into_another_bucket(database: Database, use) -> None:
+    """Fails if the name in the bucket's row is not compared."""
+    one, other = database.connect(), database.connect()
+    scratch = one.create_bucket(NewBucket("scratch", OWNER, "", 0), "1")
+    use(one)
+    database.restore(None)
+    assert other.create_bucket(NewBucket("payroll", OWNER, "", 0), "2").id == scratch.id
+    with pytest.raises(NoSuchBucket):
+        use(one)
+
+
+def test_sequences_of_a_lost_bucket_are_not_used_in_its_successor(database: Database) -> None:
+    """Two versions with one sequence would share their inline bytes. Fails if a block does not name its bucket."""
+    one, other = database.connect(), database.connect()
+    one.create_bucket(NewBucket("scratch", OWNER, "", 0), "1")
+    put(one, "scratch", "k")
+    database.restore(None)
+    other.create_bucket(NewBucket("payroll", OWNER, "", 0), "2")
+    for store, key in ((other, "a"), (other, "b"), (one, "c")):
+        put(store, "payroll", key)
+    assert other.look_up("payroll", "b", inline=True).version.content.inline == b"payroll/b"
+
+
+# -- a disk each -------------------------------------------------------------------------------------------------------
+
+
+def beside(running: Server | None, database: Database, folder: Path, location: Path, adopt: str = "") -> Custodian:
+    """Return the custodian of a starting server. Whenever it waits, the running server does its background work."""
+    custodian = Custodian(database.connect(), adopt=adopt, sleep=lambda _: running and running.custodian.tick())
+    custodian.add(MAIN, LocalStorage(str(folder)), str(location))
+    return custodian
+
+
+@pytest.mark.parametrize("has_blobs", [False, True])
+@pytest.mark.parametrize("is_same_path", [False, True])
+def test_a_disk_of_its_own_is_refused_beside_a_running_server(
+    database: Database, blobs: Path, has_blobs: bool, is_same_path: bool
+) -> None:
+    """Fails if a start does not look for running servers."""
+    first, own = started(database, blobs), blobs.with_name("own")
+    if has_blobs:
+        first.put()
+    with pytest.raises(PlaceForeign) as refused:
+        beside(first, database, own, blobs if is_same_path else own).start()
+    assert "a local disk each" in refused.value.advice
+    assert not own.exists()
+    assert first.refusal() is None
+
+
+def test_a_shared_folder_may_have_another_path_on_each_server(database: Database, blobs: Path) -> None:
+    first = started(database, blobs)
+    first.put()
+    assert beside(first, database, blobs, blobs.with_name("mount")).start() == {}
+
+
+def test_a_server_that_is_alone_may_move_to_another_folder(database: Database, blobs: Path) -> None:
+    started(database, blobs)
+    assert beside(None, database, blobs.with_name("new"), blobs.with_name("new")).start() == {}
+
+
+def test_a_lost_folder_is_replaced_with_the_token_while_other_servers_wait_for_it(
+    database: Database, blobs: Path
+) -> None:
+    first = started(database, blobs)
+    first.put()
+    shutil.rmtree(blobs)
+    token = token_in(beside(None, database, blobs, blobs).start()[MAIN])
+    assert beside(first, database, blobs, blobs, adopt=token).start() == {}
+
+
+def test_servers_start_one_after_the_other(database: Database, blobs: Path) -> None:
+    """Fails without the lease: then each of two first starts takes its own disk."""
+    waits = []
+    second = Custodian(database.connect(), now_ms=lambda: 0, sleep=waits.append)
+    with peers.Peers(database.connect(), lambda: 0, waits.append):
+        assert waits == []
+        second.start()
+        assert sum(waits) == peers.TURN_MAX_S
+    second.start()
+    assert sum(waits) == peers.TURN_MAX_S

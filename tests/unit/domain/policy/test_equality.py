@@ -1,0 +1,61 @@
+"""Compiled policies say what their text says, whoever asks for what; and of many keys together what they say of each.
+
+Seen to fail: with a star that matches one character at least, with networks of one address, with a negated operator that one
+value satisfies, and with a permission to read an object that is not there.
+"""
+
+from __future__ import annotations
+
+import json
+from random import Random
+
+import pytest
+
+from bleepstore.auth.authz import resource as access
+from bleepstore.domain.policy.model import Verdict
+from bleepstore.domain.policy.parser import load
+from bleepstore.domain.types import Bucket, Version
+from tests.unit.domain.policy import random_policies, reference as policy_reference
+from tests.unit.domain.policy.random_policies import ACTIONS, BOB, BUCKET, CALLERS
+
+KEYS = 6
+some_policies = pytest.mark.parametrize("policies", [500, pytest.param(3_000, marks=pytest.mark.full)])
+
+
+class Asked(dict[str, tuple[str, ...]]):
+    """A request's values of condition keys."""
+
+    def policy_value(self, name: str, version: Version | None = None) -> tuple[str, ...] | None:
+        return self.get(name.lower())
+
+    def late_keys(self) -> tuple[str, ...]:
+        return ()
+
+
+@some_policies
+def test_a_policy_says_what_its_text_says(policies: int) -> None:
+    random, seen = Random(35), set()
+    for _ in range(policies):
+        document = random_policies.document(random)
+        policy = load(json.dumps(document))
+        who, action, values = random.choice(CALLERS), random.choice(ACTIONS), Asked(random_policies.values(random))
+        ruling = policy.ruling(who, action, values.policy_value)
+        for resource in (BUCKET, *(f"{BUCKET}/{random_policies.key(random)}" for _ in range(KEYS))):
+            expected = policy_reference.verdict(document, who, action, resource, values)
+            said = policy.verdict(who, action, resource, values.policy_value), ruling.verdict(resource)
+            assert said == (expected, expected), (document, who, action, resource, values)
+            seen.add(expected)
+    assert seen == set(Verdict)
+
+
+@some_policies
+def test_many_keys_are_permitted_as_each_is(policies: int) -> None:
+    random = Random(35)
+    for _ in range(policies):
+        documents = {access.POLICY_DOCUMENT: json.dumps(random_policies.document(random))}
+        bucket = Bucket(1, BUCKET, BOB.id, "us-east-1", 0, documents=documents)
+        who, action, about = random.choice(CALLERS), random.choice(ACTIONS), Asked(random_policies.values(random))
+        permits = access.permits_on_keys(who, action, bucket, about)
+        for key in (random_policies.key(random) for _ in range(KEYS)):
+            expected = access.permits(who, action, bucket, None, key, about)
+            assert permits(key, about.policy_value) == expected, (documents, who, action, key)

@@ -1,0 +1,144 @@
+"""I9: only errors on an engine's list mean that a commit was refused, because the bytes of a refused write are deleted.
+
+The services of the clouds have their cases in test_lost_answers.py, and SQLite in test_sqlite_group_commit.py.
+"""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from bleepstore.domain.errors import PreconditionFailed
+from bleepstore.domain.types import Condition
+from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.engines import rqlite_client
+from bleepstore.metadata.engines.rqlite import RqliteStore
+from bleepstore.metadata.engines.rqlite_client import RqliteClient
+from bleepstore.metadata.kv.keyspace import Batch
+from tests.contract.metadata.scene import Scene
+from tests.contract.patience import lift, set_default
+from tests.support.components import require, require_python
+from tests.support.databases import Database, Postgres, Redis, Rqlite
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, answer
+from tests.support.waiting import NEVER_S
+from tests.unit.metadata.engines.test_databases import S, keyspace_of, patient, server  # noqa: F401 - fixtures
+from tests.unit.metadata.engines.test_jsonl_files import opened
+
+ONE = Batch({}, {b"key": b"value"})
+
+
+@pytest.mark.usefixtures("patient")
+@pytest.mark.full
+@pytest.mark.parametrize("server", [Postgres], indirect=True)
+class TestPostgres:
+    @pytest.mark.parametrize("error", ["EIO", "ENOSPC"])
+    def test_a_commit_that_recovery_replays_is_not_refused(self, server: Database, error: str) -> None:  # noqa: F811
+        """A failed fsync of the log is a PANIC with the code 58030 or 53100, after the commit was written to it.
+
+        Fails if every error but a lost connection counts as a refusal, and with ENOSPC if the severity is ignored.
+        """
+        with closing(keyspace_of(server)) as keyspace, require_python(Postgres.package).connect(server.url) as admin:
+            keyspace.prepare()
+            keyspace.commit(S, Batch({}, {b"first": b""}))
+            (pid,) = admin.execute("SELECT pid FROM pg_stat_activity WHERE query ~ '[.]change[(]'").fetchone()
+            admin.close()
+            command = [require("strace"), "-e", "trace=fdatasync", "-e", f"inject=fdatasync:error={error}", f"-p{pid}"]
+            with subprocess.Popen(command, stderr=subprocess.PIPE) as tracer:
+                try:
+                    assert tracer.stderr is not None
+                    assert b"attached" in tracer.stderr.readline()
+                    keyspace.commit(S, ONE)
+                finally:
+                    tracer.terminate()
+            assert keyspace.get(S, b"key") is not None
+
+    @pytest.mark.parametrize("code", ["53100", "XX001"], ids=["listed", "not listed"])
+    def test_a_commit_that_failed_is_reported_with_its_cause(self, server: Database, code: str) -> None:  # noqa: F811
+        with closing(keyspace_of(server)) as keyspace, require_python(Postgres.package).connect(server.url) as admin:
+            keyspace.prepare()
+            admin.execute(
+                f"CREATE FUNCTION fail() RETURNS trigger AS $$ BEGIN RAISE 'the cause' USING ERRCODE = '{code}'; END $$ "
+                "LANGUAGE plpgsql; CREATE TRIGGER fail BEFORE INSERT ON bleepstore.rows EXECUTE FUNCTION fail()"
+            )
+            admin.commit()
+            with pytest.raises(MetadataUnavailable) as refused:
+                keyspace.commit(S, ONE)
+            assert "the cause" in refused.value.advice
+
+
+@pytest.mark.usefixtures("patient")
+@pytest.mark.full
+@pytest.mark.parametrize("server", [Redis], indirect=True)
+class TestRedis:
+    def test_a_script_that_fails_after_a_write_is_unknown(self, server: Database) -> None:  # noqa: F811
+        """Redis does not undo it. Fails if every error that Redis sends counts as a refusal, or without the mark "begun"."""
+        with closing(keyspace_of(server)) as keyspace, require_python(Redis.package).from_url(server.url) as admin:
+            admin.execute_command("ACL", "SETUSER", "default", "-hdel")
+            with pytest.raises(OutcomeUnknown):
+                keyspace.commit(S, Batch({}, {b"written": b"1", b"deleted": None}))
+            assert keyspace.get(S, b"written") is not None
+
+    @pytest.mark.parametrize("setting", ["maxmemory", "min-replicas-to-write"])
+    def test_a_redis_that_takes_no_writes_refuses(self, server: Database, setting: str) -> None:  # noqa: F811
+        with closing(keyspace_of(server)) as keyspace, require_python(Redis.package).from_url(server.url) as admin:
+            admin.config_set(setting, 1)
+            with pytest.raises(MetadataUnavailable):
+                keyspace.commit(S, ONE)
+            assert keyspace.get(S, b"key") is None
+
+
+@pytest.mark.ci
+class TestRqlite:
+    @pytest.fixture
+    def behind(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Scene, FaultProxy]]:
+        lift(monkeypatch, rqlite_client, "DEADLINE_S")
+        set_default(monkeypatch, RqliteClient._send, "wait_max_s", NEVER_S)
+        with Rqlite.running(tmp_path) as node, FaultProxy(node.url) as proxy:
+            proxy.add(Fault(answer(503), contains=("/nodes",), times=ALWAYS))  # it would tell the way around the proxy
+            with closing(RqliteStore(RqliteClient([proxy.url]))) as store:
+                store.migrate()
+                yield Scene(store), proxy
+
+    def test_a_refusal_after_an_attempt_without_answer_is_unknown(self, behind: tuple[Scene, FaultProxy]) -> None:
+        """The first attempt may arrive later, when its condition holds. Fails if `Refusal.is_in_doubt` is ignored."""
+        scene, proxy = behind
+        bucket, if_absent = scene.bucket(), Condition(if_none_match_any=True)
+        scene.put(bucket, "k")
+        proxy.add(Fault(answer(504), contains=("/db/execute",)))
+        with pytest.raises(OutcomeUnknown):
+            scene.put(bucket, "k", condition=if_absent)
+        with pytest.raises(PreconditionFailed):
+            scene.put(bucket, "k", condition=if_absent)
+
+    def test_an_error_that_proves_no_rollback_is_unknown(self, behind: tuple[Scene, FaultProxy]) -> None:
+        """Fails if every error of a statement counts as a refusal."""
+        scene, proxy = behind
+        bucket = scene.bucket()
+        only_on_this_node = [{}, {"error": "database or disk is full"}]
+        gone_on = [{"error": "CHECK constraint failed: precondition_failed"}, {}]
+        for results in (only_on_this_node, gone_on):
+            proxy.add(Fault(answer(200, json.dumps({"results": results}).encode()), contains=("/db/execute",)))
+            with pytest.raises(OutcomeUnknown):
+                scene.put(bucket, "k")
+
+
+def test_a_line_that_cannot_be_taken_back_for_good_is_unknown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Fails if the file is truncated without a sync."""
+
+    def fail(*_: object) -> None:
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    with closing(opened(tmp_path)) as keyspace, monkeypatch.context() as patch:
+        patch.setattr(os, "write", fail)
+        with pytest.raises(MetadataUnavailable):
+            keyspace.commit(S, ONE)
+        patch.setattr(os, "fdatasync", fail)
+        with pytest.raises(OutcomeUnknown):
+            keyspace.commit(S, ONE)

@@ -1,0 +1,63 @@
+"""An end in good order: the database file alone has everything."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.support.waiting import PATIENCE_S
+from tests.unit.metadata.sqlite.scenarios import made_store
+from tests.unit.metadata.sqlite.test_foreign_log import keys_of, killed, publish
+
+KEYS = {f"k{number}" for number in range(50)}
+
+
+@pytest.fixture
+def ended(tmp_path: Path) -> SqliteStore:
+    """What workers leave behind, who end without closing anything."""
+    store = made_store(tmp_path / "running")
+    store.open()
+    publish(store, *KEYS)
+    found = killed(store, tmp_path / "ended")
+    store.close()
+    return found
+
+
+def test_the_file_alone_has_everything_after_it(ended: SqliteStore, tmp_path: Path) -> None:
+    ended.settle(PATIENCE_S)
+    assert not os.path.exists(f"{ended.path}-wal")
+    assert keys_of(SqliteStore(str(shutil.copy(ended.path, tmp_path / "copy.db")))) == KEYS
+
+
+def test_one_that_takes_too_long_leaves_everything_in_the_log(
+    ended: SqliteStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    wal = Path(f"{ended.path}-wal").read_bytes()
+    monkeypatch.setattr("bleepstore.metadata.sqlite.final_checkpoint.threading.Timer", InterruptsAtOnce)
+    with pytest.raises(ServiceUnavailable):
+        ended.settle(PATIENCE_S)
+    assert Path(f"{ended.path}-wal").read_bytes() == wal
+    assert keys_of(ended) == KEYS
+
+
+def test_nothing_is_made_where_there_is_no_database(tmp_path: Path) -> None:
+    SqliteStore(str(tmp_path / "metadata.db")).settle(PATIENCE_S)
+    assert not list(tmp_path.iterdir())
+
+
+class InterruptsAtOnce:
+    """A timer whose time is over while the first page is copied."""
+
+    def __init__(self, seconds: float, interrupt: object) -> None:
+        self._interrupt = interrupt
+
+    def start(self) -> None:
+        self._interrupt()  # type: ignore[operator]
+
+    def cancel(self) -> None:
+        pass

@@ -1,0 +1,194 @@
+"""A write-ahead log is replayed onto the database that it continues, and onto no other."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import apsw
+import pytest
+
+from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.metadata.sqlite.store import SqliteStore
+from bleepstore.metadata.sqlite.wal_check import ForeignLog, note_complete
+from tests.support.waiting import PATIENCE_S
+from tests.unit.metadata.sqlite.scenarios import made_store, new_version
+
+
+def publish(store: SqliteStore, *keys: str) -> None:
+    for key in keys:
+        store.publish(new_version(key, b"x"), None, f"op {key}")
+
+
+def killed(store: SqliteStore, directory: Path) -> SqliteStore:
+    """The store as a kill would leave it now, log and all."""
+    shutil.copytree(os.path.dirname(store.path), directory)
+    return SqliteStore(str(directory / "metadata.db"))
+
+
+def keys_of(store: SqliteStore) -> set[str]:
+    store.migrate()
+    store.open()
+    try:
+        return {row.key for row in store.scan_versions(0, 1_000)}
+    finally:
+        store.close()
+
+
+@pytest.fixture
+def backup(tmp_path: Path) -> Path:
+    """A copy of the one file, made while the server was stopped in good order; it has the object "old"."""
+    store = made_store(tmp_path / "one")
+    store.open()
+    publish(store, "old")
+    store.close()
+    return Path(shutil.copy(store.path, tmp_path / "backup.db"))
+
+
+@pytest.fixture
+def victim(tmp_path: Path, backup: Path) -> SqliteStore:
+    """The same store, killed after it has gone on to the object "new"."""
+    store = SqliteStore(str(tmp_path / "one" / "metadata.db"))
+    store.migrate()
+    store.open()
+    publish(store, "new")
+    found = killed(store, tmp_path / "killed")
+    store.close()
+    return found
+
+
+def files_of(store: SqliteStore) -> dict[str, bytes]:
+    return {end: Path(store.path + end).read_bytes() for end in ("", "-wal")}
+
+
+@pytest.mark.parametrize("way_in", ["migrate", "open"])
+def test_a_backup_over_the_database_of_a_killed_server_is_refused_and_left_alone(
+    victim: SqliteStore, backup: Path, way_in: str
+) -> None:
+    shutil.copy(backup, victim.path)
+    before = files_of(victim)
+    with pytest.raises(ForeignLog) as refusal:
+        getattr(victim, way_in)()
+    assert f"{victim.path}-wal belongs to the previous file" in refusal.value.message
+    assert f"move {victim.path}-wal" in refusal.value.message
+    assert files_of(victim) == before
+
+
+def test_the_operator_may_have_the_backup(victim: SqliteStore, backup: Path) -> None:
+    shutil.copy(backup, victim.path)
+    for end in ("-wal", "-shm"):
+        os.rename(victim.path + end, f"{victim.path}{end}.away")
+    assert keys_of(victim) == {"old"}
+
+
+def test_the_operator_may_have_the_newer_file_back(victim: SqliteStore, backup: Path) -> None:
+    newer = Path(victim.path).read_bytes()
+    shutil.copy(backup, victim.path)
+    with pytest.raises(ForeignLog):
+        victim.migrate()
+    Path(victim.path).write_bytes(newer)
+    assert keys_of(victim) == {"old", "new"}
+
+
+def test_a_database_and_its_log_restored_together_need_the_state_file_gone(victim: SqliteStore, tmp_path: Path) -> None:
+    other = made_store(tmp_path / "other")
+    other.open()
+    publish(other, "other")
+    copied = killed(other, tmp_path / "copied")
+    other.close()
+    for end in ("", "-wal"):
+        shutil.copy(copied.path + end, victim.path + end)
+    os.unlink(f"{victim.path}-shm")
+    with pytest.raises(ForeignLog, match=r"delete .*metadata\.db\.state"):
+        victim.migrate()
+    os.unlink(f"{victim.path}.state")
+    assert keys_of(victim) == {"other"}
+
+
+def test_a_copy_from_before_the_last_checkpoint_of_the_same_run_is_refused(tmp_path: Path) -> None:
+    store = made_store(tmp_path / "one")
+    store.migrate()
+    backup = shutil.copy(store.path, tmp_path / "backup.db")
+    store.open()
+    publish(store, "a")
+    checkpoint(store)
+    publish(store, "b")
+    victim = killed(store, tmp_path / "killed")
+    store.close()
+    assert keys_of(killed(victim, tmp_path / "again")) == {"a", "b"}
+    shutil.copy(backup, victim.path)
+    with pytest.raises(ForeignLog, match="it ends with change 1, but should contain at least change 2"):
+        victim.migrate()
+
+
+def test_a_copy_with_its_pages_in_another_order_is_refused(tmp_path: Path) -> None:
+    """VACUUM INTO: as new as the log, and yet the log's pages have no place in it."""
+    store = made_store(tmp_path / "one")
+    store.migrate()
+    store.open()
+    publish(store, "a")
+    connection = apsw.Connection(store.path)
+    connection.execute("VACUUM INTO ?", (str(tmp_path / "backup.db"),))
+    connection.close()
+    victim = killed(store, tmp_path / "killed")
+    store.close()
+    shutil.copy(tmp_path / "backup.db", victim.path)
+    with pytest.raises(ForeignLog, match="another layout"):
+        victim.migrate()
+
+
+@pytest.mark.parametrize("text", [b"", b"{", b"[1]", b'{"epoch": 1}', b"\xff" * 2_000])
+def test_a_damaged_state_file_refuses_nothing(victim: SqliteStore, text: bytes) -> None:
+    Path(f"{victim.path}.state").write_bytes(text)
+    assert keys_of(victim) == {"old", "new"}
+
+
+def test_rows_are_checked_after_a_kill_and_not_after_an_end_in_good_order(
+    victim: SqliteStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    victim.migrate()
+    victim.open()
+    connection = apsw.Connection(victim.path)
+    connection.execute("DELETE FROM inline_data")
+    assert any("inline bytes" in problem for problem in victim.recheck())
+    assert victim.recheck()  # until all is well
+    connection.execute("DELETE FROM versions")
+    connection.close()
+    assert not victim.recheck()
+    assert not is_due(victim)
+    victim.close()
+    victim.settle(10)
+    victim.migrate()
+    assert not is_due(victim)
+
+
+def test_a_backup_in_place_of_the_database_is_checked(victim: SqliteStore, backup: Path) -> None:
+    victim.migrate()
+    assert is_due(victim)
+    victim.open()
+    assert not victim.recheck()
+    victim.close()
+    shutil.copy(backup, victim.path)
+    victim.migrate()
+    assert is_due(victim)
+
+
+def is_due(store: SqliteStore) -> bool:
+    state = State(store.path)
+    try:
+        return state.read(Record.CHECK) is not None
+    finally:
+        state.close()
+
+
+def checkpoint(store: SqliteStore) -> None:
+    """As the writer does it when one is due."""
+    connection = apsw.Connection(store.path)
+    connection.set_busy_timeout(int(PATIENCE_S * 1_000))  # the store's upkeep may be reading for a moment
+    state = State(store.path)
+    connection.execute("SELECT * FROM plan").fetchall()
+    assert connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE) == (0, 0)
+    note_complete(state, connection)
+    connection.close()
+    state.close()

@@ -1,0 +1,122 @@
+"""R-02 for the engine alone: processes that write are killed, and everything they were told is committed is there."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
+from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.support.waiting import PATIENCE_S
+from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store
+
+ROOT = Path(__file__).parent.parent.parent.parent
+WRITERS = 2
+
+WRITE = """
+import os, sys, threading
+from bleepstore.metadata.sql import space
+from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.unit.metadata.sqlite.scenarios import new_version
+from tests.support.waiting import PATIENCE_S
+space.WAL_CHECKPOINT_BYTES = int(sys.argv[3])
+store = SqliteStore(sys.argv[1], wait_max_s=PATIENCE_S)
+store.open()
+def put(thread):
+    number = 0
+    while True:
+        key = f"{sys.argv[2]}-{thread}-{number}"
+        store.publish(new_version(key, key.encode() * 20 if number % 2 else None), None, "op")
+        os.write(1, (key + "\\n").encode())
+        number += 1
+for thread in range(8):
+    threading.Thread(target=put, args=(thread,)).start()
+"""
+
+FORK = """
+import apsw
+getattr(apsw, "fork_checker", lambda: None)()  # where apsw was built with it
+import os, sys
+from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.unit.metadata.sqlite.scenarios import made_store, new_version
+from pathlib import Path
+from tests.support.waiting import PATIENCE_S
+store = made_store(Path(sys.argv[1]), wait_max_s=PATIENCE_S)
+children = []
+for child in range(2):
+    pid = os.fork()
+    if pid == 0:
+        store.open()
+        for number in range(20):
+            store.publish(new_version(f"{child}-{number}"), None, "op")
+        os._exit(0)
+    children.append(pid)
+codes = [os.waitpid(pid, 0)[1] for pid in children]
+store.open()
+print(codes, len(store.scan_versions(0, 100)), store.verify())
+store.close()
+"""
+
+
+def write_until_killed(path: str, cycle: int, writes: int, checkpoint_bytes: int) -> list[str]:
+    """Kill the writers when each has acknowledged so many writes. Return all keys that were acknowledged."""
+    reading, writing = os.pipe()
+    names = [f"{cycle}.{number}" for number in range(WRITERS)]
+    writers = [
+        subprocess.Popen([sys.executable, "-c", WRITE, path, name, str(checkpoint_bytes)], cwd=ROOT, stdout=writing)
+        for name in names
+    ]
+    os.close(writing)
+    keys, counts = list[str](), Counter[str]()
+    with open(reading) as said:
+        try:
+            while min(counts[name] for name in names) < writes:
+                keys.append(said.readline().strip())
+                counts[keys[-1].partition("-")[0]] += 1
+                assert all(writer.poll() is None for writer in writers), "a writer has ended by itself"
+        finally:
+            for writer in writers:
+                writer.kill()
+            for writer in writers:
+                writer.wait()
+        return keys + said.read().splitlines()
+
+
+@pytest.mark.parametrize(("cycles", "writes"), [(2, 100), pytest.param(4, 1_000, marks=pytest.mark.full)])
+@pytest.mark.parametrize("checkpoint_bytes", [WAL_CHECKPOINT_BYTES, 65_536], ids=["seldom", "always checkpointing"])
+def test_what_was_acknowledged_survives_the_death_of_its_writers(
+    checkpoint_bytes: int, cycles: int, writes: int, tmp_path: Path
+) -> None:
+    """R-02: 2 processes of 8 threads, killed together while they write, again and again over the same file."""
+    path = made_store(tmp_path).path
+    acknowledged: list[str] = []
+    for cycle in range(cycles):
+        acknowledged += write_until_killed(path, cycle, writes + cycle * writes // 3, checkpoint_bytes)
+    store = SqliteStore.from_path(path)
+    store.migrate()
+    store.open()
+    for key in acknowledged:
+        version = store.look_up(BUCKET, key, inline=True).version
+        assert version is not None, key
+        assert version.content.inline in (None, key.encode() * 20)
+    assert store.verify() == []
+    store.close()
+
+
+def test_a_store_made_before_fork_is_opened_by_each_child(tmp_path: Path) -> None:
+    """As the master does it: it migrates, opens nothing, and forks. A connection that crossed would corrupt the file."""
+    done = subprocess.run(
+        [sys.executable, "-c", FORK, str(tmp_path)],
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE_S,
+        check=False,
+    )
+    assert done.stdout.strip() == "[0, 0] 40 []", done.stderr
+    assert os.path.exists(tmp_path / "metadata.db")

@@ -1,0 +1,48 @@
+"""Nobody but the server's user reads small objects in the database's files."""
+
+from __future__ import annotations
+
+import stat
+from pathlib import Path
+
+import pytest
+
+from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.unit.util.test_file_modes import umask_of
+
+
+def modes_of(directory: Path, umask: int) -> dict[str, int]:
+    """Of all files while a store is open there."""
+    with umask_of(umask):
+        store = SqliteStore(str(directory / "metadata.db"))
+        store.migrate()
+        store.open()
+        store.check()
+        try:
+            return {path.name: stat.S_IMODE(path.stat().st_mode) for path in directory.iterdir()}
+        finally:
+            store.close()
+
+
+@pytest.mark.parametrize(("directory", "umask", "mode"), [(0o755, 0o022, 0o600), (0o2770, 0o007, 0o660)])
+def test_new_files_are_private(tmp_path: Path, directory: int, umask: int, mode: int) -> None:
+    tmp_path.chmod(directory)
+    modes = modes_of(tmp_path, umask)
+    assert {"metadata.db", "metadata.db-wal", "metadata.db-shm", "metadata.db.slots"} <= modes.keys()
+    assert set(modes.values()) == {mode}, modes
+
+
+def test_files_of_an_older_version_become_private_and_others_stay(tmp_path: Path) -> None:
+    modes_of(tmp_path, 0o022)
+    for path in (*tmp_path.iterdir(), tmp_path / "yours.txt"):
+        path.touch()
+        path.chmod(0o644)
+    modes = modes_of(tmp_path, 0o022)
+    assert modes.pop("yours.txt") == 0o644
+    assert set(modes.values()) == {0o600}, modes
+
+
+def test_a_directory_that_is_made_is_private(tmp_path: Path) -> None:
+    with umask_of(0o022):
+        SqliteStore(str(tmp_path / "data" / "metadata.db")).migrate()
+    assert stat.S_IMODE((tmp_path / "data").stat().st_mode) == 0o700

@@ -1,0 +1,181 @@
+"""Files deleted or replaced while a process has them open: nothing is acknowledged that the next start would not find."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.base import OutcomeUnknown
+from bleepstore.metadata.sqlite import open_files, wal_check
+from bleepstore.metadata.sqlite.open_files import OURS, SQLITES
+from bleepstore.metadata.sqlite.state import State
+from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.unit.metadata.sqlite.scenarios import made_store, new_version
+
+pytestmark = pytest.mark.usefixtures("still_writer_clock")
+
+FILES = (*SQLITES, *OURS)
+
+
+@pytest.fixture
+def store(tmp_path: Path) -> Iterator[SqliteStore]:
+    """With the object "before"."""
+    store = made_store(tmp_path)
+    store.open()
+    publish(store, "before")
+    yield store
+    store.close()
+
+
+def publish(store: SqliteStore, key: str) -> None:
+    store.publish(new_version(key, b"x"), None, f"op {key}")
+
+
+def keys_after_a_start(path: str) -> set[str]:
+    store = SqliteStore(path)
+    store.migrate()
+    store.open()
+    try:
+        return {row.key for row in store.scan_versions(0, 100)}
+    finally:
+        store.close()
+
+
+def delete(path: str) -> None:
+    os.unlink(path)
+
+
+def move_a_copy_over(path: str) -> None:
+    shutil.copy(path, f"{path}.copy")
+    os.replace(f"{path}.copy", path)
+
+
+@pytest.mark.parametrize("end", FILES)
+@pytest.mark.parametrize("change", [delete, move_a_copy_over])
+def test_no_write_is_acknowledged_and_health_names_the_file(
+    store: SqliteStore, end: str, change: Callable[[str], None]
+) -> None:
+    change(store.path + end)
+    with pytest.raises(ServiceUnavailable, match="deleted or replaced"):
+        publish(store, "after")
+    health = store.check()
+    assert not health.ok
+    assert f"{store.path}{end} was" in health.detail
+    assert "restart the server" in health.detail
+    assert store.trouble() == health.detail
+
+
+def test_what_lies_elsewhere_in_the_directory_is_nobodys_business(store: SqliteStore, tmp_path: Path) -> None:
+    (tmp_path / "notes.txt").touch()
+    publish(store, "after")
+    (tmp_path / "notes.txt").unlink()
+    publish(store, "later")
+    assert store.check().ok
+
+
+def test_a_file_that_is_put_back_is_right_again(store: SqliteStore) -> None:
+    os.rename(f"{store.path}-wal", f"{store.path}-away")
+    with pytest.raises(ServiceUnavailable):
+        publish(store, "after")
+    os.rename(f"{store.path}-away", f"{store.path}-wal")
+    publish(store, "after")
+    assert store.check().ok
+
+
+@pytest.mark.parametrize("ends", [["-wal"], ["-wal", "-shm"]])
+def test_what_was_in_a_deleted_log_is_saved(store: SqliteStore, tmp_path: Path, ends: list[str]) -> None:
+    for end in ends:
+        os.unlink(store.path + end)
+    with pytest.raises(ServiceUnavailable):
+        publish(store, "after")
+    store.check()  # goes through the writer once more, so that its last turn has ended
+    alone = tmp_path / "copy"
+    alone.mkdir()
+    shutil.copy(store.path, alone / "metadata.db")
+    assert keys_after_a_start(str(alone / "metadata.db")) == {"before"}
+
+
+def test_a_backup_that_is_copied_over_the_open_file_stays_as_it_is(store: SqliteStore, tmp_path: Path) -> None:
+    """The inode is the same; what the file says of itself is not."""
+    backup = tmp_path / "backup"
+    other = made_store(backup)
+    shutil.copyfile(other.path, store.path)
+    copied = Path(store.path).read_bytes()
+    with pytest.raises(ServiceUnavailable, match="deleted or replaced"):
+        publish(store, "after")
+    assert "was overwritten" in store.check().detail
+    assert Path(store.path).read_bytes() == copied
+
+
+def test_a_process_that_comes_later_knows_that_its_files_are_others(store: SqliteStore) -> None:
+    """As a worker that takes the place of one that died: both groups would write one log without seeing each other."""
+    os.unlink(f"{store.path}-shm")
+    late = SqliteStore(store.path)
+    late.open()
+    try:
+        for each in (late, store):
+            with pytest.raises(ServiceUnavailable, match="deleted or replaced"):
+                publish(each, "after")
+    finally:
+        late.close()
+
+
+def test_processes_that_come_and_go_do_not_disturb_each_other(store: SqliteStore) -> None:
+    for number in range(3):
+        with_it = SqliteStore(store.path)
+        with_it.open()
+        publish(with_it, f"with {number}")
+        with_it.close()
+        publish(store, f"without {number}")
+    store.close()  # the last one out removes the log; the next one has files of its own
+    store.open()
+    publish(store, "after")
+    assert store.check().ok
+    store.close()
+    meanwhile = {f"{how} {number}" for how in ("with", "without") for number in range(3)}
+    assert keys_after_a_start(store.path) == {"before", *meanwhile, "after"}
+
+
+def test_a_change_between_the_commit_and_its_answer_is_no_success(
+    store: SqliteStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    looks = []
+    look = open_files.OpenFiles.look
+
+    def delete_before_the_second(files: open_files.OpenFiles) -> None:
+        looks.append(1)
+        if len(looks) == 2:
+            os.unlink(f"{store.path}-wal")
+        look(files)
+
+    monkeypatch.setattr(open_files.OpenFiles, "look", delete_before_the_second)
+    with pytest.raises(OutcomeUnknown):
+        publish(store, "after")
+
+
+def test_two_changes_within_one_tick_of_the_clock_are_seen(store: SqliteStore) -> None:
+    """Older kernels give both one time."""
+    directory = os.path.dirname(store.path)
+    publish(store, "after")
+    was = os.stat(directory)
+    os.unlink(f"{store.path}-wal")
+    os.utime(directory, ns=(was.st_atime_ns, was.st_mtime_ns))
+    with pytest.raises(ServiceUnavailable, match="deleted or replaced"):
+        publish(store, "later")
+
+
+def test_looking_at_the_file_leaves_no_descriptors_behind(store: SqliteStore) -> None:
+    """SQLite keeps a descriptor open where closing it would drop its locks, and must use it again."""
+    open_before = len(os.listdir("/proc/self/fd"))
+    state = State(store.path)
+    for number in range(20):
+        os.utime(store.path, ns=(number, number))
+        publish(store, f"k{number}")
+        assert wal_check.difference(store.path, state) is None
+    state.close()
+    assert len(os.listdir("/proc/self/fd")) <= open_before + 1

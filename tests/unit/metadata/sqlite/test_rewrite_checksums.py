@@ -1,0 +1,95 @@
+"""A database that another program has read or copied can still be used: such programs know nothing of its checksums."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sqlite3
+import subprocess
+import sys
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
+from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store, new_version
+
+ROOT = Path(__file__).parents[3]
+KILLED = """
+import os, signal, sys
+from pathlib import Path
+from tests.unit.metadata.sqlite.scenarios import made_store, new_version
+store = made_store(Path(sys.argv[1]))
+store.open()
+for number in range(200):
+    store.publish(new_version(f"k{number}"), None, f"{number:032}")
+os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+
+def objects_in(path: Path) -> int:
+    """As a start finds them, and with a clean bill of health."""
+    store = SqliteStore.from_path(path)
+    store.migrate()
+    store.open()
+    try:
+        assert store.verify() == []
+        return len(store.scan_versions(0, 1_000, inline=True))
+    finally:
+        store.close()
+
+
+@pytest.fixture
+def killed(tmp_path: Path) -> Path:
+    """The database of a server that was killed: its last changes are in the log."""
+    subprocess.run([sys.executable, "-c", KILLED, str(tmp_path)], cwd=ROOT, check=False)
+    (path,) = tmp_path.glob("*.db")
+    assert os.path.getsize(f"{path}-wal")
+    return path
+
+
+def test_a_database_that_somebody_has_looked_into_is_used(killed: Path) -> None:
+    with closing(sqlite3.connect(killed)) as other:
+        assert other.execute("SELECT count(*) FROM versions").fetchone() == (200,)
+    assert not os.path.exists(f"{killed}-wal"), "the other program has put the log into the file"
+    assert objects_in(killed) == 200
+    assert objects_in(killed) == 200
+
+
+def test_a_copy_that_another_program_made_is_used_in_the_databases_place(killed: Path, tmp_path: Path) -> None:
+    with closing(sqlite3.connect(killed)) as other, closing(sqlite3.connect(tmp_path / "copy")) as copy:
+        other.backup(copy)
+    os.replace(tmp_path / "copy", killed)
+    assert objects_in(killed) == 200
+
+
+def test_a_copy_without_a_history_is_accepted_when_the_operator_says_so(killed: Path, tmp_path: Path) -> None:
+    elsewhere = tmp_path / "elsewhere" / "metadata.db"
+    elsewhere.parent.mkdir()
+    with closing(sqlite3.connect(killed)) as other, closing(sqlite3.connect(elsewhere)) as copy:
+        other.backup(copy)
+    with pytest.raises(ServiceUnavailable, match="--renew-checksums"):
+        objects_in(elsewhere)
+    reseal_as_told(str(elsewhere))
+    assert objects_in(elsewhere) == 200
+
+
+def test_damage_is_not_taken_for_another_programs_work(tmp_path: Path) -> None:
+    """R-15: a file that was closed in good order has all its checksums."""
+    store = made_store(tmp_path)
+    store.open()
+    for number in range(200):
+        store.publish(new_version(f"k{number}"), None, f"{number:032}")
+    store.close()
+    store.settle(10)
+    path = Path(store.path)
+    shutil.copy(path, tmp_path / "whole")
+    data = bytearray(path.read_bytes())
+    at = data.rindex(BUCKET.encode()) if BUCKET.encode() in data[8_192:] else 20_000
+    data[at] ^= 1
+    path.write_bytes(data)
+    with pytest.raises(Exception, match="checksum|damaged"):
+        objects_in(path)

@@ -1,0 +1,88 @@
+"""Which listings run on the hub, and when they are left to a thread."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from bleepstore.domain.types import ListQuery
+from bleepstore.metadata.sql import listing
+from bleepstore.metadata.sql.schema import LISTED
+from bleepstore.metadata.sqlite import short_scans
+from bleepstore.metadata.sqlite.connections import Readers
+from bleepstore.metadata.sqlite.short_scans import ShortScans
+from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store, put
+
+KEYS = 3_000
+# Reads each object's row. Neighbours by key were written far apart.
+ROWS = f"SELECT owner_id FROM versions WHERE bucket_id = :bucket_id AND key < :end AND {LISTED} ORDER BY key LIMIT 100"
+
+
+class Clock:
+    now_s = 1_000.0
+
+    def __call__(self) -> float:
+        return self.now_s
+
+
+@pytest.fixture(scope="module")
+def path(tmp_path_factory: pytest.TempPathFactory) -> str:
+    store = made_store(tmp_path_factory.mktemp("scans"))
+    store.open()
+    store.submit_all([put(hashlib.md5(b"%d" % number).hexdigest(), b"bytes") for number in range(KEYS)])
+    store.close()
+    return store.path
+
+
+@pytest.fixture
+def readers(path: str) -> Iterator[Readers]:
+    made = Readers(path, 8_192)
+    yield made
+    made.close()
+
+
+def page(scans: ShortScans, limit: int) -> list[str] | None:
+    """The page's keys, or None if it was left to a thread."""
+
+    class Left(Exception):
+        pass
+
+    def read(sql: str, params: dict[str, object]) -> list[object]:
+        found = scans.rows(sql, params)
+        if found is None:
+            raise Left
+        return found
+
+    try:
+        query = ListQuery(BUCKET, limit=limit, with_owners=False)
+        return [entry.key for entry in listing.list_current_briefly(read, 1, query).entries]
+    except Left:
+        return None
+
+
+def test_a_short_page_is_read_at_once_and_a_long_one_is_not(readers: Readers) -> None:
+    in_order = sorted(hashlib.md5(b"%d" % number).hexdigest() for number in range(KEYS))
+    assert page(ShortScans(readers), 50) == in_order[:50]
+    assert page(ShortScans(readers), 1_000) is None
+
+
+def test_after_a_long_one_others_like_it_are_left_to_a_thread_for_a_while(readers: Readers) -> None:
+    clock = Clock()
+    scans = ShortScans(readers, clock)
+    assert page(scans, 1_000) is None
+    assert page(scans, 50) is None
+    clock.now_s += short_scans.LONG_FOR_S
+    assert page(scans, 50) is not None
+
+
+def test_one_that_reads_many_pages_of_the_file_is_left_to_a_thread(readers: Readers, path: str) -> None:
+    """It takes few steps, but a disk may take ten milliseconds for each page."""
+    params = {"bucket_id": 1, "end": listing.BEHIND_ALL}
+    assert ShortScans(readers).rows(ROWS, params) is None
+    with readers.long() as connection:
+        connection.execute(ROWS, params).fetchall()
+    assert len(ShortScans(readers).rows(ROWS, params) or ()) == 100, "they are in memory now"
+    assert Path(path).stat().st_size > short_scans.PAGES_MAX * 4_096

@@ -1,0 +1,129 @@
+"""Turns between processes."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pytest
+
+from bleepstore.domain.errors import SlowDown
+from bleepstore.metadata.sqlite.write_lock import Turnstile
+from tests.support.file_locks import is_locked
+from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
+from tests.unit.metadata.sqlite.faults import impatient
+from tests.unit.metadata.sqlite.scenarios import made_store
+
+ROOT = Path(__file__).parent.parent.parent.parent
+
+STOP_WITH_THE_TURN = """
+import os, signal, sys
+from bleepstore.metadata.sqlite.write_lock import Turnstile
+Turnstile(sys.argv[1]).enter()
+os.kill(os.getpid(), signal.SIGSTOP)
+"""
+
+
+@contextmanager
+def stopped_holder(path: str) -> Iterator[subprocess.Popen[bytes]]:
+    """A process that is stopped while it holds the turn. It ends when it is continued."""
+    with subprocess.Popen([sys.executable, "-c", STOP_WITH_THE_TURN, path], cwd=ROOT) as holder:
+        try:
+            assert os.WIFSTOPPED(os.waitpid(holder.pid, os.WUNTRACED)[1])
+            yield holder
+        finally:
+            holder.kill()
+
+
+def wait_for_a_waiter(path: str) -> None:
+    wait_until(lambda: is_locked(f"{path}.next"), "somebody to wait for the turn")
+
+
+def enter(turnstile: Turnstile, entered: threading.Event) -> None:
+    turnstile.enter()
+    entered.set()
+
+
+def test_only_one_holds_the_turn(tmp_path: Path) -> None:
+    path = str(tmp_path / "db")
+    one, two = Turnstile(path), Turnstile(path)
+    one.enter()
+    entered = threading.Event()
+    waiting = threading.Thread(target=enter, args=(two, entered))
+    waiting.start()
+    wait_for_a_waiter(path)
+    assert not entered.is_set()
+    one.leave()
+    assert entered.wait(PATIENCE_S)
+    waiting.join()
+    two.close()
+    one.close()
+
+
+def test_a_turn_ends_with_its_process(tmp_path: Path) -> None:
+    path = str(tmp_path / "db")
+    mine, got = Turnstile(path), threading.Event()
+    waiting = threading.Thread(target=enter, args=(mine, got))
+    with stopped_holder(path):
+        waiting.start()
+        wait_for_a_waiter(path)
+        assert not got.is_set()
+    assert got.wait(PATIENCE_S)
+    waiting.join()
+    mine.close()
+
+
+def test_nobody_has_two_turns_in_a_row_while_another_one_waits(tmp_path: Path) -> None:
+    """With one lock alone, whoever leaves wins it again, and a waiter may stand for hundreds of turns."""
+    path = str(tmp_path / "db")
+
+    def take_a_turn(turnstile: Turnstile, entered: threading.Event) -> None:
+        enter(turnstile, entered)
+        turnstile.leave()
+
+    with closing(Turnstile(path)) as greedy, closing(Turnstile(path)) as other:
+        greedy.enter()
+        for _ in range(10):
+            entered = threading.Event()
+            waiting = threading.Thread(target=take_a_turn, args=(other, entered))
+            waiting.start()
+            wait_for_a_waiter(path)
+            greedy.leave()
+            greedy.enter()
+            assert entered.is_set()
+            waiting.join()
+
+
+def test_the_locks_are_not_inherited_by_programs_that_are_started(tmp_path: Path) -> None:
+    turnstile = Turnstile(str(tmp_path / "db"))
+    turnstile.enter()
+    command = [sys.executable, "-c", "import sys; print(flush=True); sys.stdin.read()"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, close_fds=False) as child:
+        assert child.stdout is not None
+        child.stdout.readline()
+        turnstile.is_held = False  # close without unlocking, as the end of a process does
+        turnstile.close()
+        assert not is_locked(str(tmp_path / "db.turn"))
+
+
+def test_a_stopped_process_that_holds_the_turn_is_named_and_writes_are_refused(tmp_path: Path) -> None:
+    store = made_store(tmp_path)
+    store.open()
+    with closing(store), stopped_holder(store.path) as holder:
+        with impatient(store, 0.2):
+            with takes_at_least(0.2), pytest.raises(SlowDown):
+                store.put_note("a", "b", None)
+            wait_until(lambda: store.check().detail and store.trouble(), "the writer to report its wait")
+            details = store.check().detail, store.trouble()
+        for detail in details:
+            assert f"held by process {holder.pid} (" in detail
+            assert f"which is stopped: continue it (kill -CONT {holder.pid}) or end it" in detail
+        os.kill(holder.pid, signal.SIGCONT)
+        assert store.put_note("a", "b", None)
+        assert eventually(lambda: store.trouble() == "")

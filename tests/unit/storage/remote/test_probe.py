@@ -1,0 +1,53 @@
+"""Whether a service would take a write: answered at once, also where the service hangs."""
+
+from __future__ import annotations
+
+import threading
+
+import pytest
+
+from bleepstore.storage.remote import probe as remote_probe
+from bleepstore.storage.remote.probe import FRESH_S, SLOW_S, Probe
+from bleepstore.storage.remote.retry import Kind
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
+from tests.unit.storage.remote.service import Service, TestedStorage
+
+
+def test_a_service_that_refuses_is_named_by_its_code() -> None:
+    service = Service()
+    service.faults["put"] = [Kind.REFUSED]
+    health = TestedStorage(service).check()
+    assert (health.ok, health.detail) == (False, "VendorCode")
+
+
+def test_a_probe_leaves_nothing_and_is_good_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(remote_probe, "FRESH_S", NEVER_S)
+    service = Service()
+    storage = TestedStorage(service)
+    assert storage.check().ok
+    assert storage.check().ok
+    assert service.called == ["put", "delete"]
+    assert service.objects == {}
+
+
+def test_one_that_hangs_is_told_at_once_and_recovers(monkeypatch: pytest.MonkeyPatch) -> None:
+    now_s = [0.0]
+    may_end = threading.Event()
+    attempts: list[object] = []
+
+    def attempt() -> None:
+        attempts.append(None)
+        if len(attempts) == 2:
+            may_end.wait(PATIENCE_S)
+
+    probe = Probe(attempt, repr, monotonic=lambda: now_s[0])
+    assert probe.health().ok
+    monkeypatch.setattr(remote_probe, "WAIT_MAX_S", 0.01)
+    now_s[0] += FRESH_S
+    assert probe.health().ok  # it has hung for a moment only
+    now_s[0] += SLOW_S + 1
+    assert not probe.health().ok
+    assert eventually(lambda: len(attempts) == 2)
+    may_end.set()
+    assert eventually(lambda: probe.health().ok)
+    assert len(attempts) == 2
