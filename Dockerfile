@@ -48,7 +48,7 @@ RUN mkdir -m 0700 /opt/bleepstore/root-only && install -o 10001 -m 4555 /usr/bin
 ENV PATH=/opt/bleepstore/bin:$PATH:/opt/bleepstore/container \
     PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 \
     BLEEPSTORE_SERVER_HOST=0.0.0.0 BLEEPSTORE_SERVER_ADMIN_BIND=auto BLEEPSTORE_DATA_DIR=/data
-# There is no USER: every command starts as root, prepares a volume that is root's, and then becomes this user (cli/rights.py).
+# There is no USER: every command starts as root, prepares a volume that is root's, and then becomes this user (cli/privileges.py).
 ENV BLEEPSTORE_RUN_AS=10001:0
 WORKDIR /data
 VOLUME ["/data"]

@@ -1,4 +1,4 @@
-# MinIO's admin API, as far as it is here. tests/unit/test_minio_openapi.py holds it equal to the table of operations.
+# MinIO's admin API, as far as it is here. tests/unit/admin/test_minio_openapi.py holds it equal to the table of operations.
 openapi: 3.1.0
 
 info:

@@ -1,4 +1,4 @@
-# The S3 interface, as an OpenAPI document. It is the contract: tests/unit/test_openapi.py holds it equal to the routes.
+# The S3 interface, as an OpenAPI document. It is the contract: tests/unit/project/test_openapi.py holds it equal to the routes.
 openapi: 3.1.0
 
 info:

@@ -29,7 +29,7 @@ settings.register_profile("random", parent=settings.get_profile("default"), dera
 settings.register_profile("nightly", parent=settings.get_profile("random"), max_examples=2_000)
 settings.load_profile(os.environ.get("BLEEPSTORE_TEST_PROFILE", "default"))
 # Hypothesis mixes the literals of all imported modules into its examples, so these would depend on which tests ran before.
-# It has no setting against that. test_groups.py notices if this stops working.
+# It has no setting against that. tests/unit/support/test_groups.py notices if this stops working.
 providers._get_local_constants = providers.Constants
 
 # Where these say "CI", pytest shows whole differences, and takes hours for that of two large bodies.
@@ -38,7 +38,7 @@ for variable in ("CI", "BUILD_NUMBER"):
 
 # Before anything imports Google's library, which reads them then.
 os.environ.update(NO_IDENTITY)
-# Here and not in servers.py, because the programs in loadtests/ start their servers with that too.
+# Here and not in tests/support/servers.py, because the programs in loadtests/ start their servers with that too.
 os.environ.update(real_timeouts())
 
 StartServer = Callable[..., RunningServer]

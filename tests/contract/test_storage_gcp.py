@@ -116,7 +116,7 @@ class TestGcpThroughFaults(RemoteContract):
 
 
 class TestGcpResumable:
-    """What fake-gcs-server does not keep to: see tests/resumable.py."""
+    """What fake-gcs-server does not keep to: see tests/support/resumable.py."""
 
     @pytest.fixture
     def proxy(self, fake_gcs: str) -> Iterator[ResumableProxy]:

@@ -1,6 +1,6 @@
 """Readers of untrusted input, each as a function of bytes that raises only if it has found a fault.
 
-`python -m tests.fuzz` feeds them with atheris, and tests/unit/test_fuzz_targets.py with seeded mutations.
+`python -m tests.fuzz` feeds them with atheris, and tests/unit/project/test_fuzz_targets.py with seeded mutations.
 """
 
 from __future__ import annotations

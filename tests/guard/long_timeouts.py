@@ -13,7 +13,7 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
 VARIABLE = "TEST_REAL_TIMEOUTS"
-NEVER_S = 3_600  # as in tests/waiting.py, which is not on the path of every server
+NEVER_S = 3_600  # as in tests/support/waiting.py, which is not on the path of every server
 
 # By module below `bleepstore`. Deadlines for retries are not here: they matter only after a failure.
 TIMEOUTS = {

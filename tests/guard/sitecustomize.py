@@ -1,7 +1,7 @@
 """No process of the tests may ask for an identity: a metadata service of the machine that they run on, or a cloud's own service.
 
-Python reads this module when it starts, where this directory is on its path (tests/servers.py); the tests import it. The
-variables of tests/nowhere.py lead the vendors' libraries elsewhere before it comes to this.
+Python reads this module when it starts, where this directory is on its path (tests/support/servers.py); the tests import it. The
+variables of tests/support/nowhere.py lead the vendors' libraries elsewhere before it comes to this.
 
 In the servers and commands of tests it also installs long_timeouts.py, and on request no_safety_net.py.
 """

@@ -38,7 +38,7 @@ def test_a_server_whose_time_tells_is_found(start_mutant: StartMutant, figure: F
 def test_access_keys_that_exist(strict: RunningServer, stored: Keys, figure: Figure) -> None:  # noqa: F811
     """S-22: an unknown key, and a wrong secret of a user in the store.
 
-    One more read would be lost in the noise, so tests/unit/core/test_identity_directory.py counts the reads.
+    One more read would be lost in the noise, so tests/unit/core/identities/test_directory.py counts the reads.
     """
     address = "203.0.113.6"
     exchange(strict.port, requests_of(Keys("unknown", WRONG), address, 4 * PER_MIN))  # now all answers are alike

@@ -1,6 +1,6 @@
 """R-34: a start over a foreign, missing or older store loses nothing, and says what to do.
 
-What each check saves is shown in tests/unit/core/test_custodian.py, where the same scenes lose blobs without it.
+What each check saves is shown in tests/unit/core/ownership/test_monitor.py, where the same scenes lose blobs without it.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """R-34 with real databases: dumps that are restored, a flush, and servers that share the metadata but not the disk.
 
-The sweep has no grace here, so only the custodian saves the blobs. tests/unit/core/test_rollback.py has the details.
+The sweep has no grace here, so only the custodian saves the blobs. tests/unit/core/ownership/test_rollback.py has the details.
 """
 
 from __future__ import annotations

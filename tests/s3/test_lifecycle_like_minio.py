@@ -1,4 +1,4 @@
-"""Lifecycle rules that MinIO takes and AWS refuses. tests/unit/core/test_lifecycle_runner.py carries them out."""
+"""Lifecycle rules that MinIO takes and AWS refuses. tests/unit/core/lifecycle/test_worker.py carries them out."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from tests.support.data_files import paths_below
 from tests.support.servers import ROOT
 from tests.support.waiting import wait_until
 
-# What may lie in the data directory (app/bleepstore/storage/local.py, app/bleepstore/metadata/sql). Nothing in it was chosen by a client.
+# What may lie in the data directory (app/bleepstore/storage/local/backend.py, app/bleepstore/metadata/sql). Nothing in it was chosen by a client.
 LAYOUT = re.compile(
     r"(/\.lock|/access_logs|/metadata\.db(-wal|-shm|-journal|\.[a-z]+)?"
     r"|/objects(/identity\.json|/blobs(/[0-9a-f](/[0-9a-f](/[0-9a-f]{32})?)?)?|/tmp(/[0-9]+-[0-9a-f]+(/lock|/[0-9a-f]{32})?)?)?)?"

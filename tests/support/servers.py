@@ -35,7 +35,7 @@ PASSED_ON = ("PATH", "HOME", "LANG", "TMPDIR", "PYTHONHASHSEED", long_timeouts.V
 STORAGE_PREFIX = "BLEEPSTORE_STORAGE_"
 METADATA_PREFIX = "BLEEPSTORE_METADATA_"
 EMBEDDED_ENGINES = ("local", "memory", "rocksdb")  # only one process can use them
-# Further variables, of which each server gets a value of its own: a function's, of the server's name (tests/engines.py).
+# Further variables, of which each server gets a value of its own: a function's, of the server's name (tests/support/engines.py).
 OWN: dict[str, Callable[[str], str]] = {}
 # Tests of signatures send more wrong ones in a minute than any client.
 ANY_FAILURES = {"BLEEPSTORE_SERVER_LIMITS_ADDRESS_FAILURES_PER_MIN": "0"}
@@ -103,7 +103,7 @@ class RunningServer:
         return kept | {"PYTHONPATH": f"{ROOT}:{ROOT}/app:{GUARD}"} | keys | dict(self.environ)
 
     def _storage(self) -> dict[str, str]:
-        """What chooses the run's back end and engine (tests/storages.py, engines.py), with a place of their own for these data."""
+        """What chooses the run's back end and engine (tests/support/storages.py, engines.py), with a place of their own for these data."""
         prefixes = (STORAGE_PREFIX, METADATA_PREFIX)
         chosen = {name: value for name, value in os.environ.items() if name.startswith(prefixes)}
         return with_own_place(chosen, hashlib.md5(str(self.data_dir).encode(), usedforsecurity=False).hexdigest())

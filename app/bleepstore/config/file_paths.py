@@ -1,4 +1,4 @@
-"""Finds the full paths of keys, certificates and logs that a configuration names. For data, `data.py` does that."""
+"""Finds the full paths of keys, certificates and logs that a configuration names. For data, `data_paths.py` does that."""
 
 from __future__ import annotations
 

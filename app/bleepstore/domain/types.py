@@ -238,7 +238,7 @@ class Described(NamedTuple):
 
     before: bytes
     behind: bytes
-    place: int  # where the metrics count such responses (observe/requests.py); 0: nowhere
+    place: int  # where the metrics count such responses (observe/metrics/requests.py); 0: nowhere
     document: bytes | None = None
 
 

@@ -1,6 +1,6 @@
 """The service's own paths as a Flask blueprint: health, metrics, and the description of the API.
 
-s3/service_paths.py decides which requests come here instead of going to S3, because a bucket may be called `health`.
+s3/routing/service_paths.py decides which requests come here instead of going to S3, because a bucket may be called `health`.
 The responses are made by modules that do not depend on Flask.
 """
 
@@ -51,7 +51,7 @@ def service_blueprint(
 ) -> flask.Blueprint:
     """Return the service's routes. What is switched off (`health` is None, `NoMetrics`) answers 404.
 
-    `may_read` decides by a request's Authorization header whether it may read the metrics; see guard.py. `server` is
+    `may_read` decides by a request's Authorization header whether it may read the metrics; see observe/metrics/token.py. `server` is
     this server's address, for metrics that have it as a label.
     """
     blueprint = flask.Blueprint("observe", __name__)

@@ -25,7 +25,7 @@ BUCKET_REGION = "x-amz-bucket-region"
 _WRITE_CONDITIONS = ("If-None-Match", "If-Match", "x-amz-if-match-size", "x-amz-if-match-last-modified-time")
 
 
-# MinIO's admin API (apis.py), which is signed for no region, or objects in a bucket called minio.
+# MinIO's admin API (bootstrap/api_dispatch.py), which is signed for no region, or objects in a bucket called minio.
 MINIO_ADMIN_PATHS = ("/minio/admin/", "/minio/kms/")
 NOT_SIGNED_FOR_MINIO_ADMIN = (
     "MinIO's admin API answers requests that are signed for no region, because a bucket may be called minio. Leave the "

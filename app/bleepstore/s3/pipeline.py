@@ -2,7 +2,7 @@
 
 parse -> rule -> authenticate -> look up -> authorise -> view. An S3 error at any step becomes the answer. The body is
 not read, and no 100 Continue is sent, before the caller is authorised. The exception is a small body whose hash the
-client has signed but not sent (unhashed.py).
+client has signed but not sent (s3/parsing/unhashed_body.py).
 """
 
 from __future__ import annotations

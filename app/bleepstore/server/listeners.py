@@ -25,7 +25,7 @@ SERVICE_CONNECTIONS_MAX: Final = 64
 class Listener:
     """An address that the server listens on. `bind` has gunicorn's form, "host:port" or "[host]:port".
 
-    s3/service_paths.py defines which paths a listener of this `name` answers.
+    s3/routing/service_paths.py defines which paths a listener of this `name` answers.
     """
 
     name: str

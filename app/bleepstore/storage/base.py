@@ -20,7 +20,7 @@ CHUNK_MAX_BYTES = 1 << 20  # the largest chunk of an iterator that `read` return
 ROOM_BYTES = 1 << 18  # size of the buffers that `BlobWriter.room` allocates by default
 MARK_MAX_BYTES = 4_096
 MARK_NAME = "identity.json"  # name of the mark's file, or of its object below the prefix
-MAIN = "main"  # name of the back end in `storage.backend`; `storage.backends` names the others (places.py)
+MAIN = "main"  # name of the back end in `storage.backend`; `storage.backends` names the others (multi.py)
 
 
 class PlaceGone(ServiceUnavailable):

@@ -1,6 +1,6 @@
 """A wrapper that counts the requests to a back end.
 
-Remote back ends count theirs themselves, by attempt (remote_calls.py).
+Remote back ends count theirs themselves, by attempt (storage/remote/retry.py).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """A removal deletes only the row that was judged, and only if all that the verdict rested on still holds.
 
 Each test judges a row, changes one thing, and then commits. Each fails without its clause in `_PREMISE`
-(metadata/sql/objects.py) or in `check_premise` (metadata/kv/history.py).
+(metadata/sql/objects.py) or in `check_premise` (metadata/kv/key_rows.py).
 """
 
 from __future__ import annotations

@@ -71,8 +71,8 @@ EXCEPTIONS = {
     ("server", "bleepstore"): "a worker makes its application where everything meets",
 }
 
-FLASK_USERS = {"s3/adapter.py", "observe/endpoints.py", "__init__.py"}
-FORM_READERS = {"s3/form.py"}  # Werkzeug's parser of forms, which knows nothing of requests
+FLASK_USERS = {"s3/flask_adapter.py", "observe/endpoints.py", "tests/unit/__init__.py"}
+FORM_READERS = {"s3/parsing/form.py"}  # Werkzeug's parser of forms, which knows nothing of requests
 FLASK_USERS_IN = ("admin/", "console/")
 GEVENT_USERS = {"runtime.py"}
 GEVENT_USERS_IN = ("server/",)

@@ -1,4 +1,4 @@
-"""What an identity's own policies allow. `members.py` puts this together with the policies of buckets.
+"""What an identity's own policies allow. `identity.py` puts this together with the policies of buckets.
 
 Source: "Policy evaluation logic", AWS IAM user guide; specs/identities.md.
 """

@@ -4,7 +4,7 @@ First the metadata are copied, which fixes the moment; then every blob to which 
 it; then the copy itself; last the manifest, without which there is no snapshot.
 
 A blob may lose its last reference after that moment, and be deleted before it is copied. So the sweep holds garbage
-back meanwhile (backup_hold.py), but not for days: after HOLD_FIRST_S it goes on. If a blob is gone by then, another
+back meanwhile (core/gc/pins.py), but not for days: after HOLD_FIRST_S it goes on. If a blob is gone by then, another
 round begins with a fresh copy of the metadata. Each round has less to copy than the one before, and may hold garbage
 back for twice as long, so one of them succeeds.
 """
@@ -37,7 +37,7 @@ ROUNDS_MAX: Final = 10
 class Backup:
     """One run. Use by one thread.
 
-    `scratch` is a directory for temporary files (own_directory.py), with room for a copy of the metadata.
+    `scratch` is a directory for temporary files (storage/local/temp_dir.py), with room for a copy of the metadata.
     """
 
     def __init__(self, store: Store, target: Target, scratch: str, progress: Progress) -> None:

@@ -1,4 +1,4 @@
-"""Writes all metadata as JSON Lines, which any engine can load (core/importing.py). docs/metadata.md describes the lines.
+"""Writes all metadata as JSON Lines, which any engine can load (core/export/importer.py). docs/metadata.md describes the lines.
 
 The same metadata give the same file, whatever engine holds them. Buckets, uploads and identities are sorted by name. The
 versions of a bucket are in the order in which they were written, because lifecycle rules need it; within a key that is

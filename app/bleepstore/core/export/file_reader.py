@@ -1,4 +1,4 @@
-"""Reads a file that core/exporting.py has written. Every line is checked before an import changes anything."""
+"""Reads a file that core/export/exporter.py has written. Every line is checked before an import changes anything."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Loads what core/exporting.py has written into any engine.
+"""Loads what core/export/exporter.py has written into any engine.
 
-Nothing is changed before the whole file was checked (import_file.py), and all that is to be replaced (import_checks.py).
+Nothing is changed before the whole file was checked (file_reader.py), and all that is to be replaced (import_checks.py).
 Each line can be done again without harm. A note in the metadata says how many lines are done, and their digest
 (import_state.py): so an import that was interrupted goes on when it is started again, also if later lines have changed.
 

@@ -1,6 +1,6 @@
 """Moves objects between storage classes that have a back end of their own, and brings them back for a while.
 
-The bytes are copied, compared with their row and exchanged one blob at a time, as for a bucket that is moved (move.py).
+The bytes are copied, compared with their row and exchanged one blob at a time, as for a bucket that is moved (core/maintenance/move_bucket.py).
 Only then does the row get its new class. A killed move is repeated, and skips what is there already. Bytes in the
 metadata stay where they are; only their class changes. Parts belong to their upload, so they move for all objects that
 share them.

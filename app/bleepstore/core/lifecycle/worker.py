@@ -1,7 +1,7 @@
 """Carries out lifecycle rules in the background, as one process of the store.
 
 All progress is in the metadata. The process may be killed at any point, and its successor repeats the last seconds of
-work, which is harmless. What is due is decided by the store's date (store_clock.py), never by a wall clock. A deletion
+work, which is harmless. What is due is decided by the store's date (core/clock/store_clock.py), never by a wall clock. A deletion
 names what its verdict rests on (`Premise`), and the commit refuses it if any of that has changed.
 """
 

@@ -1,7 +1,7 @@
 """CopyObject: publishes a new row that refers to the same bytes, whatever their size.
 
 If the destination bucket is on another back end, the bytes are streamed to it. UploadPartCopy always streams
-(core/uploads.py).
+(core/objects/multipart.py).
 """
 
 from __future__ import annotations

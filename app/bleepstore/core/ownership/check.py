@@ -112,7 +112,7 @@ class Recognition:
         if self._has_none_of_others(place):
             return Claim(self._new_id(place, None))
         if mark.is_volatile:
-            # The metadata that knew these blobs went with their process. If it still lives, both notice: custodian.py.
+            # The metadata that knew these blobs went with their process. If it still lives, both notice: monitor.py.
             return Claim(mark.place, "its blobs belonged to unknown metadata before" if mark.is_unsettled else "")
         return self._shared(place, mark)
 

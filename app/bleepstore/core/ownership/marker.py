@@ -6,7 +6,7 @@ A place is where a back end keeps its blobs: a folder, a database file, a bucket
     metadata   note "store"                the store's id: 32 hexadecimal digits, created once
                note "run": Run             the server that was started last
                note "place:NAME": Record   where the blobs of the back end NAME are
-               note "ticks"                the progress of engines that report none: see ticks.py
+               note "ticks"                the progress of engines that report none: see core/clock/ticks.py
 
 Two servers cannot see each other's metadata, but both see the mark. Every start of a server begins a new session, so
 even two copies of one database can be told apart.
@@ -33,7 +33,7 @@ class Mark(NamedTuple):
     `beats`: how many times in a row the session has found its own mark since it took the place over, at most
     ledger.BEATS_MIN. `home` is that of `Run`. `is_volatile`: the metadata are kept in memory. `is_disputed`: two
     servers have found each other's marks. `is_unsettled`: nothing may be deleted here until the operator decides.
-    `ticks`: the session's count in ticks.py. It is not part of `progress`, which earlier releases compare too.
+    `ticks`: the session's count in core/clock/ticks.py. It is not part of `progress`, which earlier releases compare too.
     """
 
     place: str

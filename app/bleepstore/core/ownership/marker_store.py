@@ -1,4 +1,4 @@
-"""Reads and writes the documents of marks.py: notes in the metadata, and the mark in each place."""
+"""Reads and writes the documents of marker.py: notes in the metadata, and the mark in each place."""
 
 from __future__ import annotations
 

@@ -280,7 +280,7 @@ class Custodian:
             self._sleep(TICK_S)
 
     def tick(self) -> None:
-        """Keep the counter of ticks.py going. If it has gone back, unsettle all places and set `is_outdated`."""
+        """Keep the counter of core/clock/ticks.py going. If it has gone back, unsettle all places and set `is_outdated`."""
         self._ticks.take_turn(self._ledger.run().session)
         if not self._ticks.went_back or self.is_outdated:
             return

@@ -1,7 +1,7 @@
 """The condition keys that a bucket policy may use.
 
 AWS documents which requests have each key ("Availability"). Keys that requests to this server can have are in PRESENT,
-and `app/bleepstore/s3/circumstances.py` gives their values. Those in ABSENT are valid in a policy, but no request has
+and `app/bleepstore/s3/access/policy_context.py` gives their values. Those in ABSENT are valid in a policy, but no request has
 them.
 Source: "AWS global condition context keys", AWS IAM user guide; "Actions, resources, and condition keys for Amazon S3",
 service authorisation reference.

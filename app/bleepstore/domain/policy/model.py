@@ -1,6 +1,6 @@
 """Bucket policies: who may do what to which resources, and whether a policy allows or denies a request.
 
-A statement that denies overrides all that allow. app/bleepstore/domain/policy_reading.py compiles policies from JSON.
+A statement that denies overrides all that allow. app/bleepstore/domain/policy/parser.py compiles policies from JSON.
 Source: "IAM JSON policy elements reference", AWS IAM user guide, and "Policies and permissions in Amazon S3", AWS S3
 user guide; specs/policies.md.
 """

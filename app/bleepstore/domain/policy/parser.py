@@ -1,6 +1,6 @@
 """Compiles the JSON of a bucket policy. Unknown elements are refused, because they might be meant to deny something.
 
-identity_policies.py does the same for the policies of users and roles.
+identity.py does the same for the policies of users and roles.
 
     {"Version": "2012-10-17", "Id": …, "Statement": [{
        "Sid": …, "Effect": "Allow" | "Deny",

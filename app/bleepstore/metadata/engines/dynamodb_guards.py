@@ -1,4 +1,4 @@
-"""Lets the commits of one bucket run side by side in DynamoDB (layout.py: B <number>).
+"""Lets the commits of one bucket run side by side in DynamoDB (metadata/kv/layout.py: B <number>).
 
 DynamoDB cancels a transaction if one of its items is part of another running one, even if both only check it. Nearly every
 commit checks the bucket's record. So the record has GUARDS *guards*: empty items that are written and deleted together with

@@ -1,4 +1,4 @@
-"""The local engine: all metadata in memory, and every commit in a file of JSON Lines (lines.py). For one process."""
+"""The local engine: all metadata in memory, and every commit in a file of JSON Lines (jsonl_files.py). For one process."""
 
 from __future__ import annotations
 

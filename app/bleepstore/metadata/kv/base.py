@@ -178,7 +178,7 @@ class Plumbing:
 
         Where processes share the data, their blocks interleave. A block is given up SEQUENCES_S after its reservation has
         returned, so a smaller number is younger than a greater one by at most that and the length of its commits.
-        Lifecycle rules rely on it (aging.py). Raises: SlowDown.
+        Lifecycle rules rely on it (lifecycle.py). Raises: SlowDown.
         """
         # A thread that loses the race for a block takes a number from the winner's, if that is of this process.
         return self._take(bucket, above) or self._retried(

@@ -15,7 +15,7 @@ JSON (rows.py). Inline bytes, notes, and the keys and ids in indexes are stored 
       o <name>                          a note: a text that the store keeps about itself
     "b" <bucket id>                     one scope per bucket; outlives the bucket until its garbage is gone
       B                                 the bucket with its documents, and its flags (BucketRow)
-      B <number>                        a guard, which commits check in place of B; DynamoDB only (dynamodb_guards.py)
+      B <number>                        a guard, which commits check in place of B; DynamoDB only (metadata/engines/dynamodb_guards.py)
       N                                 the next sequence that is not reserved
       c <key>                           the current version, if it is an object; listings read these
       m <key>                           the current version, if it is a delete marker

@@ -1,7 +1,7 @@
-"""Versions by age, and reminders, in a key-value store (metadata/base_aging.py).
+"""Versions by age, and reminders, in a key-value store (metadata/features/lifecycle.py).
 
 Versions are read in the order of their sequences. Where several processes share the data, that order differs from the
-order of writing by up to SEQUENCES_S (plumbing.py) and the length of two commits. Rules look only at versions that are
+order of writing by up to SEQUENCES_S (base.py) and the length of two commits. Rules look only at versions that are
 at least one day old, so they miss none. In tests a day may have one second.
 """
 

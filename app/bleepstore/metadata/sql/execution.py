@@ -35,14 +35,14 @@ class Request:
         return self._params
 
     def on(self, lane: Lane) -> object | None:
-        """Execute the request by the short way (plain.py). Return its result or error, or None if that is impossible.
+        """Execute the request by the short way (metadata/sqlite/simple_writes.py). Return its result or error, or None if that is impossible.
 
         After an exception the transaction must not be committed.
         """
         return None
 
     def slot(self) -> int | None:
-        """Return the slot of the cached key or bucket that this request changes, or None (slots.py)."""
+        """Return the slot of the cached key or bucket that this request changes, or None (generations.py)."""
         return slot_of(self.mutation, self.params)
 
     def _named(self) -> values.Named:

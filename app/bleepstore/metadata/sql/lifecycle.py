@@ -1,4 +1,4 @@
-"""Versions by age, and reminders, for lifecycle rules (metadata/base_aging.py).
+"""Versions by age, and reminders, for lifecycle rules (metadata/features/lifecycle.py).
 
 Sequences grow with every commit, so `versions` itself is in the order of age. The versions of one bucket are picked out
 while reading, because an index for that would cost every write a page of the log.

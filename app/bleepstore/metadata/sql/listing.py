@@ -1,4 +1,4 @@
-"""Listings: choose the statement for a query (walks.py), and build the page from its result."""
+"""Listings: choose the statement for a query (listing_statements.py), and build the page from its result."""
 
 from __future__ import annotations
 
@@ -149,7 +149,7 @@ def list_uploads(read: Read, bucket_id: int, query: UploadQuery) -> Page[Upload]
 def _current(
     read: Read, bucket_id: int, query: ListQuery, flat: str, walk: str, make: Callable[[list[list[Any]]], Iterable[T]]
 ) -> Page[T]:
-    """Read a page of current objects by a statement of walks.py.
+    """Read a page of current objects by a statement of listing_statements.py.
 
     The statement asks for one entry or common prefix more than the page holds, which shows whether there are more.
     """
@@ -261,7 +261,7 @@ def _is_inside(query: VersionQuery | UploadQuery) -> bool:
 
 
 def _page(found: Sequence[Any], limit: int, make: Callable[[Row], T], id_of: Callable[[T], str] | None) -> Page[T]:
-    """Return the page for the arrays that a statement of walks.py returned.
+    """Return the page for the arrays that a statement of listing_statements.py returned.
 
     They contain one item more than the page if there are more.
     """

@@ -53,7 +53,7 @@ def of_version(new: NewVersion, condition: Condition | None) -> Named:
 
 
 def columns_of(new: NewVersion) -> tuple[Value, ...]:
-    """Return the columns that plain.py binds by position, for a version with inline bytes or one blob."""
+    """Return the columns that metadata/sqlite/simple_writes.py binds by position, for a version with inline bytes or one blob."""
     content, checksum = new.content, new.checksum
     return (
         new.key,

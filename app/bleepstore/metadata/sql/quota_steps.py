@@ -1,7 +1,7 @@
 """Steps of mutations that count what users have, and refuse what would pass a quota.
 
 They come before the steps that change rows, and run only if the plan's column `is_counted` is set: most writes are
-root's, to buckets without a quota. plain.py does the same for its writes.
+root's, to buckets without a quota. metadata/sqlite/simple_writes.py does the same for its writes.
 """
 
 from __future__ import annotations

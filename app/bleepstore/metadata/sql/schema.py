@@ -31,7 +31,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-# Each refusal has its own CHECK on plan.refusal, so that the error message names the refusal (refusals.py).
+# Each refusal has its own CHECK on plan.refusal, so that the error message names the refusal (constraint_errors.py).
 _FIRST_REFUSALS: Final = (
     "no_such_bucket",
     "bucket_exists",
@@ -240,7 +240,7 @@ _ONE_INDEX_BY_KEY = (
 #     owner            whether it is root
 #
 # Like a released migration, these expressions are never changed. The index is not unique, because it has more columns
-# than the key. The plan of each mutation ensures that a key has only one current row, and verifying.py checks it.
+# than the key. The plan of each mutation ensures that a key has only one current row, and verify.py checks it.
 LISTED_ETAG: Final = "CASE WHEN etag = lower(etag) THEN ifnull(unhex(etag), etag) ELSE etag END"
 LISTED_CHECKSUM: Final = """
 CASE checksum_algorithm || ' ' || checksum_type WHEN 'CRC64NVME FULL_OBJECT' THEN 0 WHEN 'CRC32 FULL_OBJECT' THEN 1

@@ -1,9 +1,9 @@
 """The usage of each bucket, updated in the commit that changes it, so that nobody has to count rows.
 
 `bucket_usage` has one row per bucket. `objects` counts the current objects, `versions` all rows except delete markers,
-and `size_bytes` is the size of all these versions. plain.py adds up what its writes change, and updates each bucket
+and `size_bytes` is the size of all these versions. metadata/sqlite/simple_writes.py adds up what its writes change, and updates each bucket
 once per transaction. Every other mutation that adds or removes versions has the steps below, before those that change
-the rows. verifying.py counts again and compares.
+the rows. verify.py counts again and compares.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """A cache of point reads: buckets, and current versions with the bytes of small objects.
 
 Versions are bounded in bytes, and the least recently used one is dropped first. Each entry keeps the slots on which it
-depends, with their values from before the read (slots.py). It is used only while the slots still have these values.
+depends, with their values from before the read (metadata/sql/generations.py). It is used only while the slots still have these values.
 """
 
 from __future__ import annotations

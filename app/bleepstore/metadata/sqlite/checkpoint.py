@@ -4,7 +4,7 @@
     over wal_restart_bytes      RESTART as the second step, at most once a second, and waiting at most 50 ms for readers
     over wal_limit_bytes        interrupt long reads, try TRUNCATE, and refuse writes until it succeeds
 
-The first step does nearly all of the work. It runs in the background, without the write turn (beside.py). The second
+The first step does nearly all of the work. It runs in the background, without the write turn (checkpoint_thread.py). The second
 step runs in the write turn and copies what was written meanwhile, so that the file can restart from its beginning. A
 thread that made checkpoints at any time would never find the moment for that. If the WAL grows by another half of
 wal_checkpoint_bytes during the first step, the writer waits for that step.

@@ -76,7 +76,7 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: State) -> No
 
 
 def _begin_epoch(connection: apsw.Connection, state: State) -> None:
-    """Give the file a new epoch and record its content, for the comparisons of content.py.
+    """Give the file a new epoch and record its content, for the comparisons of wal_check.py.
 
     If the disk is full or another program is reading the database, the server runs without these comparisons.
     """

@@ -1,4 +1,4 @@
-"""What buckets and users have during a transaction of the short way (plain.py), with their room for more."""
+"""What buckets and users have during a transaction of the short way (simple_writes.py), with their room for more."""
 
 from __future__ import annotations
 

@@ -6,12 +6,12 @@ It handles two cases, provided that the key has no row at all, or only a current
     remove     from a bucket that never had versioning
 
 Then there is nothing to decide: the old row is deleted, and a publish inserts the new one. All other requests use the
-mutation of the same name in objects.py, whose plan statement is authoritative. In the cases above, the short way has
+mutation of the same name in metadata/sql/objects.py, whose plan statement is authoritative. In the cases above, the short way has
 the same effect with fewer and shorter statements, whose values are bound by position. The transaction has already
 begun, so what is read here stays true until the commit.
 
 Requests have no savepoints here. Whatever can be refused is refused before anything is changed. If a statement fails
-after that, the writer executes the whole group again with the mutations of objects.py.
+after that, the writer executes the whole group again with the mutations of metadata/sql/objects.py.
 """
 
 from __future__ import annotations

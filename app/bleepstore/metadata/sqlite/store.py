@@ -135,7 +135,7 @@ class SqliteStore(SqlStore):
         cache = PointCache(slots, self._cache_max_bytes) if self._cache_max_bytes else None
         connect = partial(open_writer, self.path, self._synchronous)
         # With an older SQLite, no connection may checkpoint while another one writes, not even in the same process
-        # (library.py).
+        # (version_check.py).
         beside = self._beside = Beside(connect) if self.shared else None
         keeper = WalKeeper(
             self.path,

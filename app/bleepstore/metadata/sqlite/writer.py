@@ -1,8 +1,8 @@
 """The writer: one thread per process that commits the queued requests in groups.
 
-It waits for the write turn (turnstile.py), executes the queued requests in one transaction, and answers them only after
+It waits for the write turn (write_lock.py), executes the queued requests in one transaction, and answers them only after
 COMMIT (I9). The changes of a group become visible together. A refused request undoes only its own changes, because each
-request runs in its own savepoint, or by the short way (plain.py), which refuses before it changes anything.
+request runs in its own savepoint, or by the short way (simple_writes.py), which refuses before it changes anything.
 
 There are three kinds of failure. If a request fails and SQLite is still in the transaction, only this request fails. If
 SQLite has left the transaction, or BEGIN failed, nothing of the group happened, and all of it is refused. If COMMIT
@@ -412,7 +412,7 @@ def _in_doubt(done: list[Ticket], rest: list[Ticket], error: Exception) -> list[
 
 
 def _slots_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
-    """Return the slots of everything that the successful requests change (slots.py)."""
+    """Return the slots of everything that the successful requests change (metadata/sql/generations.py)."""
     found = [
         ticket.item.slot()
         for ticket, outcome in zip(tickets, outcomes, strict=True)

@@ -1,6 +1,6 @@
 """All metric families that are counted while the server runs: their names, help texts, labels and buckets.
 
-This table is the only place that defines them. Files of counts (cells.py) refer to families by these names, and scrapes
+This table is the only place that defines them. Files of counts (mmap_values.py) refer to families by these names, and scrapes
 take HELP and TYPE from here. Metrics that are read at each scrape are defined by their own collectors.
 """
 

@@ -1,4 +1,4 @@
-"""Counters, histograms and gauges of one process, in its cells (cells.py).
+"""Counters, histograms and gauges of one process, in its cells (mmap_values.py).
 
 Only one thread at a time may change a value.
 """

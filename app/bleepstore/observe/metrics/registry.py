@@ -1,7 +1,7 @@
 """The metrics of all worker processes, served as one `/metrics`.
 
-Each worker counts in a file of its own, which outlives it (slots.py, cells.py). requests.py counts requests and
-counting.py everything else. families.py defines the metrics, and collecting.py adds them up in the worker that answers
+Each worker counts in a file of its own, which outlives it (worker_files.py, mmap_values.py). requests.py counts requests and
+instruments.py everything else. families.py defines the metrics, and collector.py adds them up in the worker that answers
 a scrape.
 """
 

@@ -1,4 +1,4 @@
-"""Count each request once. Repeated answers from memory are counted in an even cheaper way (repeats.py).
+"""Count each request once. Repeated answers from memory are counted in an even cheaper way (cached_responses.py).
 
 A request is counted in one record, which is found by all its labels together: operation, method, path, status, S3's
 code, bucket, and the size classes of the two bodies. For answers that are sent whole, the record has a histogram of
@@ -113,7 +113,7 @@ class RequestCounts:
     def repeat_place(self, request: Request, sent_bytes: int) -> int:
         """Return where repeats of this answer, of status 200, are counted.
 
-        If the place is above 0, count a repeat by one addition (repeats.py), unless it took longer than QUICK_S. In
+        If the place is above 0, count a repeat by one addition (cached_responses.py), unless it took longer than QUICK_S. In
         that case, and for a place below 0, call `again`.
         """
         place = self._place(request, 0, sent_bytes)
@@ -128,7 +128,7 @@ class RequestCounts:
         self._add(place, seconds, sent_bytes)
 
     def settle(self) -> None:
-        """Settle the counts of repeats (repeats.py). Called a few times a second."""
+        """Settle the counts of repeats (cached_responses.py). Called a few times a second."""
         if self._is_open:
             self._repeats.settle()
 

@@ -6,7 +6,7 @@ by a file lock, which the kernel releases however the worker ends.
 
     <parent>/bleepstore-metrics-XXXX/alive          locked by the master and, through inheritance, by its workers
                                      slot-0.lock    locked by the worker that counts in slot-0.cells; names this worker
-                                     slot-0.cells   its counts (cells.py)
+                                     slot-0.cells   its counts (mmap_values.py)
                                      buckets        the bucket names that are labels, one per line
 
 A directory whose `alive` is not locked was left by a killed server; the next start removes it.

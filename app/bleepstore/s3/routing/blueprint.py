@@ -6,7 +6,7 @@
     def put_object_tagging(request: S3Request) -> S3Response: ...
 
 The view's name is the operation's in snake_case. Views take an `S3Request` that is authenticated and authorised.
-app/bleepstore/s3/adapter.py makes a Flask blueprint of each `S3Blueprint`.
+app/bleepstore/s3/flask_adapter.py makes a Flask blueprint of each `S3Blueprint`.
 """
 
 from __future__ import annotations

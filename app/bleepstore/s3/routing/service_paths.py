@@ -23,7 +23,7 @@ SERVICE_PATHS = METRICS_PATHS | HEALTH_PATHS | {"/openapi.json", "/docs"}
 SERVICE_PREFIX = "/.bleepstore/"  # no bucket can have this name
 
 LISTENER = "bleepstore.listener"  # key of the listener's name in the WSGI environ; S3's listener has the name ""
-WEBSITE = "website"  # name of the listener that serves only websites (websites.py)
+WEBSITE = "website"  # name of the listener that serves only websites (s3/web/website.py)
 ADMIN = "admin"  # name of the listener that serves the administration API, below ADMIN_PREFIX
 ADMIN_PREFIX = "/admin/"
 ADMIN_METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")

@@ -3,7 +3,7 @@
 A known name never runs the base operation, even if only the other level has such a sub-resource: `PUT key?policy` must
 not overwrite an object. So buckets and objects share one set of names. A test compares it with the service model of
 botocore. `uploadId` and `partNumber`, which are parameters in that model, also select operations: see
-app/bleepstore/s3/routing.py.
+app/bleepstore/s3/routing/router.py.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""ListTagsForResource, TagResource and UntagResource of S3 Control, for buckets. `s3/control.py` routes them.
+"""ListTagsForResource, TagResource and UntagResource of S3 Control, for buckets. `s3/routing/control.py` routes them.
 
 Unlike PutBucketTagging, TagResource keeps the tags that it does not name. The tags are the same.
 """

@@ -1,4 +1,4 @@
-"""GetBucketWebsite, PutBucketWebsite, DeleteBucketWebsite. The websites themselves are in s3/websites.py."""
+"""GetBucketWebsite, PutBucketWebsite, DeleteBucketWebsite. The websites themselves are in s3/web/website.py."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ _log = logging.getLogger("bleepstore.server")
 class Acceptor:
     """Accept the connections of one listener whenever the loop reports it readable.
 
-    `sock` is the listening gevent socket and `listener` its name (see listeners.py). `is_ahead` tells whether this
+    `sock` is the listening gevent socket and `listener` its name (see server/listeners.py). `is_ahead` tells whether this
     worker holds more connections than another one, which should then accept first.
     """
 

@@ -3,7 +3,7 @@
     root_dir/
       identity.json       the mark: whose blobs these are; a copy of the directory includes it
       blobs/4/f/4f0c…     a blob; its name is the reference, 32 hexadecimal digits; 16 x 16 directories
-      tmp/812-9b1f…/      temporary files of one live process (own_directory.py)
+      tmp/812-9b1f…/      temporary files of one live process (temp_dir.py)
         4f0c…             a blob that is being written
 
 A blob is written and fsynced under tmp/ and renamed into blobs/, and then its directory is fsynced. Only then is the

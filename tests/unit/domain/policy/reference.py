@@ -51,7 +51,7 @@ def listed(value: Any) -> list[Any]:
 
 
 def is_meant(principal: Any, who: Principal) -> bool:
-    """Of the forms that `documents` in test_policy_equality.py writes."""
+    """Of the forms that `documents` in test_equality.py writes."""
     if principal == "*":
         return True
     names = listed(principal["AWS"])

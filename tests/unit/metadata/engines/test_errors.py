@@ -1,6 +1,6 @@
 """I9: only errors on an engine's list mean that a commit was refused, because the bytes of a refused write are deleted.
 
-The services of the clouds have their cases in test_lost_answers.py, and SQLite in test_sqlite_group_commit.py.
+The services of the clouds have their cases in test_lost_replies.py, and SQLite in tests/unit/metadata/sqlite/test_group_commit.py.
 """
 
 from __future__ import annotations
