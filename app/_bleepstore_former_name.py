@@ -28,7 +28,7 @@ class LastResort:
         from bleepstore.util import legacy_imports
 
         legacy_imports.warn(stacklevel=2)
-        legacy_imports.accept()  # it replaces `module` in sys.modules, from where the import takes its result
+        legacy_imports.accept_former_name()  # replaces `module` in sys.modules, where the import takes its result from
 
 
 sys.meta_path.append(LastResort())

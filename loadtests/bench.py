@@ -29,8 +29,9 @@ from bleepstore.version import __version__
 from loadtests.conditions import file_system
 from loadtests.measure import Result, Target, measure, median_of
 from loadtests.prepare import LIST_KEYS, PUTS_PER_S_MAX, Signer, others, puts
+from tests import ROOT
 from tests.support.process_tree import pss_bytes, tree
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 
 RESULTS = ROOT / "bench-results"
 BUCKET = f"bench-{secrets.token_hex(4)}"

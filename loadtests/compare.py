@@ -25,7 +25,8 @@ from loadtests.peers import OURS, PeerFailed, Server
 from loadtests.results import OTHERS_SHARE_MAX, Comparison, ServerFacts
 from loadtests.stage import Stage, StageFailed
 from loadtests.turns import CLIENT_PROCESSES, Turns, pss_mb
-from tests.support.servers import ROOT, ServerDied
+from tests import ROOT
+from tests.support.servers import ServerDied
 
 RESULTS = ROOT / "bench-results"
 QUIET_CHECK_S = 1.0

@@ -22,7 +22,7 @@ from bleepstore.domain.types import Content, NewBucket, NewVersion, Removal
 from bleepstore.metadata.sql.execution import PublishRequest, Request
 from bleepstore.metadata.sql.mutation import Mutation, Step
 from bleepstore.metadata.sqlite.store import SqliteStore
-from tests.support.servers import ROOT
+from tests import ROOT
 
 BUCKET = "growth"
 FOLDERS = 100

@@ -31,8 +31,9 @@ from loadtests.measure import Answers, Job, Result, Target, run_clients, watched
 from loadtests.peers import ACCESS_KEY, REGION
 from loadtests.prepare import Signer
 from loadtests.questions import Question
+from tests import ROOT
 from tests.support.process_tree import cpu_s, pss_bytes
-from tests.support.servers import ROOT, RunningServer, ServerDied
+from tests.support.servers import RunningServer, ServerDied
 
 RESULTS = ROOT / "bench-results"
 KEYS = (1_000, 10_000, 100_000, 1_000_000, 10_000_000)

@@ -18,7 +18,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support.servers import ROOT, RunningServer
+from tests import ROOT
+from tests.support.servers import RunningServer
 
 BODY = bytes(1024)
 START_S = 600.0

@@ -18,10 +18,11 @@ from dataclasses import dataclass, field, replace
 
 import pytest
 
+from tests import ROOT
 from tests.s3 import endpoint
 from tests.support import engines, storages
 from tests.support.components import PYTHON_ONLY
-from tests.support.servers import EMBEDDED_ENGINES, ROOT
+from tests.support.servers import EMBEDDED_ENGINES
 
 WITH_ENGINE = ROOT / ".ci" / "with-container-engine"
 ENDPOINT = (endpoint.URL, endpoint.ACCESS_KEY, endpoint.SECRET_KEY, endpoint.REGION)
@@ -57,7 +58,7 @@ def on(choice: str) -> Group:
     return Group(f"s3{clients}", " and not ".join(marks), environ)
 
 
-QUICK = "admin conformance contract iam released s3 security server unit test_*.py"
+QUICK = "admin conformance contract iam released s3 security server unit"
 SMOKE = "clients/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
 QUICK_MARKS = f"not full and not ci and {USUAL}"
@@ -74,7 +75,7 @@ BACKENDS = (
 ON_BACKENDS = {f"on-{choice}": on(choice) for choice in BACKENDS}  # together they have the name "backends"
 
 FULL = {
-    "unit": Group("unit test_*.py"),
+    "unit": Group("unit"),
     "contract": Group("contract"),
     "s3": Group("s3 conformance"),
     "server": Group("server"),

@@ -125,7 +125,7 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
     """Return the class that a name stands for. It has `from_config`. Raises: ConfigError."""
     entry = entries.get(name)
     if entry is None and (entry := _third_party(group).get(name)) is not None:
-        legacy_imports.accept()
+        legacy_imports.accept_former_name()
     if entry is None:
         raise ConfigError(f"{setting}: {name} does not exist; choose one of {', '.join(names(group))}")
     module_name, _, class_name = entry.target.partition(":")

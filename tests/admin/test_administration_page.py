@@ -10,10 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from tests import ROOT
 from tests.admin.api import Admin
 from tests.conftest import StartServer
 from tests.support.ports import free_port
-from tests.support.servers import ACCESS_KEY, ROOT, SECRET_KEY
+from tests.support.servers import ACCESS_KEY, SECRET_KEY
 
 pytestmark = pytest.mark.full
 

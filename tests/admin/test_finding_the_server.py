@@ -12,9 +12,10 @@ import pytest
 
 from bleepstore.cli import main
 from bleepstore.config import DEFAULT_SECRET_KEY
+from tests import ROOT
 from tests.support.components import require
 from tests.support.ports import free_port
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 
 
 @dataclass

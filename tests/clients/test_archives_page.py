@@ -13,10 +13,11 @@ from pathlib import Path
 
 import pytest
 
+from tests import ROOT
 from tests.clients.drivers import run as run_command
 from tests.s3.tars import tar
 from tests.support.components import require_aws_cli, require_mc
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 
 PAGE = (ROOT / "docs" / "archives.md").read_text()
 

@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
+from tests import ROOT
 from tests.clients.drivers import run
 from tests.conftest import StartServer
 from tests.s3.naming import refusal
@@ -26,7 +27,7 @@ from tests.support.components import (
     require_python,
     require_root,
 )
-from tests.support.servers import ROOT, RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import PATIENCE_S
 
 README, CLIENTS, USERS = ((ROOT / name).read_text() for name in ("README.md", "docs/clients.md", "docs/users.md"))

@@ -18,11 +18,12 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.clients.conftest import tls_flags
 from tests.clients.drivers import TIMEOUT_S
 from tests.support.components import require_python
 from tests.support.ports import free_port
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually
 
 KEYS = 250

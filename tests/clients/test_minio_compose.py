@@ -16,8 +16,9 @@ from typing import Any
 import pytest
 import yaml
 
+from tests import ROOT
 from tests.support.components import require_mc
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.ci
 

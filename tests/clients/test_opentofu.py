@@ -17,11 +17,12 @@ from pathlib import Path
 import boto3
 import pytest
 
+from tests import ROOT
 from tests.clients.drivers import run
 from tests.conftest import StartServer
 from tests.support.components import require_opentofu
 from tests.support.nowhere import NO_IDENTITY
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 
 TIMEOUT_S = 600  # each command loads the provider several times, and it is larger than 1 GB

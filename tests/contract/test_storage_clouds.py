@@ -11,8 +11,8 @@ from bleepstore import registry
 from bleepstore.config import Config, Storage
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.storage import Azure
+from tests import ROOT
 from tests.support.emulators import azure_connection
-from tests.support.servers import ROOT
 
 pytestmark = pytest.mark.full
 

@@ -14,8 +14,8 @@ from bleepstore.domain.errors import BlobMissing, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.memory.backend import CHUNK_BYTES, MemoryStorage
+from tests import ROOT
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, StorageContract, put, read_all
-from tests.support.servers import ROOT
 from tests.support.waiting import eventually
 
 

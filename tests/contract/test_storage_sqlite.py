@@ -17,6 +17,7 @@ from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavaila
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.sqlite.backend import SqliteStorage
 from bleepstore.storage.sqlite.database import CHUNK_BYTES
+from tests import ROOT
 from tests.contract.storage_contract import (
     FAR_FUTURE_MS,
     LONG,
@@ -28,7 +29,6 @@ from tests.contract.storage_contract import (
     run_all,
 )
 from tests.support.disks import mount_tmpfs, unmount
-from tests.support.servers import ROOT
 from tests.support.waiting import PATIENCE_S
 
 

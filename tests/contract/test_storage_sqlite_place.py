@@ -17,9 +17,9 @@ from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.storage.base import PlaceGone
 from bleepstore.storage.sqlite import open_files
 from bleepstore.storage.sqlite.backend import SqliteStorage
+from tests import ROOT
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
 from tests.support.components import require_root
-from tests.support.servers import ROOT
 
 # For the programs below. Importing the contract's `put` would import pytest, which takes longer than all they do.
 PUT = """

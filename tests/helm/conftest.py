@@ -11,11 +11,12 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.helm.charts import Rendered, rendered
 from tests.helm.pods import Sandbox, image_environment
 from tests.server.certificates import self_signed
 from tests.support.ports import free_port
-from tests.support.servers import GUARD, PASSED_ON, ROOT, RunningServer
+from tests.support.servers import GUARD, PASSED_ON, RunningServer
 
 PLUGIN = "example-sql"
 

@@ -12,10 +12,11 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
+from tests import ROOT
 from tests.helm.charts import MAJORS, Rendered, rendered, with_values
 from tests.helm.conftest import SECRETS, PodServer
 from tests.helm.pods import Sandbox, image_environment
-from tests.support.servers import ROOT, boto_client
+from tests.support.servers import boto_client
 from tests.support.waiting import PATIENCE_S
 
 TIMEOUT_S = 120

@@ -12,11 +12,12 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.helm.charts import VALUE_SETS, rendered
 from tests.helm.conftest import SECRETS, PodServer, boxed
 from tests.helm.pods import image_entrypoint, image_environment
 from tests.support.components import require_python
-from tests.support.servers import ROOT, boto_client
+from tests.support.servers import boto_client
 from tests.support.waiting import PATIENCE_S
 
 

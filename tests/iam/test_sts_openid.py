@@ -32,6 +32,7 @@ from minio.credentials import WebIdentityProvider
 
 from bleepstore.core.identities.issuers import RETRY_S, SILENCE_MAX_S
 from bleepstore.iam.openid import TOKEN_MAX_CHARS
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.guard.long_timeouts import real_timeouts
 from tests.iam.conftest import Account, code_of, policy
@@ -40,7 +41,7 @@ from tests.iam.test_sts import ACCOUNT, NO_ROLE, s3_with, trust
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.server.clocked import Clock
 from tests.support.ports import free_port
-from tests.support.servers import GUARD, ROOT, RunningServer
+from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 
 CALLERS = 12  # that wait for one provider at the same time

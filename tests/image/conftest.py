@@ -15,9 +15,10 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.support.components import require_engine
 from tests.support.ports import free_port
-from tests.support.servers import ROOT, ServerDied, boto_client
+from tests.support.servers import ServerDied, boto_client
 from tests.support.waiting import PATIENCE_S, attempts
 
 TAG = "bleepstore:tested"

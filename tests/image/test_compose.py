@@ -17,10 +17,11 @@ from typing import Any
 import pytest
 import yaml
 
+from tests import ROOT
 from tests.image.conftest import Container, docker, wait_until_answered
 from tests.support.components import require, require_engine, require_mc
 from tests.support.ports import free_port
-from tests.support.servers import ROOT, boto_client
+from tests.support.servers import boto_client
 from tests.support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.image

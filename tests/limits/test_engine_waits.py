@@ -20,10 +20,10 @@ from bleepstore.metadata.kv.keyspace import Batch, Keyspace
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.write_lock import Turnstile
 from bleepstore.storage.remote.probe import Probe
+from tests import ROOT
 from tests.limits.conftest import Figure
 from tests.support.databases import Database, Postgres, Redis, RqliteCluster
 from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, hang
-from tests.support.servers import ROOT
 from tests.unit.metadata.engines.test_databases import S, keyspace_of
 from tests.unit.metadata.engines.test_lost_replies import behind, service  # noqa: F401 - fixtures
 from tests.unit.metadata.engines.test_rqlite_cluster import from_a_follower, read_past_a_frozen_node

@@ -10,9 +10,9 @@ from functools import partial
 from bleepstore.domain.ranges import parse_range
 from bleepstore.domain.types import ListQuery, Page
 from bleepstore.s3 import xml
+from tests import ROOT
 from tests.limits.conftest import Figure
 from tests.limits.cost import cost_s
-from tests.support.servers import ROOT
 from tests.unit.auth import test_header_errors as signing
 from tests.unit.auth.examples import authenticate
 from tests.unit.auth.test_chunked import tiny_chunks

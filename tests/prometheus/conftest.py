@@ -9,13 +9,14 @@ from pathlib import Path
 
 import pytest
 
+from tests import ROOT
 from tests.prometheus.load import Load
 from tests.prometheus.running import Prometheus, prometheus
 from tests.support.components import require_prometheus, require_python
 from tests.support.fault_proxy import FaultProxy
 from tests.support.gateways import BUCKET, aws_environment
 from tests.support.ports import free_port
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 
 RULES = ROOT / "helm/bleepstore/files/rules.yaml"
 DASHBOARD = ROOT / "helm/bleepstore/files/dashboard.json"

@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 import yaml
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.prometheus.conftest import DASHBOARD, RULES
 from tests.prometheus.running import SCRAPE_EVERY, prometheus_of
 from tests.support.components import require, require_promtool
 from tests.support.ports import free_port
-from tests.support.servers import ROOT
 
 FILES = ("docker-compose.yaml", "docker-compose.monitoring.yaml")
 NEEDED = {"BLEEPSTORE_SECRET_KEY": "a-secret-key", "GRAFANA_PASSWORD": "a-password"}

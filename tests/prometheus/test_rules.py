@@ -10,10 +10,11 @@ from typing import Any
 import pytest
 import yaml
 
+from tests import ROOT
 from tests.prometheus.conftest import RULES, TOKEN, Scene
 from tests.server.test_listeners import ask, bearer
 from tests.support.components import require_promtool
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 
 TESTS = Path(__file__).parent / "alerts.yaml"

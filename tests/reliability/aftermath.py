@@ -7,12 +7,13 @@ import subprocess
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
+from tests import ROOT
 from tests.reliability.caller import Caller
 from tests.reliability.history import History, State
 from tests.reliability.writers import BUCKET, read_target
 from tests.s3.raw import NAMESPACE
 from tests.support.data_files import blob_files
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.waiting import let_pass
 
 COMMAND_TIMEOUT_S = 120.0

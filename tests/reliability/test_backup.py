@@ -18,10 +18,11 @@ from typing import Any, Self
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.reliability.instrumented import INSTRUMENTED, killed_at
 from tests.support import emulators, nowhere, storages
-from tests.support.servers import ACCESS_KEY, ROOT, SECRET_KEY, RunningServer, boto_client
+from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 from tests.support.waiting import eventually, let_pass, wait_until
 
 BUCKET = "live"

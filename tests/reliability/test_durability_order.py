@@ -9,13 +9,14 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.reliability.caller import Caller
 from tests.reliability.durability_child import REPLY_FIRST, REQUESTS
 from tests.reliability.instrumented import INSTRUMENTED, NO_BACKGROUND
 from tests.reliability.strace_order import attach, command, parse, violations
 from tests.support.components import require
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.ci
 

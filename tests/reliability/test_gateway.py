@@ -41,7 +41,7 @@ def proxy(start_server: StartServer, tmp_path: Path) -> Iterator[FaultProxy]:
 def gateway(start_server: StartServer, proxy: FaultProxy, tmp_path: Path) -> Iterator[RunningServer]:
     """Not started. Of one worker: all requests are to meet in the same."""
     server = RunningServer(tmp_path / "gateway")
-    server.environ = aws_environment(proxy.url, server) | real_timeouts("storage.remote_probe")
+    server.environ = aws_environment(proxy.url, server) | real_timeouts("storage.remote.probe")
     yield server
     server.kill9()
 

@@ -51,7 +51,7 @@ def test_reads_go_on_while_another_program_holds_the_database_and_writes_wait(st
 
 
 def test_a_write_that_waited_ten_seconds_is_told_to_slow_down_and_nothing_is_stored(start_server: StartServer) -> None:
-    server = filled(start_server(environ=real_timeouts("runtime", "metadata.sql.sqlite")))
+    server = filled(start_server(environ=real_timeouts("runtime", "metadata.sqlite.store")))
     with held(server):
         refuse_writes(server)
         assert ask(server, "/readyz") == 503

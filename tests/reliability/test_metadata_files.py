@@ -13,11 +13,12 @@ import urllib.request
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.guard.long_timeouts import real_timeouts
 from tests.reliability.caller import Caller
 from tests.reliability.counting import kill_one
-from tests.support.servers import ROOT, RunningServer, ServerDied
+from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import PATIENCE_S, eventually, wait_until
 
 KEYS = [f"k{number}" for number in range(40)]
@@ -112,7 +113,7 @@ def test_a_log_that_was_deleted_just_before_the_end_is_saved(start_server: Start
 
 
 def test_health_and_log_name_a_stopped_process_that_holds_the_turn_to_write(start_server: StartServer) -> None:
-    server = filled(start_server(environ=real_timeouts("runtime", "metadata.sql.sqlite")))
+    server = filled(start_server(environ=real_timeouts("runtime", "metadata.sqlite.store")))
     holder = subprocess.Popen(
         [sys.executable, "-c", HOLDS_THE_TURN, str(server.data_dir / "metadata.db")], cwd=ROOT, stdout=subprocess.PIPE
     )

@@ -15,12 +15,13 @@ from typing import Any, Self
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.reliability.aftermath import ORPHAN_AGE_S, without_progress
 from tests.reliability.instrumented import INSTRUMENTED, killed_at
 from tests.reliability.ticks import tick
 from tests.s3.backends import MIB, blobs, body, flags
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
 
 OBJECTS = 80

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
-from tests.support.servers import ROOT
 
 
 @pytest.mark.parametrize("was_used", [True, False], ids=["with blobs there", "before it has any"])

@@ -10,12 +10,13 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.reliability.aftermath import without_progress
 from tests.reliability.instrumented import INSTRUMENTED, paused_at, resume, wait_for_pause
 from tests.s3.naming import refusal
 from tests.support.exchange import exchange
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, sign
 from tests.support.waiting import PATIENCE_S, let_pass
 

@@ -15,8 +15,9 @@ from tempfile import TemporaryDirectory
 import pytest
 import yaml
 
+from tests import ROOT
 from tests.support.components import require, require_root
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 
 USER = 12_345  # nobody else's
 BODIES = {"small": b"inline", "large": os.urandom(100_000)}

@@ -19,8 +19,9 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
+from tests import ROOT
 from tests.conftest import StartServer
-from tests.support.servers import ROOT, RunningServer, ServerDied
+from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import PATIENCE_S, eventually, let_pass
 
 BUCKET = "bucket"

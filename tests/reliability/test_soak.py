@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from loadtests.soak import MIB, Sample, complaints
-from tests.support.servers import ROOT
+from tests import ROOT
 
 
 def soak(directory: Path, *flags: str) -> subprocess.CompletedProcess[str]:

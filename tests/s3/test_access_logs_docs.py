@@ -8,9 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests import ROOT
 from tests.clients.drivers import AwsCli
 from tests.s3.access_log_records import parse, wait_for
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 
 PAGE = (ROOT / "docs/access-logs.md").read_text()
 

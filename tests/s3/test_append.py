@@ -15,11 +15,11 @@ import pytest
 from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.types import Completion, Content, Manifest, NewVersion, PartRun
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.s3.conftest import Crowd, ring
 from tests.s3.naming import fresh_name, refusal
 from tests.support.data_files import blob_files
-from tests.support.servers import ROOT
 from tests.support.waiting import PATIENCE_S, attempts, let_pass
 
 pytestmark = pytest.mark.any_storage

@@ -11,13 +11,14 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.s3 import raw
 from tests.s3.endpoint import ACCESS_KEY, PREFIX, REGION, SECRET_KEY, URL, Endpoint, Secret, Unusable
 from tests.s3.naming import fresh_name
 from tests.server.certificates import self_signed
 from tests.support import engines, nowhere, storages
-from tests.support.servers import PASSED_ON, ROOT, RunningServer, boto_client
+from tests.support.servers import PASSED_ON, RunningServer, boto_client
 
 pytestmark = [
     pytest.mark.any_storage,

@@ -180,7 +180,7 @@ def test_a_service_that_hangs_holds_up_only_those_who_need_it(
 ) -> None:
     settings = {"KMS": kind, "KMS_KEY_ID": "main", "KMS_REGION": "eu-west-1", "KMS_ENDPOINT_URL": service.url}
     environ = {f"BLEEPSTORE_ENCRYPTION_{name}": value for name, value in (settings | {"KEYS": ring("own")}).items()}
-    server = start_server(environ=environ | IDENTITY | real_timeouts("core.keys"))
+    server = start_server(environ=environ | IDENTITY | real_timeouts("core.encryption.data_keys"))
     s3 = server.client(max_pool_connections=2 * REMOTE_THREADS)
     s3.create_bucket(Bucket="b-ucket")
     service.answering.clear()

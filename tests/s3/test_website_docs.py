@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from tests import ROOT
 from tests.clients.drivers import AwsCli, run
 from tests.conftest import StartServer
 from tests.support.components import require
-from tests.support.servers import ROOT
 from tests.support.waiting import PATIENCE_S
 
 PAGE = (ROOT / "docs/websites.md").read_text()

@@ -9,10 +9,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests import ROOT
 from tests.reliability.strace_order import is_attached
 from tests.support.components import require
 from tests.support.data_files import paths_below
-from tests.support.servers import ROOT
 from tests.support.waiting import wait_until
 
 # What may lie in the data directory (app/bleepstore/storage/local/backend.py, app/bleepstore/metadata/sql). Nothing in it was chosen by a client.

@@ -236,7 +236,7 @@ def main(options: dict[str, Any]) -> None:
     settings = gunicorn_settings(config, limits=replace(WireLimits(), **options["limits"]), shared=options["shared"])
     settings["post_worker_init"] = lambda _: os.write(2, f"{READY}\n".encode())
     for path, value in options["constants"].items():
-        module_name, name = path.split(".")
+        module_name, name = path.rsplit(".", 1)
         module = importlib.import_module(f"bleepstore.server.{module_name}")
         assert hasattr(module, name), path
         setattr(module, name, value)

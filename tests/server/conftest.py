@@ -18,10 +18,11 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.server.application import READY
 from tests.server.wire import Wire, get
 from tests.support.ports import free_port
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
 
 DEADLINES = (

@@ -12,9 +12,10 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.support import components
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_800)]
 

@@ -13,10 +13,11 @@ import apsw
 import boto3
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.support.databases import Postgres, Redis
 from tests.support.ports import free_port
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.full

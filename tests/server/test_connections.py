@@ -84,7 +84,7 @@ def test_connections_are_spread_evenly_and_a_new_worker_catches_up(start_app: St
 
     Here a worker that is ahead waits for the other without limit, so that the scheduler has no say.
     """
-    server = start_app(workers=2, constants={"accept.YIELDS_MAX": NEVER_S * 1_000})
+    server = start_app(workers=2, constants={"http.accept.YIELDS_MAX": NEVER_S * 1_000})
     held = spread(server, opened)
     assert difference(held) <= UNEVEN_MAX
     kept = replace_the_fullest(server, held)

@@ -12,9 +12,10 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.server.test_settings import CONF
 from tests.support.nowhere import ADDRESS
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
 BODY = b"x" * 100_000  # too long for the metadata: it is a file

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from loadtests.ladder import AXES
-from tests.support.servers import ROOT
+from tests import ROOT
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1_800)]
 

@@ -10,10 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.server.certificates import self_signed
 from tests.support.nowhere import ADDRESS
-from tests.support.servers import GUARD, ROOT, RunningServer
+from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import PATIENCE_S
 
 NOBODY = int(ADDRESS.rpartition(":")[2])

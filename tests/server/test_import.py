@@ -15,11 +15,12 @@ from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.contract.metadata.exchange import load, whole, written
 from tests.contract.metadata.importing import BRANCHED, CutOff, appended
 from tests.reliability.aftermath import COMMAND_TIMEOUT_S, run, sweep
-from tests.support.servers import ROOT, RunningServer, ServerDied
+from tests.support.servers import RunningServer, ServerDied
 from tests.unit.core.world import World
 
 TEXT = "".join(appended(BRANCHED)).encode()

@@ -185,7 +185,7 @@ def test_what_a_slow_client_sent_does_not_stay_in_the_kernel(app_server: AppServ
 
 @pytest.mark.full
 def test_what_a_fast_client_sent_gathers_in_the_kernel(start_app: StartApp) -> None:
-    assert_left_in_the_kernel(start_app(constants={"receiver.FAST_S": NEVER_S}), sent=100_000, left=100_000)
+    assert_left_in_the_kernel(start_app(constants={"http.receiver.FAST_S": NEVER_S}), sent=100_000, left=100_000)
 
 
 def assert_left_in_the_kernel(server: AppServer, sent: int, left: int) -> None:

@@ -18,9 +18,10 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.httpsession import URLLib3Session
 
+from tests import ROOT
 from tests.server.wire import ask, get
 from tests.support.ports import free_port
-from tests.support.servers import ROOT, RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 from tests.support.waiting import PATIENCE_S
 
 

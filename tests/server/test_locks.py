@@ -16,9 +16,10 @@ from typing import Any
 import pytest
 
 from bleepstore.server.locks import WAIT_MS, DataLock, DataLocked, lock_holders
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.server.conftest import UNTIMED, Timed
-from tests.support.servers import ROOT, RunningServer, ServerDied
+from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, takes_at_least, wait_until
 
 

@@ -11,11 +11,12 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.server.certificates import self_signed
 from tests.server.nginx import serving_site
 from tests.support.ports import free_port
-from tests.support.servers import ROOT, RunningServer, boto_client
+from tests.support.servers import RunningServer, boto_client
 
 pytestmark = pytest.mark.full
 

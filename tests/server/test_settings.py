@@ -14,7 +14,8 @@ import pytest
 from bleepstore.config import load_config
 from bleepstore.server.settings import gunicorn_settings
 from bleepstore.server.worker_count import resolve_workers
-from tests.support.servers import ROOT, RunningServer
+from tests import ROOT
+from tests.support.servers import RunningServer
 
 IN_MEMORY = {"BLEEPSTORE_METADATA_ENGINE": "memory", "BLEEPSTORE_STORAGE_BACKEND": "memory"}
 CONF = ROOT / "gunicorn.conf.py"

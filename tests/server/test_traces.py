@@ -15,10 +15,11 @@ from typing import Any
 
 import pytest
 
+from tests import ROOT
 from tests.conftest import StartServer
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.components import require_python
-from tests.support.servers import ROOT, RunningServer
+from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
 
 PARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"

@@ -16,11 +16,13 @@ from typing import NoReturn
 
 import pytest
 
+from tests import ROOT
+
 MISSING = "component missing: "  # begins the reason of every such skip; the closing summary counts them
 PYTHON_ONLY = "BLEEPSTORE_TEST_PYTHON_ONLY"  # set by `make test`, which has to pass on a machine that has nothing else
 NODE_MAJOR_MIN = 20  # what the AWS SDK asks for
-TOOLS = Path(__file__).parent.parent / ".tools"  # filled by install-components.sh
-NODE_MODULES = Path(__file__).parent / "clients" / "node_modules"
+TOOLS = ROOT / ".tools"  # filled by install-components.sh
+NODE_MODULES = ROOT / "tests" / "clients" / "node_modules"
 WITH_CONDA = "make test-deps, with micromamba"
 WITH_GO = "make test-deps, with Go 1.21 or newer"
 

@@ -10,8 +10,8 @@ import subprocess
 import sys
 import urllib.request
 from collections.abc import Iterator
-from pathlib import Path
 
+from tests import ROOT
 from tests.support.components import (
     require,
     require_azurite,
@@ -21,7 +21,6 @@ from tests.support.components import (
     require_vault,
 )
 from tests.support.ports import free_port
-from tests.support.servers import ROOT
 from tests.support.waiting import PATIENCE_S, attempts, wait_until
 
 AZURITE_ACCOUNT = "devstoreaccount1"
@@ -51,7 +50,7 @@ def dynamodb() -> Iterator[str]:
 def cosmos(consistency: str = "Strong") -> Iterator[str]:
     """The connection string of a Cosmos DB that forgets: a double, for no emulator runs stored procedures."""
     port = free_port()
-    double = Path(__file__).parent / "cosmos" / "double.js"
+    double = ROOT / "tests" / "cosmos" / "double.js"
     with running([require("node"), str(double), str(port), consistency], port):
         yield f"AccountEndpoint=http://127.0.0.1:{port}/;AccountKey=a2V5;"
 

@@ -8,7 +8,7 @@ import sys
 import zipfile
 from pathlib import Path
 
-ROOT = Path(__file__).parents[1]
+from tests import ROOT
 
 # What pip writes for a console script.
 _SCRIPT = "#!{python}\nimport sys\nfrom bleepstore.cli import main\nsys.exit(main())\n"

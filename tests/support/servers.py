@@ -18,13 +18,13 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from tests import ROOT
 from tests.guard import long_timeouts
 from tests.support.log_scan import leaks, secrets_in
 from tests.support.nowhere import NO_IDENTITY, NO_WAY_OUT
 from tests.support.ports import free_port
 from tests.support.waiting import PATIENCE_S, attempts
 
-ROOT = Path(__file__).parent.parent
 GUARD = ROOT / "tests" / "guard"
 STOP_TIMEOUT_S = 30 + PATIENCE_S  # a server gives its requests 30 s to end
 ENGINE_TIMEOUT_S = 280.0  # for an answer where the metadata are in a database: an archive takes a thousand commits

@@ -5,15 +5,13 @@ from __future__ import annotations
 import subprocess
 import sys
 import threading
-from pathlib import Path
 
 import pytest
 
 from bleepstore import runtime
 from bleepstore.domain.errors import SlowDown
+from tests import ROOT
 from tests.support.waiting import PATIENCE_S
-
-ROOT = Path(__file__).parent.parent.parent
 
 
 def double(tickets: list[runtime.Ticket[int, int]]) -> None:

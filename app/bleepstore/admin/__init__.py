@@ -1,1 +1,4 @@
-"""The administration of a server over HTTP: our own API, and MinIO's."""
+"""The administration APIs over HTTP: our own, with one module for each resource, and MinIO's in `minio`.
+
+May import `s3`, `core` and everything below them.
+"""

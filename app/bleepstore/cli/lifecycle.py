@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from bleepstore import read_lifecycle_rules
+from bleepstore.bootstrap.factory import read_lifecycle_rules
 from bleepstore.cli.failures import tell
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.cli.store import opened

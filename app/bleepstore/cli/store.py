@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
-from bleepstore import build_store
+from bleepstore.bootstrap.factory import build_store
 from bleepstore.cli.failures import reason_of, tell
 from bleepstore.cli.suspend import stopping_aside
 from bleepstore.config.kinds import ConfigError
@@ -96,7 +96,7 @@ def _renew_checksums(config: Config) -> bool:
 
 def _adopt(config: Config, store: Store) -> bool:
     """Make objects of orphans. Returns whether that succeeded."""
-    from bleepstore import root
+    from bleepstore.bootstrap.factory import root
     from bleepstore.core.maintenance.lost_and_found import salvage
 
     try:
@@ -159,7 +159,7 @@ def move_prefix(config: Config, source: str, target: str, *, overwrites: bool) -
 
     Raises: ConfigError.
     """
-    from bleepstore import root
+    from bleepstore.bootstrap.factory import root
     from bleepstore.core.objects.rename_prefix import PrefixRenamer
 
     (bucket, old), (other, new) = _location(source), _location(target)

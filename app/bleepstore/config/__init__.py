@@ -1,4 +1,7 @@
-"""The configuration, which is checked as a whole before anything starts. Imports only what the server needs."""
+"""Settings: their definitions (`model`), their sources, and the checks that run before anything starts.
+
+May import `domain` and `util`.
+"""
 
 from bleepstore.config.backends import Backend
 from bleepstore.config.kinds import ConfigError

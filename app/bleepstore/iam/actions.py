@@ -69,7 +69,7 @@ ACTIONS: Final[Mapping[str, Action]] = dict(
             "ListPolicyVersions", "SetDefaultPolicyVersion", "DeletePolicyVersion", "ListEntitiesForPolicy",
         ),
         *_of(
-            "iam", "rights",
+            "iam", "attachments",
             "AttachUserPolicy", "AttachGroupPolicy", "AttachRolePolicy", "DetachUserPolicy", "DetachGroupPolicy",
             "DetachRolePolicy", "ListAttachedUserPolicies", "ListAttachedGroupPolicies", "ListAttachedRolePolicies",
             "PutUserPolicy", "PutGroupPolicy", "PutRolePolicy", "GetUserPolicy", "GetGroupPolicy", "GetRolePolicy",
@@ -92,7 +92,7 @@ ACTIONS: Final[Mapping[str, Action]] = dict(
         *_of("iam", "account", "GetAccountSummary", "GetAccountAuthorizationDetails"),
         *_of("iam", "simulation", "SimulatePrincipalPolicy", "SimulateCustomPolicy"),
         *_of(
-            "iam", "absent",
+            "iam", "empty_lists",
             "ListAccountAliases", "GetAccountPasswordPolicy", "ListInstanceProfiles", "ListVirtualMFADevices",
             "ListMFADevices", "ListSSHPublicKeys", "ListSigningCertificates", "ListServiceSpecificCredentials",
             "GetLoginProfile", "DeleteLoginProfile", "ListServerCertificates", "ListSAMLProviders",

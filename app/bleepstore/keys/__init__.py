@@ -1,1 +1,4 @@
-"""Master keys, which wrap the data keys of objects: a ring of them in the configuration, or a key management service."""
+"""Master keys, which wrap the data keys of objects: a key ring from the configuration, AWS KMS or Vault.
+
+May import `domain`, `config`, `runtime` and `util`.
+"""

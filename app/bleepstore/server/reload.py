@@ -43,7 +43,7 @@ def reload(
     `server` is gunicorn's master, `replace_workers` its own SIGHUP handler, `began` the configuration at startup, and
     `in_force` that of the last reload.
     """
-    from bleepstore import create_app
+    from bleepstore.bootstrap.factory import create_app
     from bleepstore.server.key_check import check_in_child
 
     try:

@@ -1,57 +1,108 @@
-"""Lets programs and plug-ins import this package as `app`, its name in earlier releases.
+"""Keeps the import paths of earlier releases working.
 
-A process gets the name when it loads a third party's engine or back end, in a checkout (app/__init__.py), and when it
-imports `app` and nobody else has a module of that name (app/_bleepstore_former_name.py).
+legacy_paths.txt lists the modules that have moved and the names in them that have changed. It is read only when an
+import would otherwise fail. An old path gives the same module object as the current one, so no class exists twice.
+
+The whole package used to be called `app`. A process accepts that name when it loads a third party's engine or backend,
+in a checkout (app.py), and when it imports `app` and no other module has that name (app/_bleepstore_former_name.py).
 """
 
 from __future__ import annotations
 
-import importlib
-import importlib.util
+import os
 import sys
 import warnings
-from collections.abc import Sequence
-from importlib.abc import Loader, MetaPathFinder
-from importlib.machinery import ModuleSpec
+from collections.abc import Callable, Sequence
+from functools import cache
+from importlib import import_module
+from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 
-FORMER, PRESENT = "app", "bleepstore"
+FORMER_NAME, PACKAGE = "app", "bleepstore"
 
 
-class _SameModule(Loader):
-    """Returns the module of the present name, so that it is not loaded twice."""
+class AliasFinder:
+    """An import finder and loader for aliases. `resolve` returns the module that a name stands for, or None."""
 
-    def create_module(self, spec: ModuleSpec) -> ModuleType:
-        module = importlib.import_module(_present(spec.name))
-        self._spec = module.__spec__
-        return module
+    def __init__(self, resolve: Callable[[str], ModuleType | None]) -> None:
+        self._resolve = resolve
 
-    def exec_module(self, module: ModuleType) -> None:
-        module.__spec__ = self._spec  # the import system has replaced it by that of the alias
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        module = self._resolve(name)
+        return None if module is None else ModuleSpec(name, self, loader_state=module)  # type: ignore[arg-type]  # importlib.abc is slow to import
 
+    def create_module(self, spec: ModuleSpec) -> None:
+        return None
 
-class _Finder(MetaPathFinder):
-    def find_spec(
-        self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
-    ) -> ModuleSpec | None:
-        # `python -m app` runs __main__ under its own name.
-        if fullname.partition(".")[0] != FORMER or fullname == f"{FORMER}.__main__":
-            return None
-        found = importlib.util.find_spec(_present(fullname))
-        return None if found is None else ModuleSpec(fullname, _SameModule())
+    def exec_module(self, placeholder: ModuleType) -> None:
+        """Replace the placeholder in `sys.modules`, which is where the import takes its result from."""
+        assert placeholder.__spec__ is not None
+        sys.modules[placeholder.__name__] = placeholder.__spec__.loader_state
 
 
-def accept() -> None:
+def install() -> None:
+    """Make the old paths below `bleepstore` importable. The finder is asked last, so other imports cost nothing."""
+    sys.meta_path.append(AliasFinder(_moved_module))
+
+
+def forward_missing_names(package: str) -> Callable[[str], object]:
+    """Return a `__getattr__` for a package that used to be a single module. It looks names up in that module."""
+
+    def forward(name: str) -> object:
+        # `from package import submodule` asks here first, and must not load anything else.
+        if not name.startswith("__") and PathFinder.find_spec(name, sys.modules[package].__path__) is None:
+            module = _moved_module(package)
+            if hasattr(module, name):
+                return getattr(module, name)
+        raise AttributeError(f"module {package!r} has no attribute {name!r}")
+
+    return forward
+
+
+def accept_former_name() -> None:
     """Make `app` and its submodules lead to this package in the current process."""
-    if not any(isinstance(finder, _Finder) for finder in sys.meta_path):
-        sys.meta_path.insert(0, _Finder())
-    sys.modules[FORMER] = sys.modules[PRESENT]
+    if _FORMER_NAME_FINDER not in sys.meta_path:
+        sys.meta_path.insert(0, _FORMER_NAME_FINDER)
+    sys.modules[FORMER_NAME] = sys.modules[PACKAGE]
 
 
 def warn(stacklevel: int) -> None:
-    """Say that the name is deprecated. `stacklevel` is what the caller would pass to `warnings.warn`."""
-    warnings.warn(f"the package {FORMER} is now called {PRESENT}; use that name", DeprecationWarning, stacklevel + 1)
+    """Warn that the name `app` is deprecated. `stacklevel` is what the caller would pass to `warnings.warn`."""
+    message = f"the package {FORMER_NAME} is now called {PACKAGE}; use that name"
+    warnings.warn(message, DeprecationWarning, stacklevel + 1)
 
 
-def _present(name: str) -> str:
-    return PRESENT + name.removeprefix(FORMER)
+@cache
+def legacy_paths() -> dict[str, str]:
+    """Return the current path for each old one, both without the package's name."""
+    with open(os.path.join(os.path.dirname(__file__), "legacy_paths.txt"), encoding="utf-8") as table:
+        return dict(line.split() for line in table if line.strip() and not line.startswith("#"))
+
+
+def _moved_module(name: str) -> ModuleType | None:
+    """Import the module that used to have this name, and add the old names of its renamed members to it."""
+    package, _, old = name.partition(".")
+    if package != PACKAGE or old not in legacy_paths():
+        return None
+    module = import_module(f"{PACKAGE}.{legacy_paths()[old]}")
+    for old_path, current_path in legacy_paths().items():
+        if old_path.startswith(f"{old}:"):
+            home, _, member = current_path.partition(":")
+            vars(module).setdefault(old_path.partition(":")[2], getattr(import_module(f"{PACKAGE}.{home}"), member))
+    return module
+
+
+def _module_under_former_name(name: str) -> ModuleType | None:
+    package, dot, rest = name.partition(".")
+    if package != FORMER_NAME or rest == "__main__":  # `python -m app` runs __main__ under its own name
+        return None
+    current = PACKAGE + dot + rest
+    try:
+        return import_module(current)
+    except ModuleNotFoundError as error:
+        if error.name != current:
+            raise
+        return None
+
+
+_FORMER_NAME_FINDER = AliasFinder(_module_under_former_name)

@@ -6,7 +6,7 @@ import yaml
 from openapi_spec_validator import validate
 
 from bleepstore.admin.minio.operations import OPERATIONS
-from tests.support.servers import ROOT
+from tests import ROOT
 
 SCHEMA = ROOT / "schemas" / "minio-admin-api.openapi.yaml"
 

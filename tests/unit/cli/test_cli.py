@@ -17,8 +17,7 @@ from bleepstore.config.file_paths import absolute
 from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.version import __version__
-
-ROOT = Path(__file__).parents[2]
+from tests import ROOT
 
 
 def run(*arguments: str, **environ: str) -> tuple[int, str, str]:

@@ -23,8 +23,8 @@ from bleepstore.config.locations import places
 from bleepstore.config.paths import FilePath
 from bleepstore.config.sources import OTHER_VARIABLES
 from bleepstore.domain.names import canonical_id
+from tests import ROOT
 
-ROOT = Path(__file__).parents[2]
 SETTINGS = all_settings()
 # Their values must fit each other, or name a file that exists.
 ALONE = [

@@ -10,7 +10,7 @@ import pytest
 
 from bleepstore.config import ConfigError, load_config, load_with_places
 from bleepstore.config.users import USERS_MAX
-from tests.support.servers import ROOT
+from tests import ROOT
 
 YAML = """
 server: {port: 9001, max_object_size_bytes: 1GiB, default_buckets: [photos], short_way: false}

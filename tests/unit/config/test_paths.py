@@ -13,8 +13,8 @@ import yaml
 
 from bleepstore.config import Config, ConfigError, load_config, load_with_places
 from bleepstore.config.backend_checks import config_of
+from tests import ROOT
 
-ROOT = Path(__file__).parents[2]
 EVERY_PATH = """
 server: {tls: {cert_file: tls/cert.pem, key_file: ./tls/key.pem}}
 auth:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.servers import ROOT
+from tests import ROOT
 
 pytestmark = pytest.mark.full
 

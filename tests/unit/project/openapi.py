@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cache
-from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree as ET
 
 import yaml
 
 from bleepstore.domain.errors import S3Error
+from tests import ROOT
 
-SCHEMA = Path(__file__).parents[2] / "schemas" / "s3-api.openapi.yaml"
+SCHEMA = ROOT / "schemas" / "s3-api.openapi.yaml"
 METHODS = ("get", "head", "put", "post", "delete")
 COPY_HEADER = "x-amz-copy-source"
 

@@ -5,11 +5,9 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from pathlib import Path
 
 from bleepstore.version import __version__
-
-ROOT = Path(__file__).parents[2]
+from tests import ROOT
 
 
 def run(*arguments: str) -> str:

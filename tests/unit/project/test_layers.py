@@ -1,9 +1,10 @@
-"""Who may import whom, and what an embedded server may load at all.
+"""Which package may import which, and which third-party packages an embedded server may load.
 
-    domain <- observe, metadata, storage, keys, auth <- core <- s3, console, cli <- iam, admin <- apis, server <- bleepstore/__init__
+    util <- domain <- config, runtime <- observe, metadata, storage, keys, auth <- registry, core <- s3, console, cli
+         <- iam, admin <- bootstrap <- server
 
-Left is used by right; siblings never import each other. The walk reads every import statement, those inside functions
-and under TYPE_CHECKING included: an import that is only for a type is still knowledge.
+A package may import those to its left, and never its siblings. The tests read every import statement, including those
+inside functions and under TYPE_CHECKING, because an import for a type is a dependency too.
 """
 
 from __future__ import annotations
@@ -17,58 +18,28 @@ from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+from tests import ROOT
+
 APP = ROOT / "app/bleepstore"
 
-# Modules at the top of the package, by layer. What is not here is a folder.
-LEVELS: dict[str, int] = {
-    "version": 0,
-    "domain": 0,
-    "former_name": 0,
-    "text_files": 0,
-    "later": 0,
-    "settings": 1,
-    "config": 1,
-    "private": 1,
-    "google_accounts": 1,
-    "processes": 1,
-    "runtime": 1,
-    "observe": 2,
-    "metadata": 2,
-    "storage": 2,
-    "keys": 2,
-    "auth": 2,
-    "registry": 3,
-    "core": 3,
-    "s3": 4,
-    "console": 4,
-    "backup_bucket": 4,
-    "backup_folder": 4,
-    "backup_places": 4,
-    "cli": 4,
-    "iam": 5,
-    "admin": 5,
-    "process_lifecycle": 5,
-    "recorders": 5,
-    "apis": 6,
-    "server": 6,
-    "bleepstore": 7,
-    "__main__": 8,
-}
-
-# Families whose members may know each other, though they stand on one level.
-FAMILIES = (
-    {"settings", "config", "google_accounts"},
-    {"backup_bucket", "backup_folder", "backup_places", "cli"},
-    {"domain"},
+LAYERS = (
+    ("util", "version"),
+    ("domain",),
+    ("config", "runtime"),
+    ("observe", "metadata", "storage", "keys", "auth"),
+    ("registry", "core"),
+    ("s3", "console", "cli"),
+    ("iam", "admin"),
+    ("bootstrap",),
+    ("server", "bleepstore"),
+    ("__main__",),
 )
+LEVELS = {name: level for level, names in enumerate(LAYERS) for name in names}
 
-# Where one goes upwards all the same, and why.
+# Imports that go upwards, and why.
 EXCEPTIONS = {
     ("cli", "server"): "commands start the server and take its locks; imported when they run",
-    ("cli", "bleepstore"): "commands build the store where configuration and engines meet",
-    ("registry", "metadata"): "the types that it gives",
-    ("server", "bleepstore"): "a worker makes its application where everything meets",
+    ("cli", "bootstrap"): "commands build a store from the configuration",
 }
 
 FLASK_USERS = {"s3/flask_adapter.py", "observe/endpoints.py", "tests/unit/__init__.py"}
@@ -77,7 +48,7 @@ FLASK_USERS_IN = ("admin/", "console/")
 GEVENT_USERS = {"runtime.py"}
 GEVENT_USERS_IN = ("server/",)
 FORBIDDEN_IN_SERVER = {"click", "rich", "pydantic", "boto3", "botocore", "requests", "google", "azure", "msgspec"}
-VENDOR_ADAPTERS_IN = ("google_accounts.py", "observe/traces.py", "storage/", "metadata/", "keys/")
+VENDOR_ADAPTERS_IN = ("config/gcp_accounts.py", "observe/traces.py", "storage/", "metadata/", "keys/")
 DOMAIN_EXCEPTIONS = {"domain/digests.py": {"awscrt"}}
 
 
@@ -141,7 +112,7 @@ def relative(path: Path) -> str:
 
 
 def may_import(user: str, used: str) -> bool:
-    if user == used or (user, used) in EXCEPTIONS or any({user, used} <= family for family in FAMILIES):
+    if user == used or (user, used) in EXCEPTIONS:
         return True
     return LEVELS[used] < LEVELS[user]
 
@@ -185,7 +156,12 @@ def test_a_framework_is_known_to_few(packages: set[str], files: set[str], folder
 
 
 def test_core_knows_the_interfaces_and_no_engine() -> None:
-    allowed = ("bleepstore.metadata.base", "bleepstore.storage.base", "bleepstore.storage.buffers")
+    allowed = (
+        "bleepstore.metadata.base",
+        "bleepstore.metadata.features",
+        "bleepstore.storage.base",
+        "bleepstore.storage.buffers",
+    )
     for path in sorted((APP / "core").rglob("*.py")):
         for name in imports(path):
             if name.startswith(("bleepstore.metadata", "bleepstore.storage")):

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-APP = Path(__file__).parents[2] / "app/bleepstore"
+from tests import ROOT
+
+APP = ROOT / "app/bleepstore"
 
 ENDS = {
     "the process ends": [

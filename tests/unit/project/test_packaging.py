@@ -10,11 +10,10 @@ from pathlib import Path
 import pytest
 
 from bleepstore.version import __version__
+from tests import ROOT
 from tests.support import locks
 from tests.support.components import require_python
 from tests.support.installed import environ_of, install
-
-ROOT = Path(__file__).parents[2]
 
 
 @pytest.fixture(scope="module")

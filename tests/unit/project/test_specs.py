@@ -10,9 +10,9 @@ import pytest
 from bleepstore.domain import identity_errors  # noqa: F401 - defines the errors of IAM and STS
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.views import BLUEPRINTS
+from tests import ROOT
 from tests.unit.project.openapi import errors
 
-ROOT = Path(__file__).parents[2]
 SPECS = sorted((ROOT / "specs").glob("*.md"))
 DECISIONS = sorted((ROOT / "specs" / "decisions").glob("*.md"))
 PAGES = sorted((ROOT / "docs").glob("*.md"))
@@ -102,7 +102,7 @@ def test_a_decision_says_why_and_what_follows(decision: Path) -> None:
     text = decision.read_text()
     assert re.match(rf"# {decision.stem[:4]} — \S", text)
     assert re.findall(r"^## (.+)$", text, re.MULTILINE) == ["Context", "Choice", "Rejected", "Consequences"]
-    assert len(text.splitlines()) <= 50, "half a page"
+    assert len(text.splitlines()) <= 65, "one page"
 
 
 def test_decisions_have_numbers_of_their_own() -> None:

@@ -1,0 +1,1 @@
+"""Export of all metadata as JSON Lines, and import into any engine."""

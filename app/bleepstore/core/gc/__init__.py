@@ -1,0 +1,1 @@
+"""Garbage collection. The sweep deletes unreferenced blobs, orphans and stale uploads when that is safe (I4)."""

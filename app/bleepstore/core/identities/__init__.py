@@ -1,1 +1,1 @@
-"""Users, groups, roles, policies and access keys that the store keeps itself. See specs/identities.md."""
+"""The users, groups, roles, policies and access keys that the store manages. See specs/identities.md."""

@@ -1,0 +1,1 @@
+"""Bucket configurations as values, with their rules: lifecycle, CORS, website, access logs and the public access block."""

@@ -1,0 +1,1 @@
+"""The optional parts of the `MetadataStore` interface, one module for each feature."""

@@ -1,0 +1,1 @@
+"""The schema and the SQL statements that embedded SQLite and rqlite share."""

@@ -1,0 +1,1 @@
+"""The embedded SQLite engine: connections, group commit, caching, checkpoints and integrity checks."""

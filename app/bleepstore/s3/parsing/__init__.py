@@ -1,0 +1,1 @@
+"""Parses the headers, bodies and forms of S3 requests."""

@@ -1,0 +1,1 @@
+"""Features for browsers: static websites and CORS."""

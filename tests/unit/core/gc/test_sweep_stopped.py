@@ -76,6 +76,6 @@ def test_a_sweep_that_was_stopped_asks_again_before_it_deletes_more(kind: str, m
 @pytest.mark.parametrize("kind", ["garbage", "orphans"])
 def test_it_is_the_time_limit_that_saves_them(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     for module in ("garbage", "orphans"):
-        monkeypatch.setattr(f"bleepstore.core.{module}.DELETE_WITHIN_S", 1e9)
+        monkeypatch.setattr(f"bleepstore.core.gc.{module}.DELETE_WITHIN_S", 1e9)
     with pytest.raises((AssertionError, pytest.fail.Exception)):
         what_an_older_backup_needs_stays(kind, monkeypatch)

@@ -29,7 +29,7 @@ def server(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Database]
 @pytest.fixture
 def patient(server: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the engine wait for as long as the database takes."""
-    engine = f"bleepstore.metadata.kv.{type(server).__name__.lower()}"
+    engine = f"bleepstore.metadata.engines.{type(server).__name__.lower()}"
     monkeypatch.setattr(f"{engine}.UNKNOWN_MAX_S", NEVER_S)
     monkeypatch.setattr(f"{engine}.CHECK_MAX_S", int(PATIENCE_S))
     if isinstance(server, Redis):

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
+from tests import ROOT
 from tests.contract.patience import lift
 from tests.support.components import require_python
 from tests.support.databases import Redis
 from tests.support.ports import free_port
-from tests.support.servers import ROOT
 
 pytestmark = pytest.mark.full
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.metadata.features.identities import IdentityEdit
-from tests.support.servers import ROOT
+from tests import ROOT
 from tests.unit.metadata.sqlite.scenarios import made_store
 from tests.unit.metadata.sqlite.test_foreign_log import publish
 

@@ -12,10 +12,10 @@ import pytest
 
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests import ROOT
 from tests.support.waiting import PATIENCE_S
 from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store
 
-ROOT = Path(__file__).parent.parent.parent.parent
 WRITERS = 2
 
 WRITE = """

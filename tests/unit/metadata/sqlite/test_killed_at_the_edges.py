@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests import ROOT
 from tests.support.components import require
-from tests.support.servers import ROOT
 from tests.support.waiting import NEVER_S
 from tests.unit.metadata.sqlite.scenarios import made_store
 from tests.unit.metadata.sqlite.test_foreign_log import keys_of, killed, publish

@@ -13,11 +13,10 @@ import apsw
 import pytest
 
 from bleepstore.domain.errors import SlowDown
+from tests import ROOT
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least
 from tests.unit.metadata.sqlite.faults import impatient
 from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store, new_version
-
-ROOT = Path(__file__).parent.parent.parent.parent
 
 SERVE = """
 import gevent, json, sys, time

@@ -17,9 +17,9 @@ from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.sqlite import migrate as migrating
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, SchemaMismatch
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests import ROOT
 from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store, new_version
 
-ROOT = Path(__file__).parent.parent.parent.parent
 NEXT = ("ALTER TABLE leases ADD COLUMN note TEXT", "UPDATE leases SET note = name", "CREATE TABLE extra (a)")
 
 KILLED = """

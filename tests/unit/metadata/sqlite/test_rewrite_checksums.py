@@ -15,9 +15,9 @@ import pytest
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests import ROOT
 from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store, new_version
 
-ROOT = Path(__file__).parents[3]
 KILLED = """
 import os, signal, sys
 from pathlib import Path

@@ -15,12 +15,11 @@ import pytest
 
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.sqlite.write_lock import Turnstile
+from tests import ROOT
 from tests.support.file_locks import is_locked
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 from tests.unit.metadata.sqlite.faults import impatient
 from tests.unit.metadata.sqlite.scenarios import made_store
-
-ROOT = Path(__file__).parent.parent.parent.parent
 
 STOP_WITH_THE_TURN = """
 import os, signal, sys

@@ -11,15 +11,14 @@ from pathlib import Path
 from bleepstore.config import load_config
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics, for_config
 from bleepstore.observe.metrics.worker_files import DIRECTORY_PREFIX
+from tests import ROOT
 from tests.support.waiting import PATIENCE_S, eventually
-
-ROOT = Path(__file__).parents[2]
 
 # A master that forks workers the way the server does. Each line of `jobs` is what one worker runs.
 MASTER = """
 import os, signal, sys
 from bleepstore.config import load_config
-from bleepstore.observe import metrics, slots
+from bleepstore.observe.metrics import registry as metrics, worker_files as slots
 from bleepstore.s3.outcome import Handled
 config = load_config({}, {})
 recorder = metrics.for_config(config)
@@ -141,7 +140,7 @@ def test_a_dead_servers_directory_is_removed_by_the_next_start_and_a_live_ones_i
     kept = run(
         "import subprocess\n"
         "mine = slots.directory()\n"
-        "subprocess.run([sys.executable, '-c', 'from bleepstore.observe import metrics; from bleepstore.config import load_config; "
+        "subprocess.run([sys.executable, '-c', 'from bleepstore.observe.metrics import registry as metrics; from bleepstore.config import load_config; "
         "metrics.setup(load_config({}, {}))'], check=True)\n"
         "print(os.path.isdir(mine))\n"
     )
@@ -165,7 +164,7 @@ def test_openmetrics_is_given_to_those_who_ask_for_it() -> None:
 def test_switched_off_nothing_is_imported_or_made() -> None:
     assert isinstance(for_config(load_config({"observability.metrics": "false"}, {})), NoMetrics)
     code = (
-        "import os, sys\nfrom bleepstore.config import load_config\nfrom bleepstore.observe import metrics, slots\n"
+        "import os, sys\nfrom bleepstore.config import load_config\nfrom bleepstore.observe.metrics import registry as metrics, worker_files as slots\n"
         "config = load_config({'observability.metrics': 'false'}, {})\nmetrics.setup(config)\n"
         "print('prometheus_client' in sys.modules, slots.directory())"
     )

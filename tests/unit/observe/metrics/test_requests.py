@@ -11,6 +11,7 @@ from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS, BucketLabels
 from bleepstore.observe.metrics.families import FAMILIES
 from bleepstore.observe.metrics.registry import Metrics
 from bleepstore.s3.outcome import Ending, Handled
+from tests import ROOT
 
 
 def _metrics(labels_max: int = 100) -> Metrics:
@@ -173,7 +174,7 @@ def test_an_answer_is_counted_when_it_begins_and_once() -> None:
 def test_the_specification_names_every_family_with_its_labels() -> None:
     """Of what is counted; what is read when a scrape asks has a section of its own."""
     rows: dict[str, str] = {}
-    text = (Path(__file__).parents[2] / "specs" / "metrics.md").read_text()
+    text = (ROOT / "specs" / "metrics.md").read_text()
     for section in re.split(r"^## ", text, flags=re.MULTILINE):
         for line in section.splitlines():
             cells = [cell.strip() for cell in line.strip("|").split("|")]

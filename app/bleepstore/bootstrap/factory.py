@@ -1,0 +1,467 @@
+"""Builds the store and the WSGI application from a configuration.
+
+Only this module connects the configuration, engines, core and blueprints. Each function has its own imports, so that
+the command line does not load Flask and the server does not load the command line.
+"""
+
+from __future__ import annotations
+
+import time
+from functools import partial
+from typing import TYPE_CHECKING
+
+from bleepstore.bootstrap.worker_hooks import Lifecycle
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from bleepstore.auth.credentials import Credential
+    from bleepstore.config import Config
+    from bleepstore.config.model import Encryption
+    from bleepstore.core.encryption.data_keys import Keys
+    from bleepstore.core.identities.directory import Identities
+    from bleepstore.core.ownership.monitor import Custodian
+    from bleepstore.core.store import Store
+    from bleepstore.domain.config.lifecycle import Configuration
+    from bleepstore.domain.principals import Principal
+    from bleepstore.keys.base import MasterKeys
+    from bleepstore.keys.ring import KeyRing
+    from bleepstore.metadata.base import MetadataStore
+    from bleepstore.observe.health import HealthChecks
+    from bleepstore.observe.metrics.registry import Metrics, NoMetrics
+    from bleepstore.observe.traces import Traces
+    from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
+    from bleepstore.s3.flask_adapter import S3Flask
+    from bleepstore.s3.outcome import Recorder
+    from bleepstore.s3.parsing.proxies import TrustedProxies
+    from bleepstore.s3.pipeline import Pipeline, Settings
+    from bleepstore.s3.wsgi_app import Front
+    from bleepstore.storage.base import ObjectStorage
+
+DEFAULT_REGION = "us-east-1"
+
+
+def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> Store:
+    """Return the store for a configuration. Its two engines are not opened. `counters` count the back ends' requests.
+
+    Raises: ConfigError.
+    """
+    from bleepstore import registry, runtime
+    from bleepstore.config.kinds import chosen
+    from bleepstore.config.spool_dir import waiting_dir
+    from bleepstore.core.access_logs.spool import Spool
+    from bleepstore.core.clock.local_clock import LocalClock
+    from bleepstore.core.ownership.delete_gate import Trusting
+    from bleepstore.core.placement import Placement, Rule
+    from bleepstore.core.store import KnownUsers, Limits, Store, no_identities
+
+    metadata = registry.metadata_store(config.metadata.engine, config)
+    count_writes = getattr(counters, "sqlite", None)
+    if count_writes is not None and hasattr(metadata, "watch"):
+        metadata.watch = count_writes()
+    custodian = _custodian(config, metadata) if metadata.keeps_notes else None
+    guard = None if custodian is None else _guard(config, custodian)
+    storage = registry.object_storages(config, getattr(counters, "backend", None), guard)
+    rules = [
+        Rule(each.name, each.buckets, each.location, each.is_default, each.storage_class)
+        for each in config.storage.backends
+    ]
+    limits = Limits(
+        max_object_size_bytes=config.server.max_object_size_bytes,
+        inline_max_bytes=min(config.storage.inline_max_bytes, metadata.inline_max_bytes),
+        garbage_grace_s=chosen(config.storage.garbage_grace_s, storage.garbage_grace_s),
+        orphan_grace_s=config.storage.orphan_grace_s,
+        orphan_keep_s=config.storage.orphan_keep_s if metadata.keeps_notes else 0,
+        upload_expiry_s=config.storage.upload_expiry_days * 86_400,
+        lifecycle_day_s=config.lifecycle.day_seconds,
+    )
+    names = {known.principal.id: known.principal.name for known in credentials(config).values()}
+    identities = _identities(config, metadata, getattr(counters, "identity_changed", None))
+    directory = KnownUsers(names, lambda name: identities().is_known(name)) if identities else KnownUsers(names)
+    is_encrypted = config.storage.encrypted_at_rest
+    waiting = waiting_dir(config)
+    clock = LocalClock(runtime.now_ms, is_trusted=config.server.trust_clock)
+    return Store(
+        metadata,
+        storage,
+        clock.stamp_ms,
+        limits,
+        config.server.region,
+        directory,
+        is_encrypted,
+        placement=Placement(storage, rules) if rules else None,
+        custody=custodian or Trusting(),
+        keys=_keys(config.encryption),
+        access_logs=None if waiting is None else Spool(waiting, is_alone=config.data_dir is None),
+        identities=identities or no_identities,
+        local_clock=clock,
+    )
+
+
+def _identities(
+    config: Config, metadata: MetadataStore, count: Callable[[str, str], object] | None
+) -> Callable[[], Identities] | None:
+    """Return what gives the users whom the store keeps, or None if its engine cannot."""
+    from functools import cache
+
+    if not metadata.keeps_identities:
+        return None
+
+    @cache
+    def identities() -> Identities:
+        from bleepstore.core.identities.directory import Identities, OpenId
+        from bleepstore.core.identities.sealing_key import IdentityKey
+        from bleepstore.observe.identity_log import identity_log
+
+        auth = config.auth
+        text = auth.identity_key or auth.secret_key
+        key = IdentityKey(metadata, text, auth.former_identity_key, auth.literal_identity_keys)
+        configured = credentials(config)
+        fixed = {known.principal.name: known for known in configured.values() if not known.principal.is_root}
+        openid = OpenId(
+            auth.openid_config_url,
+            auth.openid_client_id,
+            auth.openid_claim_name,
+            keys_url=auth.openid_keys_url,
+            ca_file=auth.openid_ca_file,
+            token_file=auth.openid_token_file,
+        )
+        log = identity_log(config.observability.audit_file, count)
+        return Identities(
+            metadata, key, root(config), fixed, configured, openid if auth.openid_config_url else None, log
+        )
+
+    return identities
+
+
+def _keys(encryption: Encryption) -> Keys:
+    """Return the master keys. Raises: ConfigError if a package is missing."""
+    from bleepstore.core.encryption.data_keys import Keys
+
+    return Keys(
+        _ring(encryption) if encryption.keys else None,
+        _kms(encryption, "kms", encryption.kms, encryption.kms_endpoint_url),
+        former_kms=_kms(encryption, "former_kms", encryption.former_kms, encryption.former_kms_endpoint_url),
+        by_default=encryption.by_default,
+    )
+
+
+def _ring(encryption: Encryption) -> KeyRing:
+    from bleepstore.keys.ring import KeyRing
+
+    return KeyRing({each.name: each.key for each in encryption.keys})
+
+
+def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) -> MasterKeys | None:
+    """Return the service that a setting names, if any. Raises: ConfigError."""
+    from bleepstore.config.kinds import ConfigError
+
+    try:
+        if service == "vault":
+            from bleepstore.keys.vault import Transit
+
+            return Transit(encryption.kms_key_id, endpoint_url, encryption.kms_token_file)
+        if service == "aws":
+            from bleepstore.keys.aws import AwsKms
+
+            return AwsKms(encryption.kms_key_id, encryption.kms_region, endpoint_url)
+    except ImportError:
+        raise ConfigError(f"encryption.{setting}: {service} takes the package bleepstore[{service}]") from None
+    return None
+
+
+def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True, records: bool = True) -> None:
+    """Compare `encryption.keys` with the keys that the store has used. Its metadata must be open. Raises: S3Error."""
+    if config.encryption.keys:
+        from bleepstore.core.encryption import key_checks
+
+        key_checks.check(store.metadata, _ring(config.encryption), may_read_all=may_read_all, records=records)
+
+
+def _custodian(config: Config, metadata: MetadataStore) -> Custodian:
+    """Return the custodian, which recognises whether the places of the blobs are ours. `add` tells it of a place."""
+    import socket
+
+    from bleepstore.config.locations import places
+    from bleepstore.core.ownership.marker_store import home_in
+    from bleepstore.core.ownership.monitor import Custodian
+
+    seen_as = f"{places(config)['metadata']} on {socket.gethostname()}"
+    return Custodian(metadata, partial(home_in, config.data_dir), seen_as=seen_as, adopt=config.storage.adopt)
+
+
+def _guard(config: Config, custodian: Custodian) -> Callable[[str, ObjectStorage], ObjectStorage]:
+    from bleepstore.config.locations import places
+    from bleepstore.storage.base import MAIN
+    from bleepstore.storage.guard import Guarded
+
+    locations = places(config)
+
+    def guard(name: str, storage: ObjectStorage) -> ObjectStorage:
+        """Return the back end behind a guard. If it keeps no mark, its place cannot be recognised: no guard is used."""
+        if not storage.keeps_mark:
+            return storage
+        custodian.add(name, storage, locations["storage" if name == MAIN else f"storage.{name}"])
+        return Guarded(name, storage, custodian)
+
+    return guard
+
+
+def create_app(config: Config) -> Front:
+    """Return the whole server as a WSGI application. Nothing is opened before `Lifecycle.open`."""
+    from bleepstore.bootstrap.request_logging import request_recorder
+    from bleepstore.config.addresses import domains_in
+    from bleepstore.observe.metrics import registry as metrics
+    from bleepstore.s3.fast_path import ShortWay
+    from bleepstore.s3.pipeline import Settings
+    from bleepstore.s3.routing.service_paths import METRICS_PATHS
+    from bleepstore.s3.wsgi_app import Front
+
+    _require_oidc(config)
+    counters = metrics.for_config(config)
+    store = build_store(config, counters)
+    domains = domains_in(config.server.domain)
+    traces = _traces(config)
+    record, proxies = request_recorder(config, traces), _proxies(config)
+    settings = Settings(
+        domains,
+        enforces_access=config.auth.enabled,
+        proxies=proxies,
+        traces=traces is not None,
+        website_domains=domains_in(config.server.website_domain),
+        cors_origins=config.server.cors_origins,
+    )
+    pipeline = _pipeline(config, store, counters, settings, record)
+    websites = None
+    if config.server.website_domain or config.server.website_bind:
+        from bleepstore.s3.web.website import Websites
+
+        websites = Websites(store, settings, record, getattr(counters, "requests", None))
+    probes = _health_checks(store) if config.observability.health_check else None
+    # If several processes share the metadata, recovery has already created the default buckets.
+    prepare = None if store.metadata.shared else partial(ensure_default_buckets, config, store)
+    counting = counters if isinstance(counters, metrics.Metrics) else None
+    lifecycle = Lifecycle(store, ShortWay(pipeline) if config.server.short_way else None, prepare, counting, traces)
+
+    if counting is not None:
+        _register_scraped(config, store, counting)
+
+    def make_flask() -> S3Flask:
+        from bleepstore.observe.endpoints import service_blueprint
+        from bleepstore.observe.metrics.token import guard
+        from bleepstore.s3.flask_adapter import S3Flask
+        from bleepstore.s3.views import BLUEPRINTS
+
+        application = S3Flask(pipeline, domains, BLUEPRINTS)
+        may_read = guard(config.observability.metrics_token, _knows_scraper(config, store, proxies))
+        address = f"{config.server.host}:{config.server.port}"
+        application.register_blueprint(service_blueprint(probes, counters, may_read, address))
+        return application
+
+    def make_administration() -> S3Flask:
+        from bleepstore.admin.api import admin_blueprint
+        from bleepstore.admin.server import Server
+        from bleepstore.s3.flask_adapter import S3Flask
+
+        health = probes or _health_checks(store)
+        server = Server(config, store, pipeline.authenticator, record, health, proxies, counting, pipeline.failures)
+        application = S3Flask(pipeline, domains, ())
+        application.register_blueprint(admin_blueprint(server))
+        return application
+
+    elsewhere = METRICS_PATHS if config.observability.metrics_bind else ()
+    count = None if counting is None else counting.requests.service
+    # Without authentication "/" lists the buckets for everybody, so browsers are not sent to the start page.
+    return Front(
+        make_flask,
+        lifecycle,
+        probes,
+        domains,
+        elsewhere,
+        count,
+        greets_browsers=config.auth.enabled,
+        websites=websites,
+        make_administration=make_administration if config.admin_address else None,
+    )
+
+
+def _require_oidc(config: Config) -> None:
+    """Check that tokens of identity providers can be read, if they are expected. Raises: ConfigError."""
+    from importlib.util import find_spec
+
+    from bleepstore.config.kinds import ConfigError
+
+    if config.auth.openid_config_url and find_spec("joserfc") is None:
+        raise ConfigError("auth.openid_config_url takes the package bleepstore[oidc]")
+
+
+def read_lifecycle_rules(document: bytes) -> Configuration:
+    """Read lifecycle rules from a file: S3's XML, or the JSON of `aws s3api`. Raises: S3Error, ValueError."""
+    from bleepstore.s3.xml.lifecycle import read_lifecycle, read_lifecycle_json
+    from bleepstore.util.text_files import decoded
+
+    text = decoded(document)
+    return read_lifecycle(text.strip().encode()) if text.lstrip().startswith("<") else read_lifecycle_json(text)
+
+
+def _register_scraped(config: Config, store: Store, counters: Metrics) -> None:
+    """Register metrics that are read at each scrape instead of counted: the store's contents and the processes."""
+    from bleepstore.core.clock.store_clock import StoreClock
+    from bleepstore.core.gc.quarantine import quarantines
+    from bleepstore.observe.metrics.process_collector import ProcessCollector
+    from bleepstore.observe.metrics.store_collector import (
+        ClockCollector,
+        OrphanCollector,
+        Sources,
+        StoreCollector,
+        disks_of,
+    )
+
+    metadata, labels_max = store.metadata, config.observability.bucket_labels_max
+    counters.register(StoreCollector(Sources(metadata.usage, metadata.file_bytes, disks_of(config), labels_max)))
+    counters.register(OrphanCollector(partial(quarantines, store)))
+    counters.register(ClockCollector(lambda: StoreClock(store).difference_s()))
+    counters.register(ProcessCollector())
+
+
+def ensure_default_buckets(config: Config, store: Store) -> None:
+    """Create the missing buckets of `server.default_buckets`. The store's metadata must be open. Raises: S3Error."""
+    buckets = config.server.default_buckets
+    if buckets:
+        from bleepstore.core.buckets import defaults as default_buckets
+
+        default_buckets.ensure(store, buckets, root(config).id)
+
+
+def _health_checks(store: Store) -> HealthChecks:
+    """Return the checks of the metadata and of every back end.
+
+    Only the back end that new buckets use is required, which is the default or else the main one. If another one fails,
+    only its own buckets are unavailable, so the server stays ready.
+    """
+    from bleepstore.observe.health import HealthChecks
+    from bleepstore.storage.base import MAIN
+
+    needed = MAIN if store.placement is None else store.placement.default
+    members = store.storage.members()
+    names = {name: "storage" if name == MAIN else f"storage.{name}" for name in members}
+    checks = {"metadata": store.metadata.check, **{names[name]: each.check for name, each in members.items()}}
+    return HealthChecks(checks, optional=[names[name] for name in members if name != needed])
+
+
+def _traces(config: Config) -> Traces | None:
+    """Return the sender of traces, or None if they are off. Raises: ConfigError if packages are missing."""
+    observability = config.observability
+    if not observability.traces_endpoint_url:
+        return None
+    from bleepstore.observe.traces import Traces
+
+    return Traces(observability.traces_endpoint_url, observability.traces_sample_percent / 100)
+
+
+def _pipeline(
+    config: Config,
+    store: Store,
+    counters: Metrics | NoMetrics,
+    settings: Settings,
+    record: Recorder,
+) -> Pipeline:
+    from bleepstore.auth.disabled import Unchecked
+    from bleepstore.auth.sigv4 import Authenticator
+    from bleepstore.bootstrap.api_dispatch import APIS
+    from bleepstore.s3.pipeline import Pipeline
+    from bleepstore.s3.routing.router import Router
+    from bleepstore.s3.views import BLUEPRINTS
+
+    server = config.server
+
+    def find_session(access_key: str, token: str) -> Credential | None:
+        return store.identities().session(access_key, token, time.time())
+
+    known = (_credential_finder(config, store), server.region, server.signing_hosts, time.time, find_session)
+    authenticator = Authenticator(*known)
+    if config.auth.allow_v2:
+        from bleepstore.auth.sigv2 import EitherVersion
+        from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
+
+        takes_headers = config.auth.allow_v2 != "presigned"
+        authenticator = EitherVersion(*known, settings.domains, BUCKET_SUBRESOURCES, takes_headers=takes_headers)
+    requests, failures = _limits(config, counters)
+    tell_stage = getattr(counters, "auth_stage", None)
+    if tell_stage is not None:
+        from bleepstore.observe.metrics.families import AUTH_SAMPLED_OF
+
+        authenticator.tell_stages(tell_stage, AUTH_SAMPLED_OF)
+    return Pipeline(
+        Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules),
+        authenticator if config.auth.enabled else Unchecked(root(config)),
+        store,
+        settings,
+        record,
+        getattr(counters, "requests", None),
+        APIS,
+        requests,
+        failures,
+    )
+
+
+def _limits(config: Config, counters: Metrics | NoMetrics) -> tuple[RequestLimits | None, FailureLimit]:
+    """Return the limits of requests, or None if there are none, and that of failed signatures. Call it before the fork."""
+    from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
+
+    limits = config.server.limits
+    note_refusal = getattr(counters, "limited", str)
+    requests = None
+    if limits.user_requests_per_s or limits.address_requests_per_s:
+        requests = RequestLimits(limits.user_requests_per_s, limits.address_requests_per_s, note_refusal)
+    return requests, FailureLimit(limits.address_failures_per_min, getattr(counters, "auth_failed", str), note_refusal)
+
+
+def _credential_finder(config: Config, store: Store) -> Callable[[str], Credential | None]:
+    """Return what finds the credential of an access key: one of the configuration, or one that the store keeps."""
+    fixed, has_identities = credentials(config).get, store.metadata.keeps_identities
+
+    def find_credential(access_key: str) -> Credential | None:
+        return fixed(access_key) or (store.identities().credential(access_key, time.time()) if has_identities else None)
+
+    return find_credential
+
+
+def _knows_scraper(config: Config, store: Store, proxies: TrustedProxies | None) -> Callable[[str], bool]:
+    """Return what decides about the tokens that MinIO's client makes for Prometheus."""
+    find_credential = _credential_finder(config, store)
+
+    def knows(token: str) -> bool:
+        from bleepstore.admin.minio.tokens import reads_metrics
+
+        return reads_metrics(token, find_credential, store, proxies)
+
+    return knows
+
+
+def root(config: Config) -> Principal:
+    """Return the user of `auth.access_key`. Its id does not change with the key."""
+    from bleepstore.domain.names import canonical_id
+    from bleepstore.domain.principals import Principal
+
+    return Principal(canonical_id("root"), "root", config.auth.access_key, is_root=True)
+
+
+def credentials(config: Config) -> dict[str, Credential]:
+    """Return the credentials of all users by access key."""
+    from bleepstore.auth.credentials import Credential
+    from bleepstore.domain.principals import Principal
+
+    known = {config.auth.access_key: Credential(config.auth.access_key, config.auth.secret_key, root(config))}
+    for user in config.auth.users:
+        principal = Principal(user.id, user.name, user.access_key)
+        known[user.access_key] = Credential(user.access_key, user.secret_key, principal)
+    return known
+
+
+def _proxies(config: Config) -> TrustedProxies | None:
+    if not config.server.trusted_proxies:
+        return None
+    from bleepstore.s3.parsing.proxies import TrustedProxies
+
+    return TrustedProxies(config.server.trusted_proxies)

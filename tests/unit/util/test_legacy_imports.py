@@ -1,0 +1,87 @@
+"""The import paths of earlier releases lead to today's modules. Each test has its own process, which imports afresh."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+
+from bleepstore.util.legacy_imports import legacy_paths
+from tests import ROOT
+from tests.support.waiting import PATIENCE_S
+
+PACKAGE = ROOT / "app" / "bleepstore"
+
+
+def run(code: str) -> str:
+    done = subprocess.run(
+        [sys.executable, "-W", "error", "-c", code], cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE_S
+    )
+    assert done.returncode == 0, done.stderr
+    return done.stdout.strip()
+
+
+def test_every_path_leads_to_a_module_and_none_has_a_stub_file() -> None:
+    for old, current in legacy_paths().items():
+        target = PACKAGE / current.partition(":")[0].replace(".", "/")
+        assert target.with_suffix(".py").is_file() or target.is_dir(), current
+        assert not (PACKAGE / f"{old.partition(':')[0].replace('.', '/')}.py").exists(), old
+
+
+@pytest.mark.ci  # imports the packages of every engine and backend
+def test_every_old_path_can_be_imported() -> None:
+    run(
+        "import importlib, warnings\n"
+        "warnings.simplefilter('ignore')\n"
+        "from bleepstore.util.legacy_imports import legacy_paths\n"
+        "for old, current in legacy_paths().items():\n"
+        "    (old, _, old_name), (current, _, name) = old.partition(':'), current.partition(':')\n"
+        "    was, now = (importlib.import_module(f'bleepstore.{each}') for each in (old, current))\n"
+        "    if old_name:\n"
+        "        assert getattr(was, old_name) is getattr(now, name), (old, old_name)\n"
+        "    else:\n"
+        "        assert was is now or hasattr(was, '__path__') and hasattr(was, '__getattr__'), old\n"
+    )
+
+
+@pytest.mark.parametrize("package", ["bleepstore", "app"])
+def test_each_form_of_import_gives_the_current_module(package: str) -> None:
+    run(
+        "from bleepstore.config import kinds\n"
+        "from bleepstore.metadata.engines import memory\n"
+        "from bleepstore.storage.local import backend as local\n"
+        "from bleepstore.storage.remote import backend as remote, upstream\n"
+        f"import {package}.storage.remote_upstream\n"
+        f"from {package} import settings\n"
+        f"from {package}.metadata.kv.memory import MemoryStore\n"
+        f"from {package}.storage.local import LocalStorage\n"
+        f"from {package}.storage.remote import RemoteStorage\n"
+        f"assert {package}.storage.remote_upstream is upstream and settings is kinds\n"
+        "assert (MemoryStore, LocalStorage, RemoteStorage) == (memory.MemoryStore, local.LocalStorage, remote.RemoteStorage)\n"
+        "assert upstream.__spec__.name == upstream.__name__ == 'bleepstore.storage.remote.upstream'\n"
+    )
+
+
+@pytest.mark.parametrize(
+    "statement",
+    ["import bleepstore.nothing", "import app.core.nothing", "from bleepstore.storage.local import Nothing"],
+)
+def test_a_path_that_never_existed_is_an_import_error(statement: str) -> None:
+    assert run(f"try:\n    {statement}\nexcept ImportError as error:\n    print('othing' in str(error))") == "True"
+
+
+def test_the_server_itself_never_reads_the_table() -> None:
+    code = (
+        "import bleepstore, bleepstore.cli, bleepstore.config, bleepstore.server.run\n"
+        "from bleepstore.util.legacy_imports import legacy_paths\n"
+        "bleepstore.create_app(bleepstore.config.load_config({'metadata.engine': 'memory', 'storage.backend': 'memory'}, {}))\n"
+        "print(legacy_paths.cache_info().currsize)\n"
+    )
+    assert run(code) == "0"
+
+
+def test_the_helpers_for_contract_tests_keep_their_paths() -> None:
+    run(
+        "from tests.fault_proxy import answer\nfrom tests.support import fault_proxy\nassert answer is fault_proxy.answer"
+    )
