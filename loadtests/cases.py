@@ -26,8 +26,8 @@ FOLDER_KEYS = 30
 
 # The cases measured by default.
 DEFAULT = (
-    "GET-1KiB-16-fresh", "GET-1KiB-1-fresh", "PUT-1KiB-16-header", "PUT-1KiB-1-header", "LIST-folder-16-fresh",
-    "LIST-prefixes-16-fresh", "TAGS-1KiB-16-fresh", "LOCATION-bucket-16-fresh",
+    "GET-1KiB-16-fresh", "GET-1KiB-16-uncached", "GET-1KiB-1-fresh", "PUT-1KiB-16-header", "PUT-1KiB-1-header",
+    "LIST-folder-16-fresh", "LIST-prefixes-16-fresh", "TAGS-1KiB-16-fresh", "LOCATION-bucket-16-fresh",
     "GET-1KiB-16", "GET-1KiB-256", "GET-1KiB-1", "GET-1KiB-16-header", "HEAD-1KiB-16",
     "PUT-1KiB-16", "PUT-1KiB-256", "PUT-1KiB-1", "PUT-64KiB-16", "GET-64KiB-16", "PUT-1MiB-16", "GET-1MiB-16",
     "PUT-64MiB-4", "GET-64MiB-4", "DELETE-1KiB-16", "LIST-flat-16", "COPY-8MiB-4",
@@ -44,11 +44,12 @@ class Case:
     clients: int
     in_header: bool = False
     is_fresh: bool = False  # signed in the header, and no request is sent twice
+    is_uncached: bool = False  # a fresh GET that reads more objects than BleepStore's object cache holds
 
     @property
     def name(self) -> str:
-        kinds = ["header"] if self.in_header else ["fresh"] if self.is_fresh else []
-        return "-".join([self.operation, self.label, str(self.clients), *kinds])
+        kind = "uncached" if self.is_uncached else "header" if self.in_header else "fresh" if self.is_fresh else ""
+        return "-".join(filter(None, [self.operation, self.label, str(self.clients), kind]))
 
     @property
     def size_bytes(self) -> int:
@@ -85,6 +86,7 @@ def every() -> Iterator[Case]:
             if size_bytes > PART_BYTES:
                 yield Case("UPLOAD", label, clients)
     for clients in CLIENTS:
+        yield Case("GET", "1KiB", clients, is_fresh=True, is_uncached=True)
         for operation in ("HEAD", "DELETE"):
             yield Case(operation, "1KiB", clients)
             yield Case(operation, "1KiB", clients, in_header=True)

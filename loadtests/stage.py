@@ -28,6 +28,9 @@ UPLOADS_PER_S_MAX = 100
 # The numbers of objects that are read in turn, by size: few enough to stay in the machine's memory.
 READ_KEYS = {KIB: 2_000, 4 * KIB: 1_000, 64 * KIB: 500, MIB: 64, 8 * MIB: 8, 64 * MIB: 8}
 READ_KEYS_LARGEST = 3
+# The number of objects that an uncached GET reads in turn. A worker's cache of 16 MiB holds 5,461 objects of 1 KiB, so
+# a worker that serves at least a fifth of the requests evicts each object before it is read again.
+UNCACHED_KEYS = 30_000
 LIST_PAGES = 200
 KEPT_BYTES_MAX = 16 * KIB  # objects up to this size stay after the round that wrote them; larger ones are deleted
 FILL_CONNECTIONS, FILL_PROCESSES, FILL_KEYS_AT_ONCE = 32, 2, 10_000
@@ -64,10 +67,15 @@ class Stage:
         self.server = server
         self._run = secrets.token_hex(4)
         self._filled: dict[str, list[str]] = {}  # keys, by bucket
+        self._uncached_at = 0  # the index of the key at which the next uncached round starts
 
     def prepare(self, case: Case, duration_s: float) -> Prepared:
         """Return the work for one round of a case, signed now. Signatures in the header are valid for 15 minutes."""
         match case.operation:
+            case "GET" if case.is_uncached:
+                bucket, keys = self._stored("uncached", UNCACHED_KEYS, case.size_bytes)
+                keys = keys[self._uncached_at :] + keys[: self._uncached_at]
+                return Prepared(self._reads(case, [(f"/{bucket}/{key}", []) for key in keys], duration_s), bucket)
             case "GET" | "HEAD" | "TAGS":
                 bucket, keys = self._objects(case.size_bytes)
                 query = [("tagging", "")] if case.operation == "TAGS" else []
@@ -117,6 +125,8 @@ class Stage:
 
     def clean(self, case: Case, prepared: Prepared, counts: Sequence[int]) -> None:
         """Delete what a round wrote, if the objects are large. `counts` is that of the round's `Answers`."""
+        if case.is_uncached:  # the objects that this round read last are still cached, so the next starts after them
+            self._uncached_at = (self._uncached_at + max(counts) * len(counts)) % UNCACHED_KEYS
         if case.operation not in ("PUT", "COPY", "UPLOAD") or case.size_bytes <= KEPT_BYTES_MAX:
             return
         clients = len(counts)
@@ -213,8 +223,10 @@ class Stage:
 
     def _objects(self, size_bytes: int) -> tuple[str, list[str]]:
         """Return the bucket and keys of the objects of this size, after writing them at the first call."""
-        count = READ_KEYS.get(size_bytes, READ_KEYS_LARGEST)
-        bucket = self._bucket(f"objects-{size_bytes}")
+        return self._stored(f"objects-{size_bytes}", READ_KEYS.get(size_bytes, READ_KEYS_LARGEST), size_bytes)
+
+    def _stored(self, name: str, count: int, size_bytes: int) -> tuple[str, list[str]]:
+        bucket = self._bucket(name)
         if not self._filled[bucket]:
             self._filled[bucket] = self._keys(count)
             self._fill(bucket, self._filled[bucket], size_bytes)

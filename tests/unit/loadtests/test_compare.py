@@ -7,11 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from bleepstore.config import load_config
+from bleepstore.metadata.sqlite.cache import ENTRY_BYTES
 from loadtests import cases, peers, report, results, wrk
 from loadtests.compare import main
 from loadtests.measure import Job
 from loadtests.prepare import Signer
 from loadtests.results import Cell, Comparison, Memory, Round, ServerFacts, ratios
+from loadtests.stage import UNCACHED_KEYS
 from tests.support.components import require_python
 
 LENGTH_DIGITS = 8
@@ -118,7 +121,7 @@ def test_the_plots_are_pictures_and_one_page_that_needs_nothing_else(tmp_path: P
 def test_cases_are_chosen_by_name_and_a_million_keys_only_so() -> None:
     assert [case.name for case in cases.chosen()] == list(cases.DEFAULT)
     assert {case.name for case in cases.chosen(["GET-1KiB-16*"])} == {
-        f"GET-1KiB-16{kind}" for kind in ("", "-header", "-fresh")
+        f"GET-1KiB-16{kind}" for kind in ("", "-header", "-fresh", "-uncached")
     }
     names = {case.name for case in cases.chosen(everything=True)}
     assert {"GET-1KiB-1000", "PUT-256MiB-1", "LIST-1e5-16", "UPLOAD-64MiB-4", "DELETE-1KiB-256"} <= names
@@ -126,6 +129,11 @@ def test_cases_are_chosen_by_name_and_a_million_keys_only_so() -> None:
     assert [case.name for case in cases.chosen(["LIST-1e6-16"])] == ["LIST-1e6-16"]
     with pytest.raises(ValueError, match="no case is called"):
         cases.chosen(["GET-2KiB-*"])
+
+
+def test_the_uncached_case_reads_five_times_as_many_objects_as_a_worker_caches() -> None:
+    cached = load_config({}, {}).storage.cache_max_bytes // (ENTRY_BYTES + cases.KIB)
+    assert 5 * cached <= UNCACHED_KEYS
 
 
 def test_no_two_threads_of_wrk_are_given_the_same_request(tmp_path: Path) -> None:
