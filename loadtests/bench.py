@@ -44,7 +44,7 @@ Results = dict[tuple[str, str], list[Result]]  # the rounds, by operation and si
 
 @dataclass(frozen=True)
 class Place:
-    """A running server, and the keys for it."""
+    """A running server, and a signer that has its credentials."""
 
     target: Target
     signer: Signer
@@ -97,12 +97,12 @@ def _one_round(
 
 @contextmanager
 def _place(options: argparse.Namespace) -> Iterator[Place]:
-    """Give the server at --endpoint, or start one in a temporary directory that is removed afterwards."""
+    """Yield the server at --endpoint, or start one in a temporary directory that is removed afterwards."""
     if options.endpoint:
         yield _place_at(options.endpoint.rstrip("/"), options, options.pid, options.endpoint)
         return
     directory = Path(tempfile.mkdtemp(prefix="bench-", dir=_made(options.data_dir)))
-    # RunningServer passes a number of workers too. This flag comes after it, and the last one counts.
+    # RunningServer also passes --workers. This flag comes later and overrides it.
     flags = ("--workers", "auto", *options.server_flags)
     server = RunningServer(directory / "data", args=flags, access_key=options.access_key, secret_key=options.secret_key)
     try:
@@ -203,18 +203,22 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--sizes", default=",".join(SIZES), help=f"sizes of objects, from {', '.join(SIZES)}")
     parser.add_argument("--concurrency", type=int, default=16, help="connections, each with one request at a time")
     parser.add_argument("--processes", type=int, default=2, help="client processes that share the connections")
-    parser.add_argument("--duration", type=float, default=3.0, metavar="SECONDS", help="of each operation in a round")
+    parser.add_argument(
+        "--duration", type=float, default=3.0, metavar="SECONDS", help="duration of each operation in a round"
+    )
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--output", default="", metavar="FILE", help="where the JSON goes instead of bench-results/")
+    parser.add_argument("--output", default="", metavar="FILE", help="JSON output; default: in bench-results/")
     parser.add_argument(
         "--data-dir", default=str(RESULTS), metavar="DIR", help="directory below which the server stores its data"
     )
-    parser.add_argument("--endpoint", default="", help="measure the server there instead of one of our own")
+    parser.add_argument("--endpoint", default="", help="measure the server at this URL instead of starting one")
     parser.add_argument("--access-key", default="bench-access-key")
     parser.add_argument("--secret-key", default="bench-secret-key-0123456789")
     parser.add_argument("--region", default="us-east-1")
     parser.add_argument("--pid", type=int, help="main process of the server at --endpoint, if it is on this machine")
-    parser.add_argument("server_flags", nargs="*", metavar="-- SERVER FLAG", help="for our own server")
+    parser.add_argument(
+        "server_flags", nargs="*", metavar="-- SERVER FLAG", help="passed to the server that is started"
+    )
     options = parser.parse_args(arguments)
     options.sizes = [size.strip() for size in options.sizes.split(",")]
     unknown = [size for size in options.sizes if SIZES.get(size) not in PUTS_PER_S_MAX]

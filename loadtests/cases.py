@@ -1,4 +1,4 @@
-"""The cases to measure: an operation, a size, a number of clients, and where the signature is."""
+"""The cases of `loadtests.compare`. A case is an operation, a size, a number of clients, and a way of signing."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ CLIENTS_AT_1_MIB_MAX = 256
 FRESH_MAX_BYTES = 64 * KIB
 CLIENTS_ABOVE_MAX = 16
 
-# Names of listings, and how many keys their buckets hold. "prefixes" uses a delimiter and gets 100 common prefixes.
-# "folder" lists a part of the keys in one of the folders of "prefixes".
+# The number of keys in the bucket, by listing. "prefixes" uses a delimiter and returns 100 common prefixes.
+# "folder" uses the same bucket, and lists some of the keys below one of those prefixes.
 LISTINGS = {"flat": 1_000, "prefixes": 10_000, "folder": 10_000, "1e5": 100_000, "1e6": 1_000_000}
 PREFIXES = 100
 PAGE_KEYS = 1_000
@@ -32,12 +32,12 @@ DEFAULT = (
     "PUT-1KiB-16", "PUT-1KiB-256", "PUT-1KiB-1", "PUT-64KiB-16", "GET-64KiB-16", "PUT-1MiB-16", "GET-1MiB-16",
     "PUT-64MiB-4", "GET-64MiB-4", "DELETE-1KiB-16", "LIST-flat-16", "COPY-8MiB-4",
 )  # fmt: skip
-ONLY_BY_NAME = ("LIST-1e6-*",)  # filling this bucket takes long, so not even --all includes it
+ONLY_BY_NAME = ("LIST-1e6-*",)  # this bucket is slow to fill, so even --all leaves it out
 
 
 @dataclass(frozen=True)
 class Case:
-    """One case. `label` is the name of a size or a listing. `size_bytes` is the size of an object, 0 for listings."""
+    """A case to measure. `label` names a size or a listing. `size_bytes` is the object size, or 0 for a listing."""
 
     operation: str
     label: str
@@ -57,17 +57,17 @@ class Case:
 
     @property
     def moved_bytes(self) -> int:
-        """The bytes of objects that one operation sends over the network."""
+        """The number of object bytes that one operation transfers over the network."""
         return self.size_bytes if self.operation in ("PUT", "GET", "UPLOAD") else 0
 
     @property
     def is_for_wrk(self) -> bool:
-        """Whether wrk can run this case. It hangs on HEAD and copies large bodies, so our own client runs those."""
+        """Whether wrk can run this case. wrk hangs on HEAD and copies large bodies, so our client runs those."""
         return self.operation not in ("HEAD", "UPLOAD") and self.moved_bytes < 8 * MIB
 
     @property
     def method(self) -> str:
-        """The HTTP method of its requests."""
+        """The HTTP method of the case's requests."""
         return {"COPY": "PUT", "LIST": "GET", "TAGS": "GET", "LOCATION": "GET"}.get(self.operation, self.operation)
 
 

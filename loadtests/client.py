@@ -1,4 +1,4 @@
-"""A client that needs little processor time: prepared requests, keep-alive connections, one process, one epoll loop.
+"""A low-overhead HTTP client: one process sends prepared requests over keep-alive connections from an epoll loop.
 
 It measures the time from the first byte sent to the last byte received. Each connection has one request in progress at
 a time, so the number of connections is the concurrency.
@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 RECEIVE_BYTES = 1 << 20
 SMALL_BYTES = 64 << 10
 POLL_S = 1.0
-SILENCE_MAX_S = 30.0  # a run ends with errors if no answer completes for this long
+SILENCE_MAX_S = 30.0  # a run ends with errors if no response completes for this long
 ERRORS_MAX = 1_000
 
 _LENGTH = b"\r\ncontent-length:"
@@ -28,9 +28,9 @@ _LAST_CHUNK = b"0\r\n\r\n"
 
 @dataclass
 class Outcome:
-    """The result of one client process. `seconds` has the duration of each request that was answered with 2xx.
+    """The result of one client process. `seconds` has the duration of each request that returned 2xx.
 
-    `began_s` and `ended_s` are times of CLOCK_MONOTONIC, which all processes share.
+    `began_s` and `ended_s` are read from CLOCK_MONOTONIC, so they can be compared across processes.
     """
 
     seconds: array[float] = field(default_factory=lambda: array("d"))
@@ -53,11 +53,11 @@ class Load:
         self._turn_bytes = self._at = 0
 
     def run(self, requests: Iterator[bytes], body: bytes, duration_s: float, turn_bytes: int = 0) -> Outcome:
-        """Send requests for `duration_s`, or until there are no more. Return when the last one is answered.
+        """Send requests for `duration_s`, or until there are no more. Return after the last response.
 
-        `requests` gives the heads to send, each followed by `body`; it may be endless. With `turn_bytes` each body is
-        `body` rotated by that many bytes more than the one before, beginning anywhere. So a server that stores equal
-        blocks only once has to store them all.
+        `requests` yields the request heads and may be endless. Each head is followed by `body`. If `turn_bytes` is set,
+        the first body is rotated by a random offset, and each later one by `turn_bytes` more. This prevents a server
+        from deduplicating blocks.
         """
         self._turn_bytes = turn_bytes
         self._at = random.randrange(len(body)) if turn_bytes else 0
@@ -84,7 +84,7 @@ class Load:
                     under_way += self._begin(connection, requests, body)
             if time.monotonic() - heard_s > SILENCE_MAX_S:
                 outcome.errors += under_way
-                outcome.first_error = outcome.first_error or "the server fell silent"
+                outcome.first_error = outcome.first_error or "the server stopped responding"
                 break
         outcome.ended_s = time.monotonic()
         outcome.cpu_s = time.process_time() - cpu_s
@@ -117,9 +117,9 @@ class Load:
             self._epoll.modify(connection.sock.fileno(), events)
 
     def _receive(self, connection: _Connection, outcome: Outcome) -> bool:
-        """Receive a part of the answer. If it is complete, count it and return True.
+        """Receive part of a response. If the response is complete, count it and return True.
 
-        Raises: OSError, or ValueError if it is not a valid answer.
+        Raises: OSError, or ValueError if the response is not valid HTTP.
         """
         count = connection.sock.recv_into(self._buffer)
         if not count:
@@ -155,14 +155,14 @@ class _Connection:
         self.is_watched_for_writing = False
         self.began_s = 0.0
         self.status = 0
-        self.sample = b""  # the beginning of the answer, for error messages
+        self.sample = b""  # the start of the response, for error messages
         self._unsent: list[memoryview] = []
         self._head = b""
-        self._left: int | None = None  # bytes of the body still to come; None for a chunked one
+        self._left: int | None = None  # body bytes not yet received; None for a chunked body
         self._tail = b""
 
     def begin(self, head: bytes, body: bytes, at: int = 0) -> None:
-        """Prepare a request whose body is `body` rotated to begin at `at`. A small one is sent with the head."""
+        """Prepare a request with `body` rotated to start at offset `at`. A small body is sent with the head."""
         if len(body) <= SMALL_BYTES and not at:
             self._unsent = [memoryview(head + body)]
         else:
@@ -172,7 +172,7 @@ class _Connection:
         self.began_s = time.perf_counter()
 
     def send(self) -> bool:
-        """Send what the socket takes. Return whether everything has been sent."""
+        """Send as many bytes as the socket accepts. Return whether the whole request has been sent."""
         while self._unsent:
             try:
                 count = self.sock.send(self._unsent[0])
@@ -184,7 +184,7 @@ class _Connection:
         return True
 
     def take(self, received: memoryview, *, is_head: bool) -> bool:
-        """Process received bytes. Return whether the answer is complete."""
+        """Process received bytes. Return whether the response is complete."""
         if self.status:
             return self._take_body(received)
         self._head += bytes(received)

@@ -4,8 +4,8 @@
     python -m loadtests.compare --peer other=http://127.0.0.1:9000,ACCESS,SECRET,PID
     python -m loadtests.compare --report bench-results/compare-….json
 
-Prints a table, and writes every round as JSON and the plots as PNG and HTML. loadtests/README.md explains the results.
-The exit code is 1 if a request failed, and 2 if the comparison could not be made.
+Prints a table, writes every round as JSON, and writes the plots as PNG and HTML. loadtests/README.md explains the
+results. The exit code is 1 if a request failed, and 2 if the comparison could not run.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def _compare(options: argparse.Namespace) -> int:
         _say(f"warning: less than {FREE_BYTES_MIN >> 30} GiB are free in {options.data_dir}")
     others = conditions.busy_share(QUIET_CHECK_S)
     if others > OTHERS_SHARE_MAX:
-        _say(f"warning: other programs take {others:.0%} of the processors, and the figures will be worth little")
+        _say(f"warning: other programs use {others:.0%} of the processors, so the figures will be unreliable")
         if options.strict:
             return 2
     path = options.output or RESULTS / f"compare-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.json"
@@ -80,14 +80,14 @@ def _compare(options: argparse.Namespace) -> int:
 
 
 def _start(stack: ExitStack, directory: Path, options: argparse.Namespace) -> list[Server]:
-    """Start the servers: ours first, then the peers in the order given. Raises: PeerFailed if there is no peer."""
+    """Start BleepStore, then the peers in the order given. Raises: PeerFailed if there is no peer."""
     named = options.peers if options.peers is not None else [name for name in peers.PEERS if peers.find(name)]
     foreign = [peers.foreign(text, options.region) for text in options.peer]
     names = [*named, *(server.name for server in foreign)]
     if not names:
         raise PeerFailed("there is no peer: set MINIO_BIN or GARAGE_BIN, or give --peer NAME=URL,ACCESS,SECRET[,PID]")
     if len(set(names)) < len(names) or (options.base and options.base not in names):
-        raise PeerFailed(f"the peers are {', '.join(names)}: each has a name of its own, and --base is one of them")
+        raise PeerFailed(f"the peers are {', '.join(names)}: their names must differ, and --base must be one of them")
     servers = [stack.enter_context(peers.bleepstore(_made(directory / OURS), options.server_flags))]
     for name in named:
         program = peers.find(name)
@@ -98,7 +98,7 @@ def _start(stack: ExitStack, directory: Path, options: argparse.Namespace) -> li
 
 
 def _one_worker_mb(directory: Path, options: argparse.Namespace) -> tuple[float | None, float | None]:
-    """Return our server's memory with one worker, just after the start and after a few requests."""
+    """Return BleepStore's memory with one worker: just after the start, and after a bucket and a few requests."""
     with peers.bleepstore(_made(directory), options.server_flags, workers="1") as server:
         started_mb = pss_mb(server)
         Stage(server).few_requests()
@@ -111,16 +111,16 @@ def _made(directory: Path) -> Path:
 
 
 def _allow_many_descriptors() -> None:
-    """Raise the limit of open files, which servers inherit. Clients and servers need a thousand connections each."""
+    """Raise the open-file limit, which the servers inherit. Some cases open a thousand connections."""
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
 
-# -- what is said --------------------------------------------------------------------------------------------------
+# -- output --------------------------------------------------------------------------------------------------------
 
 
 def _tell(comparison: Comparison, stem: Path, options: argparse.Namespace) -> int:
-    """Print the table and write the plots. Return the exit code, 1 if a request failed."""
+    """Print the table and write the plots. Return the exit code: 1 if a request failed."""
     print(report.text(comparison))
     if options.plots:
         from loadtests import plots
@@ -154,8 +154,10 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         metavar="SECONDS",
         help="duration of one measurement; wrk needs whole seconds",
     )
-    parser.add_argument("--cases", type=_words, default=(), metavar="PATTERNS", help="such as 'GET-1KiB-*,PUT-*-16'")
-    parser.add_argument("--all", action="store_true", help="every size, operation and number of clients")
+    parser.add_argument(
+        "--cases", type=_words, default=(), metavar="PATTERNS", help="for example 'GET-1KiB-*,PUT-*-16'"
+    )
+    parser.add_argument("--all", action="store_true", help="measure every size, operation and number of clients")
     parser.add_argument("--list-cases", action="store_true", help="list all cases and exit")
     parser.add_argument(
         "--peers",
@@ -179,12 +181,12 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         type=Path,
         default=RESULTS,
         metavar="DIR",
-        help="directory below which the servers store their data",
+        help="directory in which the servers store their data",
     )
-    parser.add_argument("--output", type=Path, metavar="FILE", help="where the JSON goes; the plots go beside it")
+    parser.add_argument("--output", type=Path, metavar="FILE", help="JSON output; the plots are written next to it")
     parser.add_argument("--no-plots", dest="plots", action="store_false")
-    parser.add_argument("--report", default="", metavar="FILE", help="only show the results in such a JSON file")
-    parser.add_argument("server_flags", nargs="*", metavar="-- SERVER FLAG", help="for BleepStore")
+    parser.add_argument("--report", default="", metavar="FILE", help="show the results in this JSON file and exit")
+    parser.add_argument("server_flags", nargs="*", metavar="-- SERVER FLAG", help="passed to BleepStore")
     options = parser.parse_args(arguments)
     if options.list_cases:
         print("\n".join(f"{case.name}{'  *' if case.name in cases.DEFAULT else ''}" for case in cases.every()))

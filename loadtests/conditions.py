@@ -1,4 +1,4 @@
-"""The conditions of a measurement: what readers must know about the machine, and how busy other programs kept it."""
+"""The conditions of a measurement: a description of the machine, and the load that other programs put on it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def conditions(directory: Path, wrk_program: str | None) -> dict[str, str]:
         "kernel": platform.release(),
         "file system": file_system(directory),
         "Python": platform.python_version(),
-        "client": f"{wrk.version(wrk_program)}, else our own" if wrk_program else "our own",
+        "client": f"{wrk.version(wrk_program)}, otherwise our own" if wrk_program else "our own",
     }
 
 
@@ -37,7 +37,7 @@ def file_system(path: Path) -> str:
 
 
 def busy_share(over_s: float) -> float:
-    """Measure for `over_s` seconds, and return the share of all processors' time that was used."""
+    """Return the fraction of all processors' time that is used during the next `over_s` seconds."""
     busy_s, there_s = machine_cpu_s()
     time.sleep(over_s)
     now_busy_s, now_there_s = machine_cpu_s()
@@ -45,7 +45,7 @@ def busy_share(over_s: float) -> float:
 
 
 def settle(at_most_s: float = 1.5, quiet_share: float = 0.05) -> None:
-    """Sync the disks and wait until the machine is quiet, so that no server pays for the work of the one before it."""
+    """Sync the disks and wait until the machine is idle, so that one measurement does not slow down the next."""
     os.sync()
     until_s = time.monotonic() + at_most_s
     while time.monotonic() < until_s and busy_share(0.1) > quiet_share:

@@ -1,10 +1,10 @@
-"""Compare encrypted objects with plain ones: PUT and GET at two sizes, in turns, on one server of ours.
+"""Compare encrypted objects with plain ones: PUT and GET at two sizes, on one BleepStore server.
 
     python -m loadtests.encryption [--rounds 5] [--bytes 512] [--data-dir DIR] [-- SERVER FLAG ...]
 
-One client asks one thing after the other. Each round writes and reads `--bytes` MiB of each kind and size, one object of
-each kind in turn, so that whatever else the disk does meets both. What counts of a round is its median request. The
-table has the medians of the rounds, and of the ratio within a round.
+One client sends one request at a time. Each round writes and reads `--bytes` MiB of each kind and size. It alternates
+between plain and encrypted objects, so that other disk activity affects both alike. A round's result is its median
+request. The table shows the medians over the rounds, both of the rates and of their ratio.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ BUCKET = "encryption"
 
 
 def one_round(client: Client, size: int, total: int) -> dict[tuple[str, str], float]:
-    """Return MB a second by operation and kind."""
+    """Run one round, and return MB per second by operation and kind."""
     body, count = os.urandom(size), max(total // size, 1)
     seconds: dict[tuple[str, str], list[float]] = {(each, kind): [] for each in ("PUT", "GET") for kind in KINDS}
     for method in ("PUT", "GET"):
@@ -45,8 +45,8 @@ def one_round(client: Client, size: int, total: int) -> dict[tuple[str, str], fl
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser("python -m loadtests.encryption", description=__doc__)
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--bytes", type=int, default=512, metavar="MIB", help="written and read of each kind and size")
-    parser.add_argument("--data-dir", type=Path, help="folder on the disk that is measured")
+    parser.add_argument("--bytes", type=int, default=512, metavar="MIB", help="data per round, kind and size")
+    parser.add_argument("--data-dir", type=Path, help="directory on the disk to measure")
     parser.add_argument("flags", nargs="*", metavar="SERVER FLAG")
     options = parser.parse_args(arguments)
     end_in_order()

@@ -1,10 +1,10 @@
-"""Compare metadata engines: PUT, GET and LIST of small objects, in turns, on one server of ours for each engine.
+"""Compare metadata engines: measure PUT, GET and LIST of small objects on one server per engine, in turn.
 
     python -m loadtests.engines [--engines sqlite,postgres,raft,redis,rocksdb,local] [--keys 1000000] [--rounds 5]
 
-Each server has one worker, which is all that some engines can have. Databases run on this machine and write each change to
-their disk, as they do in production. The table has the medians of the rounds. dynamodb, firestore and cosmos run on their
-emulators, which cannot hold a large bucket.
+Each server has one worker, because some engines allow only one. The databases run on this machine and sync each change
+to disk, as they do in production. The table shows the medians over the rounds. dynamodb, firestore and cosmos run on
+their emulators, which cannot hold a large bucket.
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ Rates = dict[tuple[str, str], list[Result]]  # the rounds, by engine and operati
 
 @contextmanager
 def running(engine: str, directory: Path, keys: int) -> Iterator[RunningServer]:
-    """Give a server whose metadata are in the engine, with an empty bucket and one that has `keys` objects."""
+    """Yield a server that uses this metadata engine. It has an empty bucket and a bucket with `keys` objects."""
     directory.mkdir()
     with engines.running(engine, directory) as variables:
         environ = with_own_place(variables, engine)
-        OWN.clear()  # the servers of other engines need no place in this one
+        OWN.clear()  # keep this engine's settings away from the servers that start later
         server = RunningServer(directory / "data", environ=environ)
         try:
             if keys:
@@ -58,7 +58,7 @@ def running(engine: str, directory: Path, keys: int) -> Iterator[RunningServer]:
 
 
 def restart(server: RunningServer) -> float:
-    """Kill the server if it runs, start it, and return the seconds until it answers."""
+    """Kill the server if it is running, start it, and return the seconds until it responds."""
     server.kill9()
     server.start(wait=False).wait_until_ready(START_MAX_S)
     return server.started_s
@@ -82,7 +82,7 @@ def one_round(server: RunningServer, folder: str, filled: int, options: argparse
 
 
 def _pages(signer: Signer, keys: int) -> Iterator[bytes]:
-    """Yield requests for pages all over a large bucket: of keys, and of folders."""
+    """Yield requests for pages of keys that are spread over a large bucket."""
     for number in range(0, keys, max(keys // PAGES, 1)):
         page = [("list-type", "2"), ("max-keys", str(LIST_KEYS)), ("start-after", key_of(number))]
         yield signer.head("GET", f"/{engines_fill.BUCKET}", query=page)
@@ -105,10 +105,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m loadtests.engines", description="Compare metadata engines.")
     parser.add_argument("--engines", default="sqlite,postgres,raft,redis,rocksdb,local")
     parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--duration", type=float, default=2.0, metavar="SECONDS", help="of each operation in a round")
+    parser.add_argument(
+        "--duration", type=float, default=2.0, metavar="SECONDS", help="duration of each operation in a round"
+    )
     parser.add_argument("--concurrency", type=int, default=16, help="connections, each with one request at a time")
-    parser.add_argument("--keys", type=int, default=0, help="also list a bucket with so many objects")
-    parser.add_argument("--data-dir", help="directory below which the servers store their data")
+    parser.add_argument("--keys", type=int, default=0, help="also list a bucket with this many objects")
+    parser.add_argument("--data-dir", help="directory in which the servers store their data")
     options = parser.parse_args(arguments)
     names = options.engines.split(",")
     filled = {name: 0 if name in NOT_FILLED else options.keys for name in names}

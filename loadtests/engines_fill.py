@@ -1,4 +1,4 @@
-"""Fill metadata engines with a bucket of many objects in minutes: straight, and many rows in each commit."""
+"""Fill a metadata engine with a large bucket within minutes, by writing to it directly with many rows per commit."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def key_of(number: int) -> str:
 
 
 def fill(environ: Mapping[str, str], keys: int, folder: str) -> None:
-    """Give the engine that the variables choose a bucket with so many objects. `folder` is for a temporary file."""
+    """Create a bucket with `keys` objects in the engine that `environ` selects. `folder` holds temporary files."""
     store = registry.metadata_store(environ["BLEEPSTORE_METADATA_ENGINE"], load_config({}, environ, None))
     store.migrate()
     if isinstance(store, RqliteStore):
@@ -62,7 +62,7 @@ def _batches(keyspace: MemoryKeyspace) -> Iterator[tuple[bytes, Batch]]:
 
 @cache
 def _rows(keys: int) -> MemoryKeyspace:
-    """The rows that key-value engines have of such a bucket."""
+    """Return the rows in which a key-value engine stores a bucket with `keys` objects."""
     keyspace = MemoryKeyspace()
     store = KeyValueStore(keyspace, inline_max_bytes=INLINE_MAX_BYTES)
     store.open()
@@ -93,7 +93,7 @@ def _database(folder: str, keys: int) -> str:
     _publish(store, keys)
     store.close()
     source = apsw.Connection(made, vfs="unix")
-    source.reserve_bytes("main", 0)  # there are no checksums of pages in the copy
+    source.reserve_bytes("main", 0)  # the copy has no page checksums
     source.execute("VACUUM INTO ?", (path,))
     source.close()
     with apsw.Connection(path, vfs="unix") as database:

@@ -1,9 +1,9 @@
-"""Fill a stopped server's database through its metadata engine: with its writer, its transactions, its checkpoints.
+"""Fill a stopped server's database through the SQLite engine, with its usual writer, transactions and checkpoints.
 
     python -m loadtests.filling DATABASE keys FIRST LAST [CREATED_MS] | buckets FIRST LAST | users FIRST LAST
 
-This is a separate program, so that it can run with a low priority. All names follow from their numbers (`key_of`,
-`bucket_of`, `user_of`), so ten million of them need not be stored.
+This is a separate program so that it can run at a low priority. Every name is computed from a number (`key_of`,
+`bucket_of`, `user_of`), so the benchmark does not have to store ten million names.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ READ_BYTES, OTHER_BYTES = 1_024, 64
 # Reads use the first objects and one in READ_EVERY of the others, so they cover the whole key space.
 READ_FROM_START = 1_000
 READ_EVERY = 101  # has no common factor with FOLDERS, so every folder holds some of these objects
-SPREAD = 10_000  # objects that are read in all buckets together, however many buckets there are
+SPREAD = 10_000  # the total number of objects that are read, whatever the number of buckets
 TOGETHER = 2_048  # requests submitted at a time; the writer commits them in groups
 CREATED_MS = 1_700_000_000_000
 MODELS = "models"
@@ -44,10 +44,10 @@ _COPIED = (
     "tags, acl, checksum_algorithm, checksum_value, checksum_type"
 )
 _NUMBERS = "WITH RECURSIVE n (i) AS (SELECT :first UNION ALL SELECT i + 1 FROM n WHERE i + 1 < :last)"
-_MODEL = f"CASE WHEN n.i < {READ_FROM_START} OR n.i % {READ_EVERY} = 0 THEN :large ELSE :small END"  # as `is_read`
+_MODEL = f"CASE WHEN n.i < {READ_FROM_START} OR n.i % {READ_EVERY} = 0 THEN :large ELSE :small END"  # see `is_read`
 _SEQUENCE = "(SELECT sequence FROM plan) + 1 + n.i - :first"
 
-# Leaves the same rows as publishing each object would; a test compares them row by row.
+# Creates the same rows as publishing each object would. A test compares the two row by row.
 _COPY = Mutation(
     "",
     None,
@@ -87,12 +87,12 @@ def fill(database: Path, what: str, *numbers: int) -> None:
 
 
 def key_of(number: int) -> str:
-    """Return an object's key. Consecutive numbers are in different folders; in each folder keys have their order."""
+    """Return an object's key. Consecutive numbers go to different folders. Within a folder, keys sort by number."""
     return f"folder-{number % FOLDERS:02d}/object-{number:09d}.bin"
 
 
 def is_read(number: int) -> bool:
-    """Return whether this object is one that is read. The others are smaller, and only make the bucket large."""
+    """Return whether the benchmark reads this object. The other objects are smaller and only fill the bucket."""
     return number < READ_FROM_START or number % READ_EVERY == 0
 
 
@@ -119,7 +119,7 @@ def main(arguments: Sequence[str]) -> int:
     database, what, *texts = arguments
     numbers = [int(text) for text in texts]
     os.nice(NICENESS)
-    # The store is deleted after the measurement, so data lost in a power failure would only have to be filled in again.
+    # Full durability is not needed, because the store is deleted after the measurement.
     store = SqliteStore(database, synchronous="normal")
     store.open()
     try:
@@ -130,7 +130,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def _fill_keys(store: SqliteStore, first: int, last: int, created_ms: int = CREATED_MS) -> None:
-    """Publish one large and one small object, then create all others as copies of these, many in one statement."""
+    """Publish one large and one small object, then copy their rows to create all other objects in bulk."""
     owner_id = canonical_id("root")
     if first == 0:
         _create(store, BUCKET, owner_id)

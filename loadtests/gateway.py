@@ -1,4 +1,4 @@
-"""A gateway and the service behind it, for programs that compare the two, and a client for large bodies."""
+"""Start a gateway and its storage service for benchmarks that compare the two. Also has a client for large bodies."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ class Client:
         return time.monotonic() - began_s
 
     def get(self, key: str, size_bytes: int) -> float:
-        """Read an object and check the number of its bytes. Return how many seconds it took."""
+        """Read an object and check its length. Return how many seconds it took."""
         target = self._signer.target("GET", f"/{self._bucket}/{key}")
         began_s = time.monotonic()
         self._connection.request("GET", target)

@@ -5,7 +5,8 @@
     python -m loadtests.growth --report bench-results/growth-….json [ANOTHER.json]
 
 At each step the server is stopped, filled through its metadata engine, started again and measured. Prints tables, and
-writes every round as JSON and the plots as PNG. loadtests/README.md says more. The exit code is 1 if a request failed.
+writes every round as JSON and the plots as PNG. See loadtests/README.md for details. The exit code is 1 if a request
+failed.
 """
 
 from __future__ import annotations
@@ -45,10 +46,10 @@ QUICK = {"keys": (1_000, 2_000), "buckets": (1, 5), "users": (1, 5), "clients": 
 CLIENT_PROCESSES = 2
 WARM_UP_S, WARM_UP_MAX_S = 0.5, 60.0
 DELETE_TIMEOUT_S = 60.0
-BYTES_OF_KEY = 400  # in the database, roughly
+BYTES_OF_KEY = 400  # approximate size of one key in the database
 FREE_BYTES_MIN = 4 << 30
 DATABASE = "metadata.db"
-FILLED = "filled"  # a file beside the data that holds the number of keys, buckets or users filled in so far
+FILLED = "filled"  # a file next to the data that records how many keys, buckets or users have been created
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -105,7 +106,7 @@ def _steps(options: argparse.Namespace) -> dict[str, Sequence[int]]:
 
 @dataclass
 class Climb:
-    """All steps of one axis, in one directory. `program` is wrk's path, or None for our own client."""
+    """Measures all steps of one axis in one directory. `program` is the path of wrk, or None for our own client."""
 
     axis: str
     directory: Path
@@ -194,7 +195,7 @@ class Climb:
                     yield measured
 
     def _warm_up(self, server: RunningServer, question: Question, dice: random.Random) -> None:
-        """Send each request that will be repeated at least once, and a few of those that write."""
+        """Warm the server up. Send every repeatable read at least once, or a few requests if they are writes."""
         job = question.prepare(dice, WARM_UP_S)
         if job.repeats:
             times = -(-question.warm_up // len(job.requests))
@@ -222,7 +223,7 @@ class Climb:
 
 @contextmanager
 def _running(server: RunningServer) -> Iterator[None]:
-    """Run the server during the block. Then stop it in order, or kill it if that fails."""
+    """Run the server during the block. Afterwards stop it gracefully, or kill it if that fails."""
     try:
         with interrupts.held():
             server.start(wait=False)
@@ -242,7 +243,7 @@ def _users_yaml(count: int) -> str:
     return "\n".join(lines) + "\n"
 
 
-# -- what is said ------------------------------------------------------------------------------------------------------
+# -- output ------------------------------------------------------------------------------------------------------------
 
 
 def _tell(growth: Growth, path: Path, options: argparse.Namespace) -> int:
@@ -270,21 +271,21 @@ def _say(text: str) -> None:
 
 
 def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="python -m loadtests.growth", description="How the cost of operations grows.")
+    parser = argparse.ArgumentParser(prog="python -m loadtests.growth", description="Measure how costs grow.")
     parser.add_argument("--axes", type=_axes, default=list(ladder.AXES), metavar="NAMES", help=", ".join(ladder.AXES))
-    parser.add_argument("--keys-max", type=int, default=KEYS[-1], metavar="KEYS", help="the last step of keys")
+    parser.add_argument("--keys-max", type=int, default=KEYS[-1], metavar="KEYS", help="largest number of keys")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument(
         "--duration", type=float, default=2.0, metavar="SECONDS", help="duration of one round; wrk needs whole seconds"
     )
-    parser.add_argument("--clients", type=int, default=16, help="number of clients on the other axes")
-    parser.add_argument("--workers", type=int, default=2, help="number of the server's workers")
-    parser.add_argument("--quick", action="store_true", help="two small steps of each axis")
+    parser.add_argument("--clients", type=int, default=16, help="number of clients, except on the axis `clients`")
+    parser.add_argument("--workers", type=int, default=2, help="number of server workers")
+    parser.add_argument("--quick", action="store_true", help="measure only two small steps of each axis")
     parser.add_argument("--own-client", action="store_true", help="use our own client instead of wrk")
     parser.add_argument(
-        "--data-dir", type=Path, default=RESULTS, metavar="DIR", help="directory below which the server stores its data"
+        "--data-dir", type=Path, default=RESULTS, metavar="DIR", help="directory in which the server stores its data"
     )
-    parser.add_argument("--output", type=Path, metavar="FILE", help="where the JSON goes; the plots go beside it")
+    parser.add_argument("--output", type=Path, metavar="FILE", help="JSON output; the plots are written next to it")
     parser.add_argument(
         "--resume", type=Path, metavar="DIR", help="directory of an interrupted run, to continue with its data"
     )
@@ -294,12 +295,12 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         type=Path,
         nargs="+",
         metavar="FILE",
-        help="only show the results in such files; for each axis those of the last file",
+        help="show the results in these JSON files and exit; for each axis, the last file that has it is used",
     )
     parser.add_argument("server_flags", nargs="*", metavar="-- SERVER FLAG")
     options = parser.parse_args(arguments)
     if options.resume and len(options.axes) > 1:
-        parser.error("--resume goes on with one axis")
+        parser.error("--resume needs exactly one axis")
     return options
 
 

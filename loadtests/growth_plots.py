@@ -1,4 +1,4 @@
-"""Plots of growth (PNG): one for each axis, and one for the server's start time and memory. Needs matplotlib."""
+"""PNG plots for `loadtests.growth`: one per axis, and one of start time and memory. Requires matplotlib."""
 
 from __future__ import annotations
 
@@ -44,14 +44,14 @@ def _costs(growth: Growth, axis: str) -> Figure:
 
 
 def _sizes(growth: Growth) -> Figure:
-    """Plot start time and memory relative to the first step: a line that stays at 1 does not grow."""
+    """Plot start time and memory relative to the first step."""
     figure, axes = _empty("Start and memory, × the smallest step, by number of keys or users")
     for colour, axis, name, attribute in (
         (COLOURS[0], "keys", "start", "start_s"),
         (COLOURS[1], "keys", "start after SIGKILL", "crash_start_s"),
-        (COLOURS[2], "keys", "memory after the questions", "used_mb"),
+        (COLOURS[2], "keys", "memory after the requests", "used_mb"),
         (COLOURS[3], "users", "start", "start_s"),
-        (COLOURS[4], "users", "memory after the questions", "used_mb"),
+        (COLOURS[4], "users", "memory after the requests", "used_mb"),
     ):
         sizes = growth.sizes_of(axis)
         if sizes:

@@ -1,9 +1,9 @@
-"""Measure how long a gateway's hub is blocked while many of its requests wait for a service that hangs.
+"""Measure how long a gateway's event loop is blocked while many requests wait for a storage service that hangs.
 
     python -m loadtests.hanging [--requests 60] [--seconds 10]
 
-A separate connection always has one small request in progress that does not need the service. So whenever the hub is
-blocked, one of these requests takes longer. For comparison, the same is measured before anything hangs.
+A separate connection keeps sending small GETs that do not need the service. If the event loop is blocked, one of these
+GETs takes longer. For comparison, the same GETs are measured before the service hangs.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _wait(gateway: RunningServer, number: int, piece: memoryview, ended: list[float]) -> None:
-    """Send a GET or PUT that needs the hanging service, because its bytes are not in the metadata."""
+    """Send a GET or PUT of an object that is too large to be stored inline, so that it waits for the service."""
     client, began_s = client_of(gateway), time.monotonic()
     try:
         if number % 2:

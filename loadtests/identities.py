@@ -1,10 +1,13 @@
-"""Measure what many users cost: GET and PUT of 1 KiB on a server with 10,000 users, against one with a single user.
+"""Measure the cost of many users: GET and PUT of 1 KiB on a server with 10,000 users and on one with a single user.
 
     python -m loadtests.identities [--users 10000] [--policies 1000] [--starts 3] [--rounds 4] [--seconds 2]
 
-Each user has two policies. Requests are signed anew in the Authorization header, by one user or by all of them in random
-order. Both servers have one worker, are asked in turns, and are started anew several times, because two processes of one
-program differ by some per cent for as long as they live. The ratios are medians of ratios within a round. Needs wrk.
+Each user has two policies. Every request has its own signature in the Authorization header. Requests come either from
+one user, or from all users in random order.
+
+Both servers have one worker and are measured in turn. They are restarted several times, because two processes of the
+same program can differ in speed by a few per cent throughout their lives. Ratios are computed within each round, and
+the table shows their medians. Requires wrk.
 """
 
 from __future__ import annotations
@@ -33,8 +36,8 @@ from tests.support.servers import RunningServer
 
 BUCKET, OBJECTS, OBJECT_BYTES = "identities", 1_000, 1_024
 CONNECTIONS = 16
-PER_S_MAX = {"GET": 20_000, "PUT": 8_000}  # requests that are prepared for each second
-# Who asks: a single user, one of many, and all of them. The first is the measure for the others.
+PER_S_MAX = {"GET": 20_000, "PUT": 8_000}  # requests prepared per second of measurement
+# Who sends the requests: the server's only user (the baseline), one of many users, or all of them.
 ALONE, ONE, ALL = "a single user", "one of many", "all of many"
 
 Rounds = dict[tuple[str, str], list[Result]]
@@ -80,14 +83,15 @@ def job_of(method: str, signers: Sequence[Signer], count: int) -> Job:
     for number in range(count):
         path = f"/{BUCKET}/object-{number % OBJECTS}" if method == "GET" else f"/{BUCKET}/{run}/{number}"
         signer = dice.choice(signers)
-        # As boto3 does. Otherwise one user's reads of a second would repeat byte for byte, and the server remembers those.
+        # boto3 sends this header too. Without it, a user's reads within one second could be identical, and the
+        # server would recognise them from its cache.
         unique = [(INVOCATION_ID, f"{run}-{number:08d}")]
         heads.append(signer.head(method, path, length, headers=unique, in_header=True))
     return Job(method, heads, dice.randbytes(OBJECT_BYTES) if method == "PUT" else b"", repeats=False)
 
 
 class Scene:
-    """A server with users. `jobs` has who asks, by name."""
+    """A server with users. `askers` maps ALONE, ONE or ALL to the signers that send the requests."""
 
     def __init__(self, server: RunningServer, users: int, policies: int) -> None:
         self.target = Target(server.host, server.port, server.pid)
@@ -99,7 +103,7 @@ class Scene:
         self.askers = {ALONE: signers} if users == 1 else {ONE: signers[:1], ALL: signers}
 
     def warm_up(self, program: str) -> None:
-        """Let the server see each user, as one that has run for some minutes has."""
+        """Send a request as each user, to warm the caches as a few minutes of real use would."""
         for signers in self.askers.values():
             every = [
                 each.head("GET", f"/{BUCKET}/object-{number % OBJECTS}", in_header=True)
@@ -157,7 +161,7 @@ def _one_start(program: str, rounds: Rounds, options: argparse.Namespace) -> Non
         asked = [(scene, who) for scene in scenes for who in scene.askers]
         for number in range(options.rounds):
             for method in PER_S_MAX:
-                # In another order each time, because whoever comes first finds the machine as the others left it.
+                # Rotate the order, because each measurement is affected by the one before it.
                 for scene, who in asked[number % 3 :] + asked[: number % 3]:
                     rounds[method, who].append(scene.ask(program, method, who, options.seconds))
 
@@ -167,9 +171,9 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--users", type=int, default=10_000)
     parser.add_argument("--policies", type=int, default=1_000)
     parser.add_argument("--starts", type=int, default=3)
-    parser.add_argument("--rounds", type=int, default=4, help="of each start")
-    parser.add_argument("--seconds", type=float, default=2.0, help="of each measurement; whole ones")
-    parser.add_argument("--data-dir", type=Path, help="for the servers' data")
+    parser.add_argument("--rounds", type=int, default=4, help="rounds per server start")
+    parser.add_argument("--seconds", type=float, default=2.0, help="duration of a measurement, in whole seconds")
+    parser.add_argument("--data-dir", type=Path, help="directory for the servers' data")
     return parser.parse_args(arguments)
 
 

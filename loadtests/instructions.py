@@ -2,8 +2,9 @@
 
     git worktree add ../before HEAD~1 && python -m loadtests.instructions ../before
 
-Unlike time, the count hardly depends on the machine's load, so it shows differences of one per cent. It leaves out the
-kernel. Each server runs under Valgrind's Callgrind, with one worker and one client. Needs valgrind.
+Unlike time, the instruction count hardly depends on the machine's load, so it shows differences of one per cent.
+Instructions in the kernel are not counted. Each server runs under Valgrind's Callgrind, with one worker and one client.
+Requires Valgrind.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ START_S = 600.0
 
 @dataclass
 class Counted(RunningServer):
-    """The code in `cwd` under Callgrind. It counts nothing until it is told to."""
+    """A server that runs the code in `cwd` under Callgrind. Counting is off until `control` turns it on."""
 
     def command(self) -> list[str]:
         out = f"--callgrind-out-file={self.data_dir.parent}/counts.%p"
@@ -48,7 +49,7 @@ class Counted(RunningServer):
         subprocess.run(["vgdb", f"--pid={self.worker_pids()[0]}", *arguments], check=True, capture_output=True)
 
     def count(self, request: Callable[[int], object], numbers: range) -> float:
-        """Return the worker's instructions for one of these requests."""
+        """Call `request` for each number, and return the worker's mean instruction count per request."""
         self.control("zero")
         for number in numbers:
             request(number)
@@ -60,7 +61,7 @@ class Counted(RunningServer):
 
 
 def measure(checkout: Path, requests: int, rounds: int) -> dict[str, float]:
-    """Return the median of the rounds for each operation. A first round is not counted, because it warms the server up."""
+    """Return each operation's median instruction count over the rounds. An extra first round warms the server up."""
     with tempfile.TemporaryDirectory() as folder:
         server = Counted(Path(folder) / "data", cwd=checkout)
         try:
@@ -85,13 +86,13 @@ def measure(checkout: Path, requests: int, rounds: int) -> dict[str, float]:
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("other", type=Path, help="the checkout to compare with")
-    parser.add_argument("--requests", type=int, default=200, help="in each round")
+    parser.add_argument("--requests", type=int, default=200, help="requests per round")
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args(arguments)
     if shutil.which("valgrind") is None:
         raise SystemExit("valgrind is not installed")
     if not (options.other / "app" / "bleepstore").is_dir():
-        raise SystemExit(f"{options.other} is no checkout of BleepStore")
+        raise SystemExit(f"{options.other} is not a checkout of BleepStore")
     other, own = (measure(each.resolve(), options.requests, options.rounds) for each in (options.other, ROOT))
     print(f"{'':14}{'other':>10}{'this':>10}")
     for name, count in own.items():

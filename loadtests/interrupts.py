@@ -1,4 +1,4 @@
-"""An orderly end on Ctrl-C and SIGTERM, but never between starting a process and storing its handle."""
+"""Clean shutdown on Ctrl-C and SIGTERM. Signals can be delayed while a child process starts, so that none is leaked."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from typing import NoReturn
 
 
 class _State:
-    """The state of signal handling, one for the whole process."""
+    """The process-wide state of signal handling."""
 
     holders = 0
     waiting: list[int] = []
 
 
 def end_in_order() -> None:
-    """Let SIGINT and SIGTERM raise SystemExit(128 + signal) from now on, so that every `finally` runs."""
+    """Make SIGINT and SIGTERM raise SystemExit(128 + signal), so that every `finally` block runs."""
     for each in (signal.SIGINT, signal.SIGTERM):
         signal.signal(each, _handle)
 

@@ -1,6 +1,6 @@
-"""The results of `loadtests.growth`: measurements of each question at each step of an axis, and the server's size.
+"""The results of `loadtests.growth`: request costs, start times, memory and database size at each step of an axis.
 
-A question is a kind of request, such as "GET of 1,000"; a step is a number on an axis, such as 10,000 keys.
+A *question* is a kind of request, such as "GET of 1,000". A *step* is a value on an axis, such as 10,000 keys.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ WORSE_FROM = 1.5  # a cost this many times that of the cheapest smaller step is 
 
 @dataclass(frozen=True)
 class Measured:
-    """The measurements of one question at one step of an axis."""
+    """The measurements of one kind of request (`question`) at one step (`at`) of an axis."""
 
     axis: str
     at: int
@@ -37,28 +37,28 @@ class Measured:
 
     @property
     def cpu_us(self) -> float:
-        """The server's processor time for a request: the lowest of the rounds, since other programs only add to it."""
+        """The server's CPU time per request. This is the lowest of the rounds, because noise only adds to it."""
         return min((each.server_cpu_us or 0.0 for each in self.rounds if each.requests), default=0.0)
 
 
 @dataclass(frozen=True)
 class Size:
-    """The server's start times, memory and database size at one step, before and after the questions."""
+    """The server's start times, memory and database size at one step of an axis."""
 
     axis: str
     at: int
     fill_s: float
-    start_s: float  # until it answers, after an ordinary stop
+    start_s: float  # time until the server responds, after a clean stop
     start_cpu_s: float
-    crash_start_s: float  # the same after SIGKILL, with what the questions wrote in the log
-    idle_mb: float  # PSS of the tree
-    used_mb: float  # after the questions
+    crash_start_s: float  # start time after SIGKILL, with the measured writes still in the write-ahead log
+    idle_mb: float  # PSS of all the server's processes
+    used_mb: float  # PSS after the measured requests
     database_mb: float
 
 
 @dataclass
 class Growth:
-    """A whole report. `conditions` are shown to readers, such as "kernel": "6.1.0"."""
+    """The results of a whole run. `conditions` describe the run in the report, for example "kernel": "6.1.0"."""
 
     conditions: dict[str, str]
     measured: list[Measured] = field(default_factory=list)
@@ -73,7 +73,7 @@ class Growth:
         return list(dict.fromkeys(each.question for each in self.measured if each.axis == axis))
 
     def curve(self, axis: str, question: str) -> list[Measured]:
-        """Return the measurements of one question, by ascending step."""
+        """Return the measurements of one kind of request, in ascending order of steps."""
         found = [each for each in self.measured if (each.axis, each.question) == (axis, question)]
         return sorted(found, key=lambda each: each.at)
 
@@ -84,21 +84,21 @@ class Growth:
         return [each for each in self.measured if each.median.errors or not each.median.requests]
 
     def take(self, other: Growth) -> None:
-        """Add the axes of the other report. They replace ours of the same name."""
+        """Merge another report into this one. An axis that both have is taken from `other`."""
         theirs = other.axes()
         self.measured = [each for each in self.measured if each.axis not in theirs] + other.measured
         self.sizes = [each for each in self.sizes if each.axis not in theirs] + other.sizes
 
 
 def growth_of(curve: Sequence[Measured]) -> float | None:
-    """Return the last step's processor time divided by the lowest of the earlier steps, or None without two steps."""
+    """Return the last step's CPU time divided by the lowest of the earlier steps, or None if either is missing."""
     costs = [each.cpu_us for each in curve]
     least = min(costs[:-1], default=0.0)
     return costs[-1] / least if least and costs[-1] else None
 
 
 def text(growth: Growth) -> str:
-    """Return the report as tables in Markdown, for terminals and documents."""
+    """Return the report as Markdown tables."""
     parts = ["\n".join(f"* {name}: {value}" for name, value in growth.conditions.items())]
     for axis in growth.axes():
         parts += [_costs(growth, axis), _times(growth, axis)]
@@ -108,7 +108,7 @@ def text(growth: Growth) -> str:
 
 
 def _costs(growth: Growth, axis: str) -> str:
-    """Return a table with a row for each question and a column for each step."""
+    """Return a table of CPU times, with a row for each kind of request and a column for each step."""
     steps = sorted({each.at for each in growth.measured if each.axis == axis})
     lines = [
         f"**CPU µs for one operation, by {AXES[axis]}**",
@@ -143,7 +143,7 @@ def _sizes(growth: Growth, axis: str) -> str:
         "… its CPU, s": [f"{each.start_cpu_s:.2f}" for each in sizes],
         "start after SIGKILL, s": [f"{each.crash_start_s:.2f}" for each in sizes],
         "memory idle, MB": [f"{each.idle_mb:.0f}" for each in sizes],
-        "memory after the questions, MB": [f"{each.used_mb:.0f}" for each in sizes],
+        "memory after the requests, MB": [f"{each.used_mb:.0f}" for each in sizes],
         "database, MB": [f"{each.database_mb:,.1f}" for each in sizes],
     }
     lines = [f"**The server, by {AXES[axis]}**", "", _row("", *(f"{each.at:,}" for each in sizes))]

@@ -2,7 +2,8 @@
 
     python -m loadtests.large_object [--mib 2048]
 
-The highest RSS is the kernel's own high-water mark, reset before each step. PSS is sampled; the master is not included.
+The peak RSS is the kernel's high-water mark, which is reset before each step. The peak PSS is sampled. The master
+process is not included.
 """
 
 from __future__ import annotations

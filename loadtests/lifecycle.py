@@ -1,9 +1,9 @@
-"""Measure what lifecycle rules cost: a bucket with a million objects, of which ten thousand are due in each round.
+"""Measure the cost of lifecycle rules in a bucket of a million objects, of which ten thousand expire in each round.
 
     python -m loadtests.lifecycle [--objects 1000000] [--due 10000] [--rounds 4] [--data-dir DIR]
 
-The first round runs on a server without other work, and says how long it takes and how much processor time. In the
-others, clients write small objects before and while the rules are carried out.
+The first round runs on an otherwise idle server, and reports the elapsed time and the CPU time. In the other rounds,
+clients write small objects before and while the rules are applied, and their latency is compared.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ from loadtests.sequential import Client
 from tests.support.process_tree import cpu_s
 from tests.support.servers import RunningServer
 
-DAY_S = 40  # the server looks for work four times a day
-DAYS = 1_000  # the objects that are not due are younger than this for the whole measurement
+DAY_S = 40  # the length of a lifecycle day; the server scans four times per day
+DAYS = 1_000  # the expiration age; objects that must stay do not reach it during the measurement
 WRITERS = 4
 BEFORE_S = 15.0
 OTHER = "written-meanwhile"
 
 
 class Writers:
-    """Clients that write as fast as they are answered. `taken` has the seconds of each request and when it ended."""
+    """Clients that write without pausing. `taken` has the end time and the duration of each request, in seconds."""
 
     def __init__(self, server: RunningServer) -> None:
         self.taken: list[tuple[float, float]] = []
@@ -62,7 +62,7 @@ class Writers:
 
 
 class Scene:
-    """A server with the full bucket. Each round has folders of its own, whose first objects are old."""
+    """A server with the filled bucket. Each round uses its own folders, whose first objects are due to expire."""
 
     def __init__(self, server: RunningServer, rounds: int, due: int) -> None:
         self._server = server
@@ -71,7 +71,7 @@ class Scene:
         self._old = due * rounds
 
     def carry_out(self, number: int) -> tuple[float, float]:
-        """Put the rules of a round, and return when its deletions began and ended."""
+        """Set the lifecycle rules of a round, and return the times of its first and last deletion."""
         folders = range(number * self._folders, (number + 1) * self._folders)
         due = [at for at in range(self._old) if at % FOLDERS in folders]
         rules = "".join(
@@ -85,7 +85,7 @@ class Scene:
         return self._gone(key_of(due[0])), self._gone(key_of(due[-1]))
 
     def _gone(self, key: str) -> float:
-        """Wait until an object is deleted, and return when that was."""
+        """Wait until an object is deleted, and return the time."""
         while self._client.status("HEAD", f"/{BUCKET}/{key}") == 200:
             time.sleep(0.02)
         return time.monotonic()
@@ -96,7 +96,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--objects", type=int, default=1_000_000)
     parser.add_argument("--due", type=int, default=10_000, help="objects that are deleted in each round")
     parser.add_argument("--rounds", type=int, default=4)
-    parser.add_argument("--data-dir", type=Path, help="folder on the disk that is measured")
+    parser.add_argument("--data-dir", type=Path, help="directory on the disk to measure")
     options = parser.parse_args(arguments)
     end_in_order()
     with tempfile.TemporaryDirectory(dir=options.data_dir) as folder:

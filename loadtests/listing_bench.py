@@ -2,10 +2,11 @@
 
     python loadtests/listing_bench.py [--keys 1000000] [--prefixes 1000] [--pages 50] [--path DIR]
 
-The database has the engine's own schema and is filled by one statement, because publishing a million keys one by one
-would measure something else. It is then read through the store, as the server does. Prints a table. The exit code is 1
-if a limit is exceeded, by the 99th percentile for common prefixes and by the median for whole pages. On a busy machine
-look at the CPU time. tests/README.md lists the requirements.
+The database has the engine's own schema, but is filled by a single statement instead of publishing a million keys one
+by one. It is then read through the store, as the server reads it.
+
+Prints a table. The exit code is 1 if a limit is exceeded. The limits apply to the 99th percentile for common prefixes,
+and to the median for full pages. On a busy machine, go by the CPU time. tests/README.md lists the requirements.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--prefixes", type=int, default=1_000)
     parser.add_argument("--pages", type=int, default=50, help="how often each listing is measured")
-    parser.add_argument("--path", default=None, help="directory for the database, on the disk in question")
+    parser.add_argument("--path", default=None, help="directory for the database, on the disk to measure")
     return parser.parse_args()
 
 
@@ -127,7 +128,7 @@ def _measure(store: SqliteStore, prefixes: int, pages: int) -> bool:
 
 
 def _times_ms(ask: Callable[[], Page[Listed]], times: int) -> tuple[list[float], float, Page[Listed]]:
-    """Return the wall times in ascending order, the mean CPU time, and the answer. A first call is not measured."""
+    """Return the sorted wall times, the mean CPU time, and the page. An extra first call warms the caches."""
     page = ask()
     taken: list[float] = []
     cpu_begin = time.thread_time()

@@ -1,4 +1,4 @@
-"""Measure one operation at one size: run several client processes at once, and count what the server uses meanwhile."""
+"""Measure one operation at one size: run several client processes at once, and record the server's resource use."""
 
 from __future__ import annotations
 
@@ -30,10 +30,11 @@ class Target:
 
 
 class Work(Protocol):
-    """What clients do.
+    """The workload of the client processes.
 
-    `client` is called in the process of client `number` of `clients`, before the clock starts. It connects, and returns
-    a function that runs the client for a number of seconds.
+    `client` is called in each client process before the clock starts. `number` is the index of that process, and
+    `clients` is the number of processes. The method connects to the server, and returns a function that runs the client
+    for a given number of seconds.
     """
 
     def client(self, target: Target, number: int, clients: int, connections: int) -> Callable[[float], Outcome]: ...
@@ -41,9 +42,10 @@ class Work(Protocol):
 
 @dataclass(frozen=True)
 class Job:
-    """Prepared requests. With `repeats` they are sent again and again until the time is over, otherwise once each.
+    """Prepared requests. With `repeats` they are sent in a loop until the time is up. Otherwise each is sent once.
 
-    A request may contain the beginning of its body; `body` follows each of them. For `turn_bytes` see `Load.run`.
+    A request may include the start of its body, and `body` is sent after every request. See `Load.run` for
+    `turn_bytes`.
     """
 
     operation: str
@@ -61,22 +63,22 @@ class Job:
 
 @dataclass(frozen=True)
 class Answers:
-    """What all clients together saw.
+    """The combined results of all clients.
 
-    `counts` has the number of requests that each client sent. With N clients, client n sends every N-th request from
-    number n on.
+    `counts` has the number of requests that each client sent. With N clients, client n sends requests n, n + N, n + 2N
+    and so on.
     """
 
-    requests: int  # answered with 2xx
+    requests: int  # requests that returned 2xx
     errors: int
     first_error: str
     elapsed_s: float
-    cpu_s: float  # of the clients
+    cpu_s: float  # CPU time of the clients
     p50_s: float
     p95_s: float
     p99_s: float
     counts: Sequence[int]
-    ran_out: bool = False  # every prepared request was sent before the time was over
+    ran_out: bool = False  # every prepared request was sent before the time was up
 
 
 @dataclass(frozen=True)
@@ -90,10 +92,10 @@ class Result:
     p50_ms: float
     p95_ms: float
     p99_ms: float
-    server_cpu_us: float | None  # for one request
+    server_cpu_us: float | None  # per request
     client_cpu_us: float
     pss_mb: float | None  # memory of the server's processes after the round
-    others_share: float | None  # share of all processors' time that other programs than server and clients used
+    others_share: float | None  # fraction of all processors' time used by neither the server nor the clients
 
 
 def measure(target: Target, job: Work, connections: int, processes: int, duration_s: float) -> tuple[Result, list[int]]:
@@ -106,7 +108,7 @@ def measure(target: Target, job: Work, connections: int, processes: int, duratio
 
 
 def watched(target: Target, run: Callable[[], Answers]) -> tuple[Result, Answers]:
-    """Run the clients, and measure what the server and other programs use meanwhile."""
+    """Run the clients, and measure the resources that the server and other programs use meanwhile."""
     before_s = None if target.pid is None else cpu_s(target.pid)
     busy_s, there_s = machine_cpu_s()
     answers = run()
@@ -172,7 +174,7 @@ def median_of(rounds: Sequence[Result]) -> Result:
 
 
 def quantile(ordered: Sequence[float], share: float) -> float:
-    """Return the value at this share of the ordered values, for example the median for 0.5; 0 if there are none."""
+    """Return a quantile of sorted values, such as the median if `share` is 0.5. Return 0 if there are no values."""
     return ordered[min(len(ordered) - 1, int(len(ordered) * share))] if ordered else 0.0
 
 
@@ -209,7 +211,7 @@ def _run_all(target: Target, work: Work, connections: int, processes: int, durat
 def _client(
     pipe: Connection, target: Target, work: Work, number: int, clients: int, connections: int, duration_s: float
 ) -> None:
-    """The code of a client process: connect, wait for the signal to begin, run, and report."""
+    """Run a client process: connect, wait for the start signal, send the requests, and report the outcome."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent gets this signal too, and ends this process
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     run = work.client(target, number, clients, connections)

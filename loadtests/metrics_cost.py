@@ -1,11 +1,11 @@
-"""Measure what metrics cost: send the same requests in turns to a server with metrics and to one without.
+"""Measure the cost of metrics: send the same requests in turn to a server with metrics and to one without.
 
     python -m loadtests.metrics_cost
     python -m loadtests.metrics_cost --cases GET-1KiB-16,PUT-1KiB-16 --starts 5 --rounds 4 --seconds 3
 
-The counting functions are also timed alone. Both servers have one worker. Two processes of the same program differ by a
-per cent or two for as long as they live, so both are started anew several times. Each round measures both servers, and
-the difference shown is the median of the rounds. Needs wrk.
+Both servers have one worker. They are restarted several times, because two processes of the same program can differ in
+speed by one or two per cent throughout their lives. Each round measures both servers, and the table shows the median
+difference. The functions that update the metrics are also timed in isolation. Requires wrk.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _compared(off: Sequence[float], on: Sequence[float]) -> tuple[float, float, float]:
-    """Return both medians, and the median of the rounds' relative differences: how much more `on` is than `off`."""
+    """Return the medians of `off` and `on`, and the median relative difference between them (`on` / `off` - 1)."""
     surplus = [after / before - 1 for before, after in zip(off, on, strict=True)]
     return statistics.median(off), statistics.median(on), statistics.median(surplus)
 
@@ -130,9 +130,9 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         "--cases", default="GET-1KiB-16,PUT-1KiB-16", help="cases of loadtests.compare, separated by commas"
     )
     parser.add_argument("--starts", type=int, default=4)
-    parser.add_argument("--rounds", type=int, default=4, help="of each start")
-    parser.add_argument("--seconds", type=float, default=3.0, help="of each round")
-    parser.add_argument("--directory", help="for the servers' data")
+    parser.add_argument("--rounds", type=int, default=4, help="rounds per server start")
+    parser.add_argument("--seconds", type=float, default=3.0, help="duration of a round")
+    parser.add_argument("--directory", help="directory for the servers' data")
     return parser.parse_args(arguments)
 
 

@@ -1,12 +1,13 @@
-"""Measure what metrics, or limits, add to the cost of an answer from memory, with two servers in turns in one process.
+"""Measure how much metrics or rate limits add to the cost of a cached response, using two servers in one process.
 
     python -m loadtests.metrics_inside [--of limits]
 
-One server counts its requests, the other does not. Or one limits them, and the other does not. In two processes of the same program the cost of a request would
-differ by more than metrics cost, for as long as they live. Here both servers run the same warm code, with sixteen
-connections each over socket pairs. What still differs is their place in memory, so several processes are measured, and
-every other one creates the servers in the opposite order. The figures are the processor time of client and server
-together.
+One server has the feature turned on and the other has it turned off. They share a process, because two processes of the
+same program differ in speed by more than metrics cost. Each server has sixteen connections over socket pairs, and the
+two are measured in turn.
+
+The servers still differ in their memory layout. The measurement is therefore repeated in several processes, and every
+second process creates the servers in the opposite order. The figures are the CPU time of client and server together.
 """
 
 from __future__ import annotations
@@ -40,12 +41,12 @@ from loadtests.prepare import Signer
 
 CONNECTIONS = 16
 KEYS, BODY_BYTES = 200, 1_024
-TURNS = 60  # of one round
+TURNS = 60  # requests per connection in one round
 PORT = 9000  # only used in the signatures; no server listens there
-NAP_S = 1e-7  # long enough for one turn of the loop
+NAP_S = 1e-7  # long enough for one iteration of the event loop
 ANSWER_MAX_BYTES = 1 << 16
 
-# The settings of the server with what is measured, and of the one without it.
+# For each feature, the settings that turn it on and the settings that turn it off.
 SETTINGS = {
     "metrics": ({"observability.metrics": "true"}, {"observability.metrics": "false"}),
     "limits": (
@@ -106,7 +107,7 @@ class Side:
 
 
 def _nothing_else(_environ: dict[str, Any], _start: Callable[..., Any]) -> list[bytes]:
-    """The WSGI application, which is never called: every request here takes the short way."""
+    """Stand in for the WSGI application. It is never called, because every request here takes the fast path."""
     raise NotImplementedError
 
 
@@ -115,9 +116,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument(
         "--starts", type=int, default=8, help="number of processes, one after the other; 0 measures in this process"
     )
-    parser.add_argument("--rounds", type=int, default=100, help="of each")
-    parser.add_argument("--counted-first", action="store_true", help="make the server with metrics or limits first")
-    parser.add_argument("--of", choices=sorted(SETTINGS), default="metrics", help="what is measured")
+    parser.add_argument("--rounds", type=int, default=100, help="rounds per process")
+    parser.add_argument("--counted-first", action="store_true", help="create the server with metrics or limits first")
+    parser.add_argument("--of", choices=sorted(SETTINGS), default="metrics", help="the feature to measure")
     options = parser.parse_args(arguments)
     if not options.starts:
         _measure(options.of, options.rounds, is_counted_first=options.counted_first)
@@ -135,10 +136,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _measure(what: str, rounds: int, *, is_counted_first: bool) -> NoReturn:
-    """Print three numbers, and end the process at once, because its threads and greenlets never end."""
+    """Print the cost without the feature, with it, and the difference. Exit at once, as the threads never end."""
     runtime.enable_gevent()
     with tempfile.TemporaryDirectory() as directory, open(os.devnull, "wb") as nowhere:
-        os.dup2(nowhere.fileno(), 2)  # the log has a line for each request: it is written as usual, but discarded
+        os.dup2(nowhere.fileno(), 2)  # each request is logged as usual, but the output is discarded
         metrics.setup(load_config({}, {}))
         sides = {
             is_counted: Side(Path(directory) / str(is_counted), SETTINGS[what][0 if is_counted else 1])

@@ -1,8 +1,8 @@
-"""Multipart uploads as work for the clients: one upload after the other on each connection.
+"""A workload of multipart uploads, in which each connection performs one upload after another.
 
-An operation is a whole upload: create it, send its parts one after the other, complete it. Each client is a process
-with one connection and an ordinary blocking HTTP client, which signs requests as it sends them. With parts of 8 MiB
-that costs little compared with the bytes themselves.
+One operation is a whole upload: create it, send its parts in sequence, and complete it. Each client is a process with
+one connection and an ordinary blocking HTTP client. It signs requests as it sends them, which costs little compared
+with sending parts of 8 MiB.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ TIMEOUT_S = 60.0
 
 @dataclass(frozen=True)
 class Uploads:
-    """Uploads to `keys` in turn, with `parts` parts each. Needs as many client processes as connections."""
+    """Multipart uploads to each of `keys`, with `parts` parts each. Requires one client process per connection."""
 
     signer: Signer
     bucket: str
     keys: Sequence[str]
     parts: int
-    body: bytes  # the bytes of a part; each part sends them rotated by a random number of bytes
+    body: bytes  # the content of a part, which is rotated by a random offset each time it is sent
 
     def client(self, target: Target, number: int, clients: int, connections: int) -> Callable[[float], Outcome]:
         if connections != 1:
@@ -77,7 +77,7 @@ class Uploads:
         query: Sequence[tuple[str, str]],
         body: bytes | int = b"",
     ) -> tuple[str, bytes]:
-        """Send a request and return the answer's ETag and body. A number as `body` means a part that begins there."""
+        """Send a request, and return the response's ETag and body. An integer `body` is the rotation of a part."""
         whole = memoryview(self.body)
         pieces = [whole[body:], whole[:body]] if isinstance(body, int) else [memoryview(body)]
         length = sum(map(len, pieces))
@@ -98,7 +98,7 @@ class Uploads:
 def _element(content: bytes, name: str) -> str:
     """Return the text of an XML element. Raises: ValueError if it is missing.
 
-    CompleteMultipartUpload can fail with status 200; the element is missing then.
+    CompleteMultipartUpload can fail with status 200, and a missing element is the sign of that.
     """
     found = re.search(rf"<{name}>([^<]+)</{name}>".encode(), content)
     if found is None:

@@ -1,9 +1,10 @@
-"""Measure what a gateway costs: compare PUT and GET through it with the same requests to the service behind it.
+"""Measure the overhead of a gateway: compare PUT and GET through it with the same requests to its storage service.
 
-    python -m loadtests.overhead                           both are servers of ours, on this machine
-    python -m loadtests.overhead --gateway http://127.0.0.1:9000 --service http://127.0.0.1:4566 …   any two
+    python -m loadtests.overhead                           starts two BleepStore servers on this machine
+    python -m loadtests.overhead --gateway http://127.0.0.1:9000 --service http://127.0.0.1:4566 …   uses these
 
-Sends one request at a time, to both in turns, so that other programs on the machine affect both. Prints medians.
+Sends one request at a time and alternates between the servers, so that other programs on the machine affect both alike.
+Prints medians.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _measure(clients: dict[str, Client], size_mib: int, rounds: int) -> dict[tuple[str, str], list[float]]:
-    """Return the seconds of each request, by server and operation. The first round is not counted."""
+    """Return the duration of each request in seconds, by server and operation. An extra first round warms up."""
     piece = memoryview(os.urandom(PIECE_BYTES))
     times: dict[tuple[str, str], list[float]] = {(name, word): [] for name in clients for word in ("PUT", "GET")}
     for number in range(-1, rounds):
@@ -53,7 +54,7 @@ def _measure(clients: dict[str, Client], size_mib: int, rounds: int) -> dict[tup
 
 @contextmanager
 def _clients(options: argparse.Namespace) -> Iterator[dict[str, Client]]:
-    """Give a client of the service and one of the gateway, in this order."""
+    """Yield a client for the service and one for the gateway, in this order."""
     if options.gateway:
         made = {
             name: Client(url, options.access_key, options.secret_key, options.bucket)
@@ -72,9 +73,9 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m loadtests.overhead", description=__doc__)
     parser.add_argument("--rounds", type=int, default=15)
     parser.add_argument("--mib", type=int, nargs="+", default=[1, 64])
-    parser.add_argument("--directory", help="for the data of our own servers")
-    parser.add_argument("--gateway", help="URL of a gateway that runs already")
-    parser.add_argument("--service", help="URL of the service behind it")
+    parser.add_argument("--directory", help="directory for the data of the servers that are started")
+    parser.add_argument("--gateway", help="URL of a gateway that is already running")
+    parser.add_argument("--service", help="URL of that gateway's storage service")
     parser.add_argument("--access-key", default="bleepstore", help="access key for both servers")
     parser.add_argument("--secret-key", default="bleepstore-secret")
     parser.add_argument("--bucket", default="measured", help="a bucket that exists on both servers")

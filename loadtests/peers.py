@@ -1,7 +1,7 @@
-"""The servers to compare: each is started on an empty directory and stopped by process id, or given by its URL.
+"""Start and stop the servers to compare. Each starts on an empty directory, unless it is given by its URL.
 
 A peer runs with its defaults, except that it syncs data and metadata if it has an option for that. The variables
-MINIO_BIN, GARAGE_BIN and VERSITYGW_BIN name the programs; without them, the PATH is searched.
+MINIO_BIN, GARAGE_BIN and VERSITYGW_BIN name the programs. If a variable is not set, the PATH is searched.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class PeerFailed(RuntimeError):
 
 @dataclass(frozen=True)
 class Server:
-    """A running server. `is_foreign`: we did not start it, so its other data must stay when we finish."""
+    """A running server. `is_foreign` means that we did not start it, so its other data must be left alone."""
 
     name: str
     description: str
@@ -64,7 +64,7 @@ def find(name: str) -> str | None:
         return shutil.which(name)
     path = shutil.which(named)
     if path is None:
-        raise PeerFailed(f"{variable}={named} is no program")
+        raise PeerFailed(f"{variable}={named} is not an executable program")
     return os.path.abspath(path)
 
 
@@ -72,7 +72,7 @@ def find(name: str) -> str | None:
 def bleepstore(directory: Path, flags: Sequence[str] = (), workers: str = "auto") -> Iterator[Server]:
     """Run BleepStore with its defaults and the given flags."""
     secret_key = secrets.token_hex(16)
-    # RunningServer passes a number of workers too. This flag comes after it, and the last one counts.
+    # RunningServer also passes --workers. This flag comes later and overrides it.
     arguments = ("--workers", workers, *flags)
     server = RunningServer(directory / "data", args=arguments, access_key=ACCESS_KEY, secret_key=secret_key)
     try:
@@ -100,7 +100,7 @@ def minio(directory: Path, program: str) -> Iterator[Server]:
 
 @contextmanager
 def versitygw(directory: Path, program: str) -> Iterator[Server]:
-    """Run versitygw with its POSIX back end, which has no option to sync what it writes."""
+    """Run versitygw with its POSIX backend, which has no option to sync what it writes."""
     port, secret_key = free_port(), secrets.token_hex(16)
     data = directory / "data"
     data.mkdir()
@@ -157,7 +157,7 @@ PEERS: Mapping[str, Callable[[Path, str], contextlib.AbstractContextManager[Serv
 def foreign(text: str, region: str = REGION) -> Server:
     """Return the server described by "name=http://host:port,ACCESS,SECRET[,PID]". Raises: ValueError.
 
-    PID is its main process, if it runs on this machine. Without it, its processor time and memory are not known.
+    PID is the server's main process, if it runs on this machine. Without a PID, CPU time and memory are not measured.
     """
     name, _, rest = text.partition("=")
     url, *others = rest.split(",")
@@ -176,7 +176,7 @@ def _local(name: str, description: str, port: int, pid: int, access_key: str, se
 
 @contextmanager
 def _process(command: Sequence[str], directory: Path, environ: Mapping[str, str], port: int) -> Iterator[int]:
-    """Run a server in its own process group, which Ctrl-C does not reach. Give its process id once it listens."""
+    """Run a server in its own process group, which Ctrl-C does not reach. Yield its process id once it listens."""
     log_path = directory / "log"
     kept = {name: os.environ[name] for name in ("PATH", "LANG", "TMPDIR") if name in os.environ}
     process: subprocess.Popen[bytes] | None = None
@@ -213,9 +213,9 @@ def _wait_until_it_listens(process: subprocess.Popen[bytes], port: int, log_path
 
 
 def _go_version(program: str) -> str:
-    """Return the version of the module from which a program was built. Go writes it into every program.
+    """Return the module version that Go has embedded in a program.
 
-    A program built with `go install` may not know any other version.
+    A program built with `go install` may have no other version information.
     """
     with open(program, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
         found = re.search(rb"\nmod\t\S+\t(\S+)", content)

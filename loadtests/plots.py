@@ -1,4 +1,4 @@
-"""Plots of a comparison (PNG), and an HTML page with the plots and the table. Needs matplotlib."""
+"""Plots of a comparison (PNG), and an HTML page with the plots and the table. Requires matplotlib."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def write(comparison: Comparison, stem: Path) -> list[Path]:
 
 
 def _throughput(comparison: Comparison) -> Figure:
-    """Plot throughput relative to the base server: bars from 1 to the median ratio, whiskers from least to most."""
+    """Plot throughput relative to the base server. Bars show the median ratio, and whiskers show its range."""
     names = [server.name for server in comparison.servers if server.name != comparison.base]
 
     def bar(cell: Cell) -> tuple[float, float, float] | None:
@@ -64,7 +64,7 @@ def _cpu(comparison: Comparison) -> Figure:
 
 
 def _latency(comparison: Comparison) -> Figure:
-    return _figure_of(comparison, "p99_ms", "99th percentile of the time for an answer, ms: less is better")
+    return _figure_of(comparison, "p99_ms", "99th percentile of the response time, ms: less is better")
 
 
 def _figure_of(comparison: Comparison, figure: str, title: str) -> Figure:
@@ -189,8 +189,8 @@ def _page(comparison: Comparison, pictures: dict[str, bytes]) -> str:
 <table class="facts">{"".join(_row(fact) for fact in facts)}</table>
 {images}<table>{_row(_head(comparison), "th")}
 {"".join(_rows(comparison))}</table>
-<p>Medians over the rounds; a ratio is of two measurements of one round, with its least and its most. Of two ratios of
-processor time the smaller is the better.</p>
+<p>Figures are medians over the rounds. Ratios are computed within each round and shown with their range. For
+processor time, a lower ratio is better.</p>
 <pre>{html.escape(report.memory(comparison))}</pre>
 </body></html>
 """

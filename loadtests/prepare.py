@@ -1,4 +1,4 @@
-"""Requests prepared and signed before the clock starts, so that the client computes nothing while it is measured."""
+"""Prepare and sign requests before the clock starts, so that the client does no such work during a measurement."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from loadtests.presigner import Presigner
 LIST_KEYS = 100
 LIST_PAGES = 50
 READ_KEYS_MAX = 2_000  # GET and HEAD use at most this many different objects
-PUTS_PER_S_MAX = {1 << 10: 6_000, 64 << 10: 3_000, 1 << 20: 400}  # prepared for each second; faster servers end early
+PUTS_PER_S_MAX = {1 << 10: 6_000, 64 << 10: 3_000, 1 << 20: 400}  # prepared per second; a faster server ends early
 
 
 @dataclass(frozen=True)
@@ -45,8 +45,8 @@ class Signer:
     ) -> bytes:
         """Return the head of one signed request. `path` is not percent-encoded, `headers` have lower-case names.
 
-        The request is presigned for six hours. With `in_header` the signature is in the Authorization header instead,
-        as if made `age_s` ago, and is valid for 15 minutes.
+        By default the request is presigned for six hours. With `in_header`, the signature is in the Authorization
+        header instead. It is then dated `age_s` seconds ago, and is valid for 15 minutes from that date.
         """
         path = quote(path)
         if in_header:
@@ -76,7 +76,7 @@ def puts(signer: Signer, bucket: str, folder: str, size_bytes: int, duration_s: 
 
 
 def others(signer: Signer, bucket: str, folder: str, written: Sequence[str]) -> Iterator[Job]:
-    """Yield jobs for the written keys: GET, HEAD, LIST, and DELETE of all. Each is prepared when it is requested."""
+    """Yield GET, HEAD and LIST jobs for the written keys, then a job that deletes them. Each is prepared lazily."""
     for method in ("GET", "HEAD"):
         some = written[:READ_KEYS_MAX]
         yield Job(method, [signer.head(method, f"/{bucket}/{key}") for key in some], b"", repeats=True)
@@ -85,7 +85,7 @@ def others(signer: Signer, bucket: str, folder: str, written: Sequence[str]) -> 
 
 
 def _pages(signer: Signer, bucket: str, folder: str, ordered: Sequence[str]) -> Iterator[bytes]:
-    """Yield requests for full pages that begin at places spread over the whole folder."""
+    """Yield requests for full pages whose first keys are spread over the whole folder."""
     last = max(1, len(ordered) - LIST_KEYS)
     for number in range(LIST_PAGES):
         after = ordered[number * last // LIST_PAGES]

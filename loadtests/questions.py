@@ -1,4 +1,4 @@
-"""The questions at each step of an axis: requests signed before the clock starts, and spread over all objects."""
+"""The requests that `loadtests.growth` measures. They are signed in advance and spread over all objects."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ from loadtests.filling import (
 from loadtests.measure import Job
 from loadtests.prepare import Signer
 
-# The numbers of different objects that are read repeatedly: few enough for a worker's cache, and more than it can hold.
+# How many distinct objects are read repeatedly. FEW fit into a worker's object cache, and MANY do not.
 FEW, MANY = 1_000, SPREAD
 PAGES = 100
-WARM_READS = 8 * FEW  # a worker remembers a request that arrives for the second time
+WARM_READS = 8 * FEW  # a worker caches a parsed request when it arrives for the second time
 PUTS_PER_S_MAX, PUTS_PER_S_OF_CLIENT = 12_000, 2_500
 BUCKETS_PAGE = 100
 
@@ -37,8 +37,8 @@ BUCKETS_PAGE = 100
 class Question:
     """A kind of request to measure. `prepare(dice, duration_s)` returns the work of one round.
 
-    `least_bytes` is the minimum average length of the answers. Before the first round, at least `warm_up` requests are
-    sent, and each one at least once.
+    `least_bytes` is the minimum average length of the responses. The warm-up before the first round sends at least
+    `warm_up` requests, and sends each request at least once.
     """
 
     name: str
@@ -49,7 +49,7 @@ class Question:
 
 
 def over_keys(signer: Signer, keys: int, clients: int) -> list[Question]:
-    """Return the requests that applications make to a bucket, for a bucket of `keys` objects."""
+    """Return typical application requests for a bucket of `keys` objects."""
     asked = [
         Question("GET of 1,000", partial(_reads, signer, "GET", keys, FEW), clients, READ_BYTES, WARM_READS),
         Question("HEAD of 1,000", partial(_reads, signer, "HEAD", keys, FEW), clients, 0, WARM_READS),
@@ -95,7 +95,7 @@ def over_clients(signer: Signer, keys: int, clients: int) -> list[Question]:
 
 
 def deletes(signer: Signer, puts: Job, counts: Sequence[int], clients: int) -> Question:
-    """Return the DELETEs of what a round of PUTs has written. `counts` is that of the round's `Answers`."""
+    """Return DELETEs for the objects that a round of PUTs wrote. `counts` is the round's `Answers.counts`."""
     sent = [request for n, count in enumerate(counts) for request in puts.requests[n :: len(counts)][:count]]
     paths = [request.split(b" ", 2)[1].partition(b"?")[0].decode() for request in sent]
 
@@ -109,7 +109,7 @@ def deletes(signer: Signer, puts: Job, counts: Sequence[int], clients: int) -> Q
 
 
 def _reads(signer: Signer, method: str, keys: int, count: int, _dice: random.Random, _duration_s: float) -> Job:
-    """Return reads of the same objects in each round: the question is what reading known objects among many costs."""
+    """Return reads of `count` objects. They are the same objects in each round, so that caches stay warm."""
     dice = random.Random(keys)
     there = [*range(min(keys, READ_FROM_START)), *range(0, keys, READ_EVERY)]
     numbers = dice.sample(there, min(len(there), count))
@@ -117,7 +117,7 @@ def _reads(signer: Signer, method: str, keys: int, count: int, _dice: random.Ran
 
 
 def _puts(signer: Signer, keys: int, clients: int, dice: random.Random, duration_s: float) -> Job:
-    """Return PUTs of new keys at random places in all folders."""
+    """Return PUTs of new keys that sort at random positions in all folders."""
     run = secrets.token_hex(4)
     names = [f"{key_of(dice.randrange(keys))}-{run}-{number}" for number in range(_count(clients, duration_s))]
     heads = [signer.head("PUT", f"/{BUCKET}/{name}", READ_BYTES) for name in names]

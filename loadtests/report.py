@@ -1,4 +1,4 @@
-"""A comparison as text."""
+"""Format the results of `loadtests.compare` as text."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def ratio_text(spread: Spread | None) -> str:
 
 
 def notes(comparison: Comparison, cell: Cell) -> str:
-    """Return what readers must know about the figures of a cell."""
+    """Return the warnings that apply to a cell's figures, such as errors or a busy machine."""
     others = cell.median("others_share")
     told = []
     if not cell.rounds or cell.errors:
@@ -40,7 +40,7 @@ def number(value: float | None, digits: int = 0) -> str:
 
 
 def megabytes_per_s(cell: Cell) -> float | None:
-    """Return the median of the rounds."""
+    """Return a cell's median throughput in MB per second, or None if it transferred no object data."""
     rates = sorted(each.bytes / each.elapsed_s / 1e6 for each in cell.rounds if each.bytes and each.elapsed_s)
     return rates[len(rates) // 2] if rates else None
 
@@ -55,7 +55,7 @@ def _conditions(comparison: Comparison) -> str:
 
 
 def _blocks(comparison: Comparison) -> Iterator[list[str]]:
-    """Yield the lines of the table's head, then those of each case."""
+    """Yield the lines of the table's header, then the lines of each case."""
     base = f"× {comparison.base}"
     yield [
         f"{'':{NAME_WIDTH}}{'ops/s':>9}{'MB/s':>9}  {f'{base} (min – max)':24}{'p50':>8}{'p95':>8}{'p99 ms':>9}"
@@ -98,8 +98,8 @@ def memory(comparison: Comparison) -> str:
 def _legend(comparison: Comparison) -> str:
     rounds = max((len(each.rounds) for each in comparison.cells), default=0)
     return (
-        f"Medians of {rounds} round{'s' if rounds != 1 else ''}. A ratio is of two measurements of one round; its median, "
-        f"least and most are given.\nCPU is of the server's processes, for one operation; of two ratios of CPU the smaller is the better."
+        f"Medians of {rounds} round{'s' if rounds != 1 else ''}. Ratios are computed within each round, "
+        f"and shown as median and range.\nCPU is the server's time per operation; a lower ratio is better."
     )
 
 

@@ -1,4 +1,4 @@
-"""The results of a comparison, and calculations on them. Round n of one server is compared with round n of another."""
+"""The results of `loadtests.compare`, and statistics on them. Ratios compare the same round of two servers."""
 
 from __future__ import annotations
 
@@ -11,22 +11,22 @@ from typing import Any
 
 from loadtests.measure import Result
 
-CLIENT_SHARE_MAX = 0.45  # of all cores; if clients use more, they limit the rate and not the server
-OTHERS_SHARE_MAX = 0.05  # of all cores; if other programs use more, the figure is marked
+CLIENT_SHARE_MAX = 0.45  # if the clients use more than this fraction of all cores, they are the bottleneck
+OTHERS_SHARE_MAX = 0.05  # if other programs use more than this fraction of all cores, the report warns
 
 
 @dataclass(frozen=True)
 class Round(Result):
-    """One measurement of a cell. `bytes` counts the bytes of objects sent over the network."""
+    """One measurement of one case on one server. `bytes` is the object data that was transferred."""
 
     elapsed_s: float
     bytes: int
-    ran_out: bool  # every prepared request was sent before the time was over; the rate is that of the shorter time
+    ran_out: bool  # the prepared requests ran out before the time was up, so the rate covers a shorter time
 
 
 @dataclass(frozen=True)
 class Cell:
-    """The measurements of one case at one server."""
+    """All measurements of one case on one server."""
 
     case: str
     server: str
@@ -77,7 +77,7 @@ class Spread:
 
 @dataclass
 class Comparison:
-    """A whole comparison. `conditions` are shown to readers, such as "kernel": "6.1.0"."""
+    """The results of a whole run. `conditions` describe the run in the report, for example "kernel": "6.1.0"."""
 
     base: str
     cores: int
@@ -110,16 +110,16 @@ class Comparison:
 
 
 def ratios(rounds: Sequence[Result], base: Sequence[Result], figure: str) -> Spread | None:
-    """Return the ratios over the rounds in which both have the figure, or None if there is no such round."""
+    """Return the spread of `rounds` / `base` for a figure, or None if no round has that figure for both servers."""
     pairs = [(getattr(ours, figure), getattr(theirs, figure)) for ours, theirs in zip(rounds, base, strict=False)]
     values = [ours / theirs for ours, theirs in pairs if ours and theirs]
     return Spread(min(values), statistics.median(values), max(values)) if values else None
 
 
 def client_is_the_limit(ops_per_s: float, client_cpu_us: float, server_cpu_us: float | None, cores: int) -> bool:
-    """Return whether the client was the limit, so that operations per second say little about the server.
+    """Return whether the client was the bottleneck, in which case the rate says little about the server.
 
-    That is assumed if it used more than CLIENT_SHARE_MAX of the cores, or more processor time than the server.
+    This is assumed if the client used more than CLIENT_SHARE_MAX of the cores, or more CPU time than the server.
     """
     if ops_per_s * client_cpu_us / 1e6 > CLIENT_SHARE_MAX * cores:
         return True

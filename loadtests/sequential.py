@@ -1,4 +1,4 @@
-"""A client that sends one signed request after the other, over one connection."""
+"""A client that sends one signed request at a time over a single connection."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ class Client:
         self._room = bytearray(4 * MIB)
 
     def ask(self, method: str, path: str, body: bytes = b"", headers: Sequence[tuple[str, str]] = ()) -> int:
-        """Return the length of the answer's body. Raises: SystemExit if it is not 200."""
+        """Send a request and return the length of the response body. Raises: SystemExit if the status is not 200."""
         status, length = self._exchange(method, path, body, headers)
         if status != 200:
             raise SystemExit(f"{method} {path}: {status} {bytes(self._room[:300])!r}")
         return length
 
     def status(self, method: str, path: str) -> int:
-        """Return the answer's status."""
+        """Send a request and return the response's status."""
         return self._exchange(method, path, b"", ())[0]
 
     def _exchange(self, method: str, path: str, body: bytes, headers: Sequence[tuple[str, str]]) -> tuple[int, int]:

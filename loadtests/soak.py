@@ -1,9 +1,10 @@
-"""Ask a server of ours for many small things at a steady rate, for hours, and show what it uses meanwhile.
+"""Soak test: send a steady mix of requests to a BleepStore server for hours, and report its resource use.
 
     python -m loadtests.soak [--minutes 120] [--rate 100] [-- SERVER FLAG ...]
 
-Each client has keys of its own, so it knows what every answer has to be, and compares all bytes. The exit code is 1 if an
-answer was wrong, or if memory, open files or the metadata log still grow in the second half.
+Each client has its own keys, so it knows the correct response to every request and compares all bytes. The exit code is
+1 if a response was wrong, if memory or the number of open files still grows in the second half of the run, or if the
+write-ahead log exceeds its limit.
 """
 
 from __future__ import annotations
@@ -37,17 +38,18 @@ BUCKET = "soak"
 MIB = 1 << 20
 PART_BYTES = 5 * MIB
 SIZES = (100, 1_000, 1_000, 4_000, 16_000, 60_000, 100_000, MIB)
-SAMPLES = 240  # in a run
+SAMPLES = 240  # per run
 SHOWN_EVERY = 10
 SLOPE_MAX_MIB_PER_H = 1.0
-WAL_MAX_BYTES = 256 * MIB  # `wal_limit_bytes`: beyond it, writes are refused
+WAL_MAX_BYTES = 256 * MIB  # the server's `wal_limit_bytes`, above which it rejects writes
 
 
 @dataclass(frozen=True)
 class Sample:
-    """What the server used at a moment. `seconds` are counted from the start of the load.
+    """The server's resource use at one moment. `seconds` is the time since the load started.
 
-    `own_bytes` is memory that no other program shares. Programs that come and go would change the PSS of the others.
+    `own_bytes` is memory that is not shared with any other program. PSS is not used, because it changes whenever
+    another program that shares pages with the server starts or ends.
     """
 
     seconds: float
@@ -57,16 +59,16 @@ class Sample:
     requests: int
 
 
-# Bytes that a client has sent, as parts of its random ones: thousands of objects take no memory here.
+# An object's content, as views into the client's random buffer, so that thousands of objects need no extra memory.
 Body = tuple[memoryview, ...]
 
 
 class WrongAnswer(Exception):
-    """An answer has another status or other bytes than expected."""
+    """A response has an unexpected status or body."""
 
 
 class Client:
-    """Does one thing after the other with keys of its own. `requests` and `errors` may be read at any time."""
+    """Runs one operation at a time on its own keys. Other threads may read `requests` and `errors` at any time."""
 
     def __init__(self, server: RunningServer, number: int) -> None:
         self.requests: Counter[str] = Counter()
@@ -85,7 +87,7 @@ class Client:
         self._things, self._weights = list(things), list(things.values())
 
     def run(self, pause_s: float, until_s: float) -> None:
-        """Begin something every `pause_s` seconds, until the monotonic clock shows `until_s`."""
+        """Start an operation every `pause_s` seconds, until the monotonic clock reaches `until_s`."""
         due_s = time.monotonic() + self._dice.random() * pause_s
         while due_s < until_s:
             time.sleep(max(0.0, due_s - time.monotonic()))
@@ -97,7 +99,7 @@ class Client:
                 self.errors.append(f"{thing.__name__[1:]}: {type(error).__name__}: {error}")
                 self._connection.close()
 
-    # -- things to do --------------------------------------------------------------------------------------------
+    # -- operations ----------------------------------------------------------------------------------------------
 
     def _put(self) -> None:
         key, part = self._any_key(), self._part(self._dice.choice(SIZES))
@@ -132,7 +134,7 @@ class Client:
 
     def _copy(self) -> None:
         source, key = self._known_key(), self._any_key()
-        if source == key:  # S3 refuses that without other metadata
+        if source == key:  # S3 rejects a copy onto itself that changes no metadata
             return
         self._ask("PUT", key, headers=[("x-amz-copy-source", source)])
         self._bodies[key] = self._bodies[source]
@@ -150,7 +152,7 @@ class Client:
             raise WrongAnswer("the upload was not completed")
         self._bodies[key] = parts
 
-    # -- help ----------------------------------------------------------------------------------------------------
+    # -- helpers -------------------------------------------------------------------------------------------------
 
     def _any_key(self) -> str:
         return f"{self._folder}/{self._dice.randrange(KEYS_OF_EACH):06d}"
@@ -179,7 +181,7 @@ class Client:
 
 
 def soak(server: RunningServer, minutes: float, rate: float, tell: Callable[[Sample], None]) -> list[Client]:
-    """Run the load and return its clients. `tell` gets a sample every now and then."""
+    """Run the load and return its clients. `tell` is called with a sample at regular intervals."""
     clients = [Client(server, number) for number in range(CLIENTS)]
     began_s = time.monotonic()
     until_s = began_s + minutes * 60
@@ -204,7 +206,7 @@ def _sample(server: RunningServer, seconds: float, requests: int) -> Sample:
 
 
 def complaints(samples: Sequence[Sample], errors: Sequence[str]) -> list[str]:
-    """Return what is wrong with a run, in words."""
+    """Return a message for each problem that a run shows."""
     half = samples[len(samples) // 2 :]
     slope = slope_mib_per_h(half)
     found = [f"{len(errors)} wrong answers, the first: {errors[0]}"] if errors else []
@@ -219,7 +221,7 @@ def complaints(samples: Sequence[Sample], errors: Sequence[str]) -> list[str]:
 
 
 def slope_mib_per_h(samples: Sequence[Sample]) -> float:
-    """Return by how much memory grows: the least-squares line through the samples."""
+    """Return the memory growth in MiB per hour: the slope of the least-squares line through the samples."""
     hours, sizes = [each.seconds / 3_600 for each in samples], [each.own_bytes / MIB for each in samples]
     mean_h, mean_mib = sum(hours) / len(hours), sum(sizes) / len(sizes)
     spread = sum((hour - mean_h) ** 2 for hour in hours)
@@ -229,10 +231,10 @@ def slope_mib_per_h(samples: Sequence[Sample]) -> float:
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m loadtests.soak", description=__doc__.partition("\n")[0])
     parser.add_argument("--minutes", type=float, default=120.0)
-    parser.add_argument("--rate", type=float, default=100.0, metavar="PER_S", help="things begun in a second")
+    parser.add_argument("--rate", type=float, default=100.0, metavar="PER_S", help="operations per second")
     parser.add_argument("--workers", type=int, default=2)
-    parser.add_argument("--data-dir", help="directory below which the server stores its data")
-    parser.add_argument("--output", type=Path, help="where all samples go, as JSON")
+    parser.add_argument("--data-dir", help="directory in which the server stores its data")
+    parser.add_argument("--output", type=Path, help="JSON file for all samples")
     parser.add_argument("flags", nargs="*", metavar="-- SERVER FLAG")
     options = parser.parse_args(arguments)
     end_in_order()

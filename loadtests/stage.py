@@ -1,4 +1,4 @@
-"""One server with the objects that the cases need: fills it, prepares and checks the requests, and cleans up."""
+"""Test data on one server: write the objects that the cases need, prepare and check the requests, and clean up."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from loadtests.measure import Job, Work, run_clients
 from loadtests.multipart import PART_BYTES, Uploads
 from loadtests.peers import Server
 
-# PUTs that are prepared for each second. A faster server ends early, and its rate is that of the shorter time.
+# Requests prepared per second of measurement. A faster server runs out early, and its rate covers the shorter time.
 PUTS_PER_S_MAX = {KIB: 20_000, 4 * KIB: 16_000, 64 * KIB: 5_000, MIB: 1_000, 8 * MIB: 200, 64 * MIB: 25}
 PUTS_PER_S_LARGEST = 8
 DELETES_PER_S = 3_000
 COPIES_PER_S_MAX = 3_000
 FRESH_PER_S_MAX, FRESH_AGE_MAX_S = 20_000, 600
 UPLOADS_PER_S_MAX = 100
-# The numbers of objects that are read in turn, by size: few enough to stay in the machine's memory.
+# The number of objects that are read in turn, by size. They are few enough to stay in the machine's memory.
 READ_KEYS = {KIB: 2_000, 4 * KIB: 1_000, 64 * KIB: 500, MIB: 64, 8 * MIB: 8, 64 * MIB: 8}
 READ_KEYS_LARGEST = 3
 # The number of objects that an uncached GET reads in turn. A worker's cache of 16 MiB holds 5,461 objects of 1 KiB, so
@@ -35,8 +35,8 @@ LIST_PAGES = 200
 KEPT_BYTES_MAX = 16 * KIB  # objects up to this size stay after the round that wrote them; larger ones are deleted
 FILL_CONNECTIONS, FILL_PROCESSES, FILL_KEYS_AT_ONCE = 32, 2, 10_000
 FILL_TIMEOUT_S = 3_600.0
-STAMP_BYTES = 16  # random bytes that begin each body, so that no server can store equal bodies only once
-TURN_BYTES = 4_099  # large bodies are also rotated by this much, for their other blocks; odd, so that they repeat late
+STAMP_BYTES = 16  # each body starts with this many random bytes, so that no server can deduplicate bodies
+TURN_BYTES = 4_099  # large bodies are also rotated by this much, so that all blocks differ; odd, for a long period
 LARGE_BYTES = 8 * MIB
 ANSWER_TIMEOUT_S = 60.0
 
@@ -45,7 +45,7 @@ Place = tuple[str, Sequence[tuple[str, str]]]  # a path and the parameters of it
 
 
 class StageFailed(RuntimeError):
-    """The server does not do what the case needs. The message has its answer."""
+    """The server rejected a request or returned a wrong response. The message includes the response."""
 
 
 @dataclass(frozen=True)
@@ -58,7 +58,7 @@ class Prepared:
 
 
 class Stage:
-    """The objects on one server. Each set of objects is written once and then used again.
+    """The test objects on one server. Each set of objects is written once and then reused.
 
     Every method may raise StageFailed.
     """
@@ -101,9 +101,9 @@ class Stage:
         raise ValueError(case.operation)
 
     def check(self, case: Case) -> None:
-        """Send one of the case's requests, and check the whole answer."""
+        """Send one of the case's requests, and check the response's status and content."""
         if case.operation == "UPLOAD":
-            return  # its client checks every answer
+            return  # its client checks every response
         prepared = self.prepare(case, 0.0)
         job = prepared.work
         if not isinstance(job, Job):
@@ -124,7 +124,7 @@ class Stage:
             raise StageFailed(f"{case.name} was answered with {status} and {len(content)} bytes: {content[:300]!r}")
 
     def clean(self, case: Case, prepared: Prepared, counts: Sequence[int]) -> None:
-        """Delete what a round wrote, if the objects are large. `counts` is that of the round's `Answers`."""
+        """Finish a round, and delete the objects that it wrote if they are large. See `Answers` for `counts`."""
         if case.is_uncached:  # the objects that this round read last are still cached, so the next starts after them
             self._uncached_at = (self._uncached_at + max(counts) * len(counts)) % UNCACHED_KEYS
         if case.operation not in ("PUT", "COPY", "UPLOAD") or case.size_bytes <= KEPT_BYTES_MAX:
@@ -141,7 +141,7 @@ class Stage:
             self._ask(self.server.signer.head("DELETE", f"/{bucket}"), "DELETE")
 
     def few_requests(self) -> None:
-        """Send one request of each kind. A server's idle memory is measured after these."""
+        """Create a bucket and send one PUT, GET, HEAD and DELETE. Idle memory is measured after these."""
         bucket = self._bucket("idle")
         for method, body in (("PUT", b"x" * KIB), ("GET", b""), ("HEAD", b""), ("DELETE", b"")):
             length = len(body) if body else None
@@ -152,9 +152,10 @@ class Stage:
     # -- work --------------------------------------------------------------------------------------------------------
 
     def _reads(self, case: Case, places: Sequence[Place], duration_s: float) -> Job:
-        """Return requests without a body for these places.
+        """Return a request without a body for each of these paths and queries.
 
-        Fresh ones all differ, as those of an SDK, which numbers and signs each anew.
+        In a fresh case no two requests are identical. This imitates an SDK, which gives each request its own invocation
+        id and signature.
         """
         if not case.is_fresh:
             head = functools.partial(self.server.signer.head, case.method, in_header=case.in_header)
@@ -219,10 +220,10 @@ class Stage:
         random.Random(1).shuffle(pages)
         return pages
 
-    # -- what is there -----------------------------------------------------------------------------------------------
+    # -- stored objects ----------------------------------------------------------------------------------------------
 
     def _objects(self, size_bytes: int) -> tuple[str, list[str]]:
-        """Return the bucket and keys of the objects of this size, after writing them at the first call."""
+        """Return the bucket and keys of the objects of this size. The first call writes the objects."""
         return self._stored(f"objects-{size_bytes}", READ_KEYS.get(size_bytes, READ_KEYS_LARGEST), size_bytes)
 
     def _stored(self, name: str, count: int, size_bytes: int) -> tuple[str, list[str]]:
@@ -258,7 +259,7 @@ class Stage:
             run_clients(self.server.target, job, min(FILL_CONNECTIONS, len(keys)), FILL_PROCESSES, FILL_TIMEOUT_S)
 
     def _bucket(self, name: str) -> str:
-        """Return a bucket's full name, after creating it at the first call."""
+        """Return a bucket's full name. The first call creates the bucket."""
         bucket = f"compare-{self._run}-{name}"
         if bucket not in self._filled:
             status, _, content = self._ask(self.server.signer.head("PUT", f"/{bucket}", 0), "PUT")

@@ -1,4 +1,4 @@
-"""Measure every case at every server in turn (A B A B …): each round at all servers before the next round begins."""
+"""Measure each case on all servers in turn (A B A B …). All servers finish a round before the next round begins."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ WARM_UP_S = 0.3
 
 @dataclass(frozen=True)
 class Turns:
-    """How to measure. Without `wrk_program` our own client runs all cases. `say` is called after each measurement."""
+    """Runs the measurements. If `wrk_program` is None, our own client runs all cases. `say` reports progress."""
 
     rounds: int
     duration_s: float
@@ -31,7 +31,9 @@ class Turns:
     def take(self, servers: Sequence[Server], chosen: Sequence[Case], comparison: Comparison, path: Path) -> None:
         """Measure the cases, and add the results to `comparison`, which has the same servers in the same order.
 
-        Writes the results so far to `path` after each case. Raises: StageFailed if a server fails even simple requests.
+        Writes the results so far to `path` after each case.
+
+        Raises: StageFailed if a server fails even simple requests.
         """
         stages = [Stage(server) for server in servers]
         try:

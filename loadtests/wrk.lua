@@ -1,6 +1,7 @@
--- Sends prepared requests: `wrk -s wrk.lua … URL -- FOLDER repeat|once`; see wrk.py, which writes the folder.
--- FOLDER/N holds those of thread N, each as its length in eight digits and its bytes; FOLDER/body follows every request.
--- With `once` a thread that has sent all of its requests stops.
+-- Sends prepared requests: `wrk -s wrk.lua … URL -- DIRECTORY repeat|once`. wrk.py writes the directory.
+-- DIRECTORY/N holds the requests of thread N. Each is stored as an eight-digit length followed by its bytes.
+-- The content of DIRECTORY/body is sent after every request.
+-- With `once`, a thread stops when it has sent all of its requests.
 
 local ffi = require("ffi")
 ffi.cdef([[
@@ -35,7 +36,7 @@ local source, body, repeats
 local loaded = {}
 local last
 
--- The next request of the file, or nil behind the last one.
+-- Return the next request from the file, or nil after the last one.
 local function read_next()
   local length = source:read(LENGTH_DIGITS)
   return length and source:read(tonumber(length)) .. body
@@ -51,7 +52,7 @@ function init(args)
   end
 end
 
--- wrk calls this once more before it begins, in the first thread, to see whether it gets HTTP.
+-- Before the run starts, wrk calls this one extra time in the first thread, to check that it returns valid HTTP.
 function request()
   if repeats then
     sent = sent + 1
@@ -65,10 +66,10 @@ function request()
   end
   if not ran_out then ended_s, ran_out = now_s(), true end
   wrk.thread:stop()
-  return last -- wrk wants one still; its answer is not waited for
+  return last -- wrk requires a request here, but does not wait for the response
 end
 
--- Percentiles are microseconds; duration too.
+-- wrk reports the percentiles and the duration in microseconds.
 function done(summary, latency, requests)
   local counts, elapsed_s, all_out = {}, 0, true
   for _, thread in ipairs(threads) do

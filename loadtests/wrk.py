@@ -1,7 +1,7 @@
-"""wrk as the client. It needs only a few microseconds for a request, so the server is measured and not the client.
+"""Run wrk as the client. It needs only a few microseconds per request, so it is rarely the bottleneck.
 
-wrk.lua reads the prepared requests from files and writes the results as JSON. wrk hangs on HEAD, whose answers have no
-body, and it copies every body twice, so our own client sends HEAD requests and large bodies.
+wrk.lua reads the prepared requests from files and writes the results as JSON. wrk hangs on responses to HEAD, which
+have no body, and it copies every request body twice. Our own client therefore sends HEAD requests and large bodies.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from pathlib import Path
 from loadtests.measure import Answers, Job, Target
 
 SCRIPT = Path(__file__).with_name("wrk.lua")
-TIMEOUT_S = 30  # of one request
+TIMEOUT_S = 30  # per request
 PATIENCE_S = 120.0
 LENGTH_DIGITS = 8
 
@@ -37,10 +37,10 @@ def version(program: str) -> str:
 def run(
     program: str, target: Target, job: Job, connections: int, threads: int, duration_s: float, answer_bytes_min: int = 0
 ) -> Answers:
-    """Run a job, for a whole number of seconds and at least one.
+    """Run a job with wrk. The duration is rounded up to whole seconds.
 
-    An answer that is not 2xx counts as an error. If the answers have fewer than `answer_bytes_min` bytes on average,
-    all of them do. Raises: RuntimeError if wrk fails or hangs.
+    A response that is not 2xx counts as an error. If the responses average fewer than `answer_bytes_min` bytes, all of
+    them count as errors. Raises: RuntimeError if wrk fails or hangs.
     """
     if job.turn_bytes or job.operation == "HEAD":
         raise ValueError("a job for our own client")
@@ -58,7 +58,7 @@ def run(
 
 
 def write_requests(folder: Path, job: Job, threads: int) -> None:
-    """Write a file for each thread, so that no two send the same requests, and the body that follows every request."""
+    """Write one file of requests per thread, so that no two threads send the same ones, and a file for the body."""
     (folder / "body").write_bytes(job.body)
     for number in range(threads):
         mine: Sequence[bytes] = job.requests[number::threads]
@@ -71,7 +71,7 @@ def write_requests(folder: Path, job: Job, threads: int) -> None:
 
 
 def answers(summary: str, cpu_s: float, answer_bytes_min: int = 0) -> Answers:
-    """Return the answers from the summary that wrk.lua has written."""
+    """Parse the JSON summary that wrk.lua has written."""
     told = json.loads(summary)
     kinds = ("status", "connect", "read", "write", "timeout")
     errors = sum(told[kind] for kind in kinds)
