@@ -1,10 +1,14 @@
-"""Quotas of buckets and users, and what counts towards them. Source: specs/quotas.md."""
+"""Bucket and user quotas: the limits, and the rule that decides whether a write exceeds them.
+
+Every metadata engine commits by this rule. Source: specs/quotas.md.
+"""
 
 from __future__ import annotations
 
 import json
 from typing import Final, NamedTuple
 
+from bleepstore.domain.errors import QuotaExceeded, UserQuotaExceeded
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Bucket
 
@@ -52,8 +56,20 @@ def counted(writer: str | None, owner_id: str) -> str | None:
 
 
 def admits(limits: Limits, used: tuple[int, int], change: tuple[int, int]) -> bool:
-    """Return whether a change of (bytes, objects) passes no limit. What does not grow passes none, not even above it."""
-    return all(
-        more <= 0 or limit is None or before + more <= limit
-        for limit, before, more in zip(limits, used, change, strict=True)
+    """Return whether the limits allow a change in usage. `used` and `change` are (bytes, objects).
+
+    A counter that does not grow is always allowed, even above its limit. `exceeds` in metadata/sql/quota_steps.py is
+    the SQL form of this rule, and a test keeps the two equal.
+    """
+    (max_bytes, max_objects), (size_bytes, objects), (more_bytes, more_objects) = limits, used, change
+    return (more_bytes <= 0 or max_bytes is None or size_bytes + more_bytes <= max_bytes) and (
+        more_objects <= 0 or max_objects is None or objects + more_objects <= max_objects
     )
+
+
+def error_for(user_id: str | None) -> QuotaExceeded:
+    """Return the error for a write that exceeds this user's quota, or the bucket's quota if `user_id` is None.
+
+    If a write exceeds both, engines report the bucket's quota.
+    """
+    return QuotaExceeded() if user_id is None else UserQuotaExceeded()

@@ -22,7 +22,6 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple, NoReturn
 
 from bleepstore.domain import quotas
-from bleepstore.domain.errors import QuotaExceeded, UserQuotaExceeded
 from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Limits, Quota
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.kv import layout
@@ -86,7 +85,7 @@ class KeyedQuotas(Counters):
         for user_id, change in totals.items():
             if refuses and max(change.limited) > 0 and not self._admits(tx, row.bucket, user_id, change):
                 tx.confirm()
-                raise QuotaExceeded if user_id == EVERYBODY else UserQuotaExceeded
+                raise quotas.error_for(None if user_id == EVERYBODY else user_id)
         for tally in tallies:
             add_to_counters(tx, tally)
 

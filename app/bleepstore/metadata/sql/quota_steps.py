@@ -36,8 +36,12 @@ UNION ALL SELECT -1, CASE WHEN version_id = 'null' AND (SELECT versioning FROM p
 """  # noqa: S608 - constants
 
 
-def _passes(used: str, max_bytes: str, max_objects: str) -> str:
-    """Return a condition: the changes `more` pass a limit. What does not grow passes none, not even above it."""
+def exceeds(used: str, max_bytes: str, max_objects: str) -> str:
+    """Return an SQL condition that is true if adding the row `more` to the row `used` exceeds a limit.
+
+    This is the negation of `admits` in domain/quotas.py. It exists because rqlite must decide inside its SQL batch.
+    tests/unit/metadata/sql/test_quota_steps.py keeps the two equal.
+    """
     return f"""
     (more.size_bytes > 0 AND {used}.size_bytes + more.size_bytes > {max_bytes}
         OR more.objects > 0 AND {used}.objects + more.objects > {max_objects})
@@ -67,7 +71,7 @@ def _counted(coming: str = "", also: str = "") -> tuple[Step, ...]:
                 SELECT 1 FROM bucket_documents AS quota JOIN bucket_usage AS used ON used.bucket_id = quota.bucket_id
                 JOIN (SELECT sum(objects) AS objects, sum(size_bytes) AS size_bytes FROM ({checked})) AS more
                 WHERE quota.bucket_id = plan.bucket_id AND quota.kind = 'quota'
-                    AND {_passes("used", "(quota.body ->> 0)", "(quota.body ->> 1)")})
+                    AND {exceeds("used", "(quota.body ->> 0)", "(quota.body ->> 1)")})
             """,  # noqa: S608 - constants
             "is_counted",
         ),
@@ -78,7 +82,7 @@ def _counted(coming: str = "", also: str = "") -> tuple[Step, ...]:
                     SELECT user_id, sum(objects) AS objects, sum(size_bytes) AS size_bytes FROM ({checked})
                     WHERE user_id IS NOT NULL GROUP BY user_id
                 ) AS more JOIN user_usage AS used ON used.user_id = more.user_id
-                WHERE {_passes("used", "used.max_bytes", "used.max_objects")})
+                WHERE {exceeds("used", "used.max_bytes", "used.max_objects")})
             """,  # noqa: S608 - constants
             "is_counted",
         ),

@@ -1,40 +1,36 @@
-"""What buckets and users have during a transaction of the short way (simple_writes.py), with their room for more."""
+"""Usage and limits of buckets and users during one transaction of simple writes (simple_writes.py)."""
 
 from __future__ import annotations
 
-from math import inf
 from typing import Any, Final
 
 from bleepstore.domain import quotas
+from bleepstore.domain.quotas import Limits
 
 _BUCKET_USAGE: Final = "SELECT size_bytes, objects FROM bucket_usage WHERE bucket_id = ?1"
 _USER: Final = "SELECT size_bytes, objects, max_bytes, max_objects FROM user_usage WHERE user_id = ?1"
 
 
 class Account:
-    """The changes of a bucket's or a user's usage that are not written yet, and how large they may become.
+    """The usage of one bucket or user. `size_bytes` and `objects` are the changes that have not been written yet.
 
-    The room is negative if a limit was lowered below what is there.
+    `limits` is None if there is no quota. Otherwise `stored` is the usage in the database, as (bytes, objects).
     """
 
-    __slots__ = ("objects", "room_bytes", "room_objects", "size_bytes")
+    __slots__ = ("limits", "objects", "size_bytes", "stored")
 
     def __init__(self) -> None:
         self.objects = self.size_bytes = 0
-        self.room_bytes: float = inf
-        self.room_objects: float = inf
-
-    def limit(self, size_bytes: int, objects: int, max_bytes: int | None, max_objects: int | None) -> None:
-        if max_bytes is not None:
-            self.room_bytes = max_bytes - size_bytes
-        if max_objects is not None:
-            self.room_objects = max_objects - objects
+        self.limits: Limits | None = None
+        self.stored = (0, 0)
 
     def admits(self, size_bytes: int, objects: int) -> bool:
-        """Return whether a change passes no limit. What does not grow passes none, not even above it."""
-        return (size_bytes <= 0 or self.size_bytes + size_bytes <= self.room_bytes) and (
-            objects <= 0 or self.objects + objects <= self.room_objects
-        )
+        """Return whether the quota allows this change on top of the pending ones."""
+        if self.limits is None:
+            return True
+        stored_bytes, stored_objects = self.stored
+        used = (stored_bytes + self.size_bytes, stored_objects + self.objects)
+        return quotas.admits(self.limits, used, (size_bytes, objects))
 
     def add(self, size_bytes: int, objects: int) -> None:
         self.size_bytes += size_bytes
@@ -42,14 +38,15 @@ class Account:
 
 
 def limit_bucket(execute: Any, account: Account, bucket_id: int, document: str) -> None:
-    """Give a bucket's account the limits of its document."""
-    size_bytes, objects = execute(_BUCKET_USAGE, (bucket_id,)).get
-    account.limit(size_bytes, objects, *quotas.load(document))
+    """Apply a bucket's quota document to its account, and read the bucket's stored usage."""
+    account.limits, account.stored = quotas.load(document), execute(_BUCKET_USAGE, (bucket_id,)).get
 
 
 def user_account(execute: Any, user_id: str) -> Account:
     account = Account()
     found = execute(_USER, (user_id,)).get
     if found is not None:
-        account.limit(*found)
+        size_bytes, objects, max_bytes, max_objects = found
+        if max_bytes is not None or max_objects is not None:
+            account.limits, account.stored = Limits(max_bytes, max_objects), (size_bytes, objects)
     return account

@@ -20,9 +20,10 @@ from typing import Any, Final
 
 import apsw
 
+from bleepstore.domain import quotas
 from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Removed, Versioning
 from bleepstore.metadata.sql.constraint_errors import s3_error
-from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN, ROOT_ID
+from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN
 from bleepstore.metadata.sql.usage import COUNT_PLAIN, COUNT_USER
 from bleepstore.metadata.sqlite.simple_write_quotas import Account, limit_bucket, user_account
 
@@ -56,13 +57,12 @@ _COUNT: Final = "UPDATE plan SET sequence = ?1"
 class _Bucket(Account):
     """A bucket that the transaction uses."""
 
-    __slots__ = ("id", "is_limited", "versioning")
+    __slots__ = ("id", "versioning")
 
-    def __init__(self, id_: int, versioning: Versioning, *, is_limited: bool) -> None:
+    def __init__(self, id_: int, versioning: Versioning) -> None:
         super().__init__()
         self.id = id_
         self.versioning = versioning
-        self.is_limited = is_limited
 
 
 class Lane:
@@ -117,13 +117,13 @@ class Lane:
         if content.blob is not None and execute(_CONDEMNED, (content.blob,)).get is not None:
             return s3_error("blob_condemned")
         objects, size_bytes = (1, new.size_bytes) if doomed is None else (0, new.size_bytes - gone_bytes)
-        if bucket.is_limited and not bucket.admits(size_bytes, objects):
-            return s3_error("bucket_quota")
-        writer = new.writer or new.owner_id
-        if (writer != ROOT_ID or gone_writer is not None) and not self._count_users(
+        if bucket.limits is not None and not bucket.admits(size_bytes, objects):
+            return quotas.error_for(None)
+        writer = quotas.counted(new.writer, new.owner_id)
+        if (writer is not None or gone_writer is not None) and not self._count_users(
             writer, new.size_bytes, gone_writer, gone_bytes
         ):
-            return s3_error("user_quota")
+            return quotas.error_for(writer)
         bucket.objects += objects
         bucket.size_bytes += size_bytes
         sequence = self._sequence + 1
@@ -183,18 +183,18 @@ class Lane:
             found = self._execute(_BUCKET, (name,)).get
             if found is not None:
                 id_, versioning, quota = found
-                bucket = self._buckets[name] = _Bucket(id_, Versioning(versioning), is_limited=quota is not None)
+                bucket = self._buckets[name] = _Bucket(id_, Versioning(versioning))
                 if quota is not None:
                     limit_bucket(self._execute, bucket, id_, quota)
         return bucket
 
-    def _count_users(self, writer: str, size_bytes: int, gone_writer: str | None, gone_bytes: int) -> bool:
+    def _count_users(self, writer: str | None, size_bytes: int, gone_writer: str | None, gone_bytes: int) -> bool:
         """Count a new object for its writer, and the one that it replaces for that one's. Return False if it is refused."""
         if writer == gone_writer:
             size_bytes, objects = size_bytes - gone_bytes, 0
         else:
             objects = 1
-        if writer != ROOT_ID:
+        if writer is not None:
             user = self._user(writer)
             if not user.admits(size_bytes, objects):
                 return False
