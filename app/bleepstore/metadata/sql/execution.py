@@ -3,17 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Protocol
 
 import apsw
 
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
-from bleepstore.domain.types import Condition, NewVersion, Removal
+from bleepstore.domain.types import Condition, NewVersion, Published, Removal, Removed
 from bleepstore.metadata.sql import objects, params as values
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, refusal_in, s3_error
 from bleepstore.metadata.sql.generations import slot_of, slot_of_key
 from bleepstore.metadata.sql.mutation import LOG_CHANGE, Found, Mutation, Outcome
-from bleepstore.metadata.sqlite.simple_writes import Lane
+
+
+class SimpleWrites(Protocol):
+    """An engine's shortcut for unconditional, unversioned writes. Embedded SQLite provides one (`SimpleWriter`).
+
+    Each method returns the result or the S3 error, or None if the request must run as a mutation instead.
+    """
+
+    def publish(self, new: NewVersion, columns: tuple[Any, ...], op_id: str) -> Published | Exception | None: ...
+
+    def remove(self, removal: Removal, op_id: str) -> Removed | Exception | None: ...
 
 
 class Request:
@@ -34,7 +44,7 @@ class Request:
             self._params = self._named()
         return self._params
 
-    def on(self, lane: Lane) -> object | None:
+    def on(self, writer: SimpleWrites) -> object | None:
         """Execute the request by the short way (metadata/sqlite/simple_writes.py). Return its result or error, or None if that is impossible.
 
         After an exception the transaction must not be committed.
@@ -85,8 +95,8 @@ class PublishRequest(Request):
         is_plain = condition is None and content.manifest is None and new.lock is None
         self._columns = values.columns_of(new) if is_plain else None
 
-    def on(self, lane: Lane) -> object | None:
-        return None if self._columns is None else lane.publish(self._new, self._columns, self.op_id)
+    def on(self, writer: SimpleWrites) -> object | None:
+        return None if self._columns is None else writer.publish(self._new, self._columns, self.op_id)
 
     def slot(self) -> int:
         return slot_of_key(self._new.bucket, self._new.key)
@@ -105,9 +115,9 @@ class RemoveRequest(Request):
         self._removal = removal
         self._condition = condition
 
-    def on(self, lane: Lane) -> object | None:
+    def on(self, writer: SimpleWrites) -> object | None:
         is_plain = self._condition is None and self._removal.version_id is None and self._removal.premise is None
-        return lane.remove(self._removal, self.op_id) if is_plain else None
+        return writer.remove(self._removal, self.op_id) if is_plain else None
 
     def slot(self) -> int:
         return slot_of_key(self._removal.bucket, self._removal.key)
