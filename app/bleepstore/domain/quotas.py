@@ -12,13 +12,13 @@ from bleepstore.domain.errors import QuotaExceeded, UserQuotaExceeded
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.types import Bucket
 
-DOCUMENT: Final = "quota"  # the kind of the bucket's document that holds its limits
+DOCUMENT: Final = "quota"  # the kind of the bucket configuration document that holds the limits
 LIMIT_MAX: Final = (1 << 63) - 1
 ROOT_ID: Final = canonical_id("root")
 
 
 class Limits(NamedTuple):
-    """What a bucket or a user may have. None: any amount."""
+    """The limits of a bucket or a user. None means no limit."""
 
     max_bytes: int | None = None
     max_objects: int | None = None
@@ -28,7 +28,7 @@ NO_LIMITS: Final = Limits()
 
 
 class Quota(NamedTuple):
-    """The limits of a bucket or a user, and what he has: the bytes of all versions, and current objects."""
+    """The limits and usage of a bucket or a user. `size_bytes` covers all versions, `objects` only current ones."""
 
     max_bytes: int | None
     max_objects: int | None
@@ -50,7 +50,7 @@ def limits_of(bucket: Bucket) -> Limits:
 
 
 def counted(writer: str | None, owner_id: str) -> str | None:
-    """Return the id of the user whose quota a version counts towards, or None for root, who has none."""
+    """Return the id of the user whose quota a version counts towards, or None for root, who has no quota."""
     user_id = writer or owner_id
     return None if user_id == ROOT_ID else user_id
 

@@ -1,4 +1,4 @@
-"""Quotas: how many bytes and objects a bucket or a user may have. Source: specs/quotas.md."""
+"""Reads and sets the byte and object quotas of buckets and users. Source: specs/quotas.md."""
 
 from __future__ import annotations
 
@@ -10,35 +10,36 @@ from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Limits, Quota
 
 
 def bucket_quota(store: Store, bucket: str) -> Quota:
-    """Return a bucket's limits and what it holds. Raises: NoSuchBucket, NotImplemented (by this metadata engine)."""
+    """Return a bucket's limits and usage. Raises: NoSuchBucket, NotImplemented (if the engine has no quotas)."""
     return store.metadata.bucket_quota(store.metadata.bucket(bucket))
 
 
 def set_bucket_quota(store: Store, bucket: str, max_bytes: int | None, max_objects: int | None) -> None:
-    """Set both limits of a bucket. None: no limit. Raises: NoSuchBucket, InvalidArgument, NotImplemented."""
+    """Set both limits of a bucket. None means no limit. Raises: NoSuchBucket, InvalidArgument, NotImplemented."""
     limits = _limits(max_bytes, max_objects)
-    bucket_quota(store, bucket)  # a limit that the engine does not enforce must not look as if it were one
+    bucket_quota(store, bucket)  # raises if the engine has no quotas, so that no unenforced limit is stored
     text = None if limits == NO_LIMITS else quotas.dump(limits)
     store.metadata.put_document(bucket, quotas.DOCUMENT, text, new_op_id())
 
 
 def user_quota(store: Store, user: str) -> Quota:
-    """Return a user's limits and what he has written and is still there, in all buckets.
+    """Return a user's limits and their usage across all buckets.
 
-    `user` is his name, in the store or in the configuration. Raises: NoSuchEntity, NotImplemented.
+    `user` is the name of a user defined in the store or in the configuration. Raises: NoSuchEntity, NotImplemented.
     """
     return store.metadata.user_quota(_user_id(store, user))
 
 
 def set_user_quota(store: Store, user: str, max_bytes: int | None, max_objects: int | None) -> None:
-    """Set both limits of a user. None: no limit. Raises: NoSuchEntity, InvalidArgument, NotImplemented."""
+    """Set both limits of a user. None means no limit. Raises: NoSuchEntity, InvalidArgument, NotImplemented."""
     store.metadata.limit_user(_user_id(store, user), _limits(max_bytes, max_objects))
 
 
 def require_room(store: Store, bucket: str, key: str, user_id: str | None, size_bytes: int) -> None:
-    """Refuse an object that cannot fit, before its bytes are received. The commit decides all other cases (I7).
+    """Reject an object that cannot fit within a quota, before its body is received.
 
-    `user_id` is the user whose quota it counts towards; None: root, who has none. Raises: QuotaExceeded, NoSuchBucket.
+    This check only fails fast. The commit enforces the quotas (I7). `user_id` is the user whose quota the object counts
+    towards, or None for root, who has no quota. Raises: QuotaExceeded, NoSuchBucket.
     """
     metadata = store.metadata
     found = metadata.bucket(bucket)

@@ -1,19 +1,21 @@
-"""Quotas in a key-value store (layout.py: C, and l in the scope "quotas").
+"""Quota enforcement in the key-value engines. See layout.py for the rows: `C`, and `l` in the scope "quotas".
 
-A write under a limit reads all counters that the limit is about (usage.py), and its commit checks those in its own
-bucket. That makes the quota of a bucket exact.
+A write that is subject to a limit reads all the usage counters that the limit applies to (usage.py). Its commit fails
+if the counters in its own bucket have changed since. That makes bucket quotas exact.
 
-A user writes to several buckets, and no commit sees more than one. So a user with a limit has a *claim* in each bucket:
-the most that a commit may leave there. A write
+A user can write to several buckets, but a commit covers only one. A user with a limit therefore has a *claim* in each
+bucket, which is the highest usage that a commit may leave there. A write takes three steps:
 
-1. makes sure that the claim in its bucket is large enough, and lets its commit check that claim;
-2. then reads the claim, and after it the counters, in each of the user's other buckets;
-3. commits if the limit holds even when all those claims are used up. Otherwise it revokes them, which fails the commits
-   that rely on them, and decides by the counters alone.
+ 1. It ensures that the claim in its own bucket is large enough, and makes its commit depend on that claim.
+ 2. In each of the user's other buckets, it reads first the claim and then the counters.
+ 3. It commits if the limit would hold even with all those claims used up. Otherwise it revokes the claims, which fails
+    the commits that depend on them, and decides by the counters alone.
 
-Of two concurrent writes, at least one sees the other's claim or its result. Claims are a little larger than needed, so
-far from the limit most writes neither make nor revoke one. At the limit, writers could revoke each other's claims for
-ever: so the oldest claim that still waits for its first commit is left alone. Only this order depends on clocks.
+Of two concurrent writes, at least one sees the other's claim or its result. Claims are slightly larger than needed, so
+most writes that are far from the limit neither create nor revoke one.
+
+At the limit, writers could revoke each other's claims forever. To prevent this, the oldest claim that is still waiting
+for its first commit is not revoked. This ordering is the only part of the protocol that depends on clocks.
 """
 
 from __future__ import annotations
@@ -30,9 +32,9 @@ from bleepstore.metadata.kv.rows import BucketRow, dump, load
 from bleepstore.metadata.kv.usage import Counters, add_to_counters, read_counters
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, Tally, Used, total
 
-HEADROOM_DIVISOR: Final = 256  # a new claim exceeds what is needed by this fraction of the limit
-PATIENCE_MS: Final = 5_000  # after that, the writer of a waiting claim is taken for dead
-NOT_WAITING: Final = LIMIT_MAX  # later than any time
+HEADROOM_DIVISOR: Final = 256  # a new claim exceeds the needed amount by the limit divided by this number
+PATIENCE_MS: Final = 5_000  # if a claim waits this long for its first commit, its writer is presumed dead
+NOT_WAITING: Final = LIMIT_MAX  # `waiting_since_ms` of a claim that is not waiting; later than any real time
 
 
 class Claim(NamedTuple):
@@ -45,7 +47,7 @@ class Claim(NamedTuple):
 
 
 class Share(NamedTuple):
-    """What a user has in another bucket. `tx` has read the claim, and can revoke it."""
+    """A user's claim and usage in another bucket. `tx` is the transaction that read the claim and can revoke it."""
 
     bucket_id: int
     tx: Transaction
@@ -77,7 +79,10 @@ class KeyedQuotas(Counters):
         return NO_LIMITS if value is None else Limits(*load(value))
 
     def _charge(self, tx: Transaction, row: BucketRow, *tallies: Tally, refuses: bool = True) -> None:
-        """Count the changes in the commit. Raises: QuotaExceeded, if one passes a limit and it `refuses`; Conflict."""
+        """Add changes in usage to the transaction, after checking them against the quotas if `enforces` is set.
+
+        Raises: QuotaExceeded, Conflict.
+        """
         totals: dict[str, Used] = {}
         for tally in tallies:
             for user_id, change in tally.changes.items():
@@ -90,7 +95,7 @@ class KeyedQuotas(Counters):
             add_to_counters(tx, tally)
 
     def _admits(self, tx: Transaction, bucket: Bucket, user_id: str, change: Used) -> bool:
-        """Return whether a change passes no limit of the bucket, or of the user. Raises: Conflict."""
+        """Return whether the user's quota, or the bucket's for EVERYBODY, allows a change. Raises: Conflict."""
         if user_id == EVERYBODY:
             limits = quotas.limits_of(bucket)
             return limits == NO_LIMITS or quotas.admits(limits, read_counters(tx, user_id).limited, change.limited)
@@ -99,7 +104,8 @@ class KeyedQuotas(Counters):
         return limits == NO_LIMITS or self._admits_for_user(tx, bucket.id, user_id, limits, change)
 
     def _admits_for_user(self, tx: Transaction, bucket_id: int, user_id: str, limits: Limits, change: Used) -> bool:
-        """Take the three steps that the module describes. Raises: Conflict."""
+        """Return whether the user's quota allows a change, using the claim protocol described above. Raises: Conflict.
+        """
         here = read_counters(tx, user_id)
 
         def fits(elsewhere: Iterable[Used]) -> bool:
@@ -113,7 +119,7 @@ class KeyedQuotas(Counters):
         shares = self._shares(user_id, bucket_id)
         if not fits(each.used for each in shares):
             if claim.waiting_since_ms != NOT_WAITING:
-                self._replace_claim(tx, user_id, Claim())  # nobody should wait for a write that is refused
+                self._replace_claim(tx, user_id, Claim())  # other writers must not wait for a rejected write
             return False
         if not fits(each.at_most for each in shares):
             self._revoke(user_id, shares, (claim.waiting_since_ms, bucket_id))
@@ -124,26 +130,28 @@ class KeyedQuotas(Counters):
         return True
 
     def _shares(self, user_id: str, except_for: int) -> list[Share]:
-        """Return what a user has and has claimed in all buckets but one."""
+        """Return a user's claims and usage in all their buckets except `except_for`."""
         shares = []
         for bucket_id in self._buckets_of(user_id):
             if bucket_id != except_for:
                 tx = self._in(layout.bucket_scope(bucket_id))
-                claim = _claim_in(tx, user_id)  # first: if it is gone, the counters include what it has allowed
+                # Read the claim before the counters. If the claim is gone, the counters include every write that it
+                # allowed.
+                claim = _claim_in(tx, user_id)
                 shares.append(Share(bucket_id, tx, claim, self._used_by(user_id, bucket_id)))
         return shares
 
     def _replace_claim(self, tx: Transaction, user_id: str, claim: Claim) -> NoReturn:
-        """Commit a claim in place of the transaction's writes. Raises: Conflict, so that the write begins again."""
+        """Commit a claim instead of the transaction's writes. Always raises Conflict, so that the write is retried."""
         tx.discard_writes()
         tx.put(_place(user_id), dump(claim))
         tx.commit()
         raise Conflict
 
     def _revoke(self, user_id: str, shares: Sequence[Share], rank: tuple[int, int]) -> None:
-        """Revoke claims. `rank` is since when the writer's own waits, and its bucket's id.
+        """Revoke a user's claims in other buckets. `rank` is (`waiting_since_ms`, bucket id) of the caller's own claim.
 
-        Raises: Conflict, also if another claim has waited for longer.
+        Raises: Conflict, if a claim has changed or has been waiting longer than the caller's.
         """
         for bucket_id, _, claim, _ in shares:
             is_alive = abs(self._clock_ms() - claim.waiting_since_ms) < PATIENCE_MS

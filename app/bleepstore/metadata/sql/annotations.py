@@ -1,6 +1,7 @@
-"""Annotations in tables. A trigger (schema.py) deletes a payload with the last annotation that refers to it.
+"""Object annotations in the SQL engines.
 
-Annotations whose version is gone are found by a walk over all versions that have some, in the order of their sequences.
+A trigger (schema.py) deletes a payload together with the last annotation that refers to it. Deleting a version leaves
+its annotations behind. The sweep finds them by scanning all annotated versions in sequence order.
 """
 
 from __future__ import annotations
@@ -30,10 +31,10 @@ from bleepstore.metadata.sql.writing import Writing
 if TYPE_CHECKING:
     from bleepstore.metadata.sql.reads import Reads
 
-READ_ON_HUB_MAX_BYTES: Final = 131_072  # payloads above this are read in a thread
-DROPPED_ROWS_MAX: Final = 100  # of one slice
+READ_ON_HUB_MAX_BYTES: Final = 131_072  # larger payloads are read in a thread, off the gevent hub
+DROPPED_ROWS_MAX: Final = 100  # annotations deleted per batch
 DROPPED_BYTES_MAX: Final = 8 << 20
-ANNOTATED_SLICE: Final = 1_000  # versions that one slice looks at
+ANNOTATED_SLICE: Final = 1_000  # annotated versions checked per batch
 _BEGINNING: Final = -(1 << 63)
 
 _COLUMNS: Final = "name, modified_ms, size_bytes, etag, checksum_algorithm, checksum_value, seal"
@@ -44,7 +45,7 @@ SELECT {_COLUMNS} FROM annotations
 WHERE sequence = :sequence AND name >= :prefix AND name > :after AND name < :end ORDER BY name LIMIT :limit
 """  # noqa: S608 - constants
 
-# The version may have been deleted since the caller read it, or its bucket.
+# The version or its bucket may have been deleted since the caller read the version.
 _VERSION: Final = """
 (SELECT sequence FROM versions WHERE sequence = :sequence AND bucket_id = bucket.id AND NOT is_marker)
 """
@@ -84,11 +85,11 @@ PUT_ANNOTATION: Final = Mutation(
     grows=True,
 )
 
-# Staged annotations have a negative sequence, which is no version's. It says until when they are kept.
+# Staged annotations are stored under a negative sequence, which no version has. It encodes their expiry time.
 STAGE_ANNOTATION: Final = Mutation(
     "", plan("SELECT 1", refusal="NULL", target=":sequence"), PUT_ANNOTATION.steps, grows=True
 )
-_STAGE_BITS: Final = 20  # random ones, behind the time
+_STAGE_BITS: Final = 20  # random bits that follow the expiry time in a staged sequence
 
 DELETE_ANNOTATION: Final = Mutation(
     "delete_annotation",
@@ -109,8 +110,9 @@ DELETE_ANNOTATION: Final = Mutation(
     (Step("DELETE FROM annotations WHERE sequence = :sequence AND name = :name"),),
 )
 
-# These come before the other steps of a publish, which may delete the source. A source that is gone has been read before
-# it was deleted; what is left of its annotations says nothing.
+# Steps that copy the source version's annotations. They run before the other steps of a publish, which may delete the
+# source. If the source was deleted after the caller read it, its annotations may be incomplete, so the publish is
+# rejected.
 _COPY: Final = (
     Step("""
         UPDATE plan SET refusal = 'stale_revision'
@@ -157,10 +159,10 @@ DROP_ANNOTATIONS: Final = Mutation(
 
 
 class SqlAnnotations(Writing):
-    """Annotations of the SQL engine."""
+    """The annotation methods of the SQL engines."""
 
     annotates = True
-    _passed = _BEGINNING  # the last sequence that `drop_annotations` has looked at
+    _passed = _BEGINNING  # the last sequence that `drop_annotations` has checked
 
     @property
     @abstractmethod
@@ -185,7 +187,7 @@ class SqlAnnotations(Writing):
                 return annotation, payloads[0][0]
             if payload == missing:
                 raise InternalError("The text of the annotation is lost. `bleepstore fsck` says more.")
-            missing = payload  # the annotation was replaced since its row was read, so the next one has another payload
+            missing = payload  # the annotation may have been replaced since its row was read, so read it again
         return None
 
     def annotations(self, version: Version, prefix: str, after: str, limit: int) -> Sequence[Annotation]:
@@ -238,7 +240,7 @@ class SqlAnnotations(Writing):
         gone = [sequence for sequence, is_gone in found if is_gone]
         if gone:
             self.write(DROP_ANNOTATIONS, {"gone": json.dumps(gone)})
-            self._passed = gone[0] - 1  # it may have more
+            self._passed = gone[0] - 1  # this version may have more annotations to delete
             return True
         has_more = len(found) == ANNOTATED_SLICE
         self._passed = found[-1][0] if has_more else _BEGINNING

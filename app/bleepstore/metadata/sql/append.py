@@ -1,4 +1,4 @@
-"""The mutation that appends to an object: a part for its upload, and a version with one part more."""
+"""The mutation that appends to an object. It adds a part to the object's upload and publishes a longer version."""
 
 from __future__ import annotations
 
@@ -62,7 +62,8 @@ APPEND: Final = Mutation(
                 :part_checksum_algorithm, :part_checksum_value, :part_checksum_type, :part_seal)
             """
         ),
-        # No Complete is repeated for such an upload, so it keeps no answer. That tells it from those of clients.
+        # Clients never send CompleteMultipartUpload for an append's upload, so no response is stored in `completed`.
+        # That NULL distinguishes it from the uploads that clients complete.
         Step("UPDATE uploads SET state = 'completed', parts_count = parts_count + 1 WHERE upload_id = :upload_id"),
         Step(
             f"""
@@ -76,7 +77,7 @@ APPEND: Final = Mutation(
             """  # noqa: S608 - constants
         ),
         COPY_ANNOTATIONS,
-        *DROP_DOOMED,  # the row from which the others have copied
+        *DROP_DOOMED,  # last, because the steps above copy from the replaced row
     ),
     recall=PUBLISHED_BEFORE,
     grows=True,

@@ -1,4 +1,7 @@
-"""Buckets and their documents. A bucket's id and generation are sequence numbers, so they are never used twice."""
+"""SQL for buckets and their configuration documents.
+
+A bucket's id and generation are sequence numbers, so they are never reused.
+"""
 
 from __future__ import annotations
 
@@ -121,8 +124,8 @@ DELETE_DOCUMENT: Final = Mutation(
     ),
 )
 
-# One statement, so that the bucket and its documents are of the same generation. It returns a row per document, or a
-# single row without a document.
+# Reads a bucket and its configuration documents in one statement, so that both are from the same generation. It returns
+# one row per document, or a single row with NULL document columns if there are none.
 READ_BUCKET: Final = f"""
 SELECT document.kind, document.body, {BUCKET_COLUMNS}
 FROM buckets AS bucket LEFT JOIN bucket_documents AS document ON document.bucket_id = bucket.id

@@ -1,4 +1,4 @@
-"""The change log, its consumers, and leases."""
+"""SQL for the change log, its consumers, and leases."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Final
 
 from bleepstore.metadata.sql.mutation import Mutation, Step
 
-TRIM_ROWS_MAX: Final = 1_000  # per transaction
+TRIM_ROWS_MAX: Final = 1_000  # change log rows deleted per transaction
 
 # A new consumer starts after everything that was committed before its registration.
 REGISTER: Final = Mutation(
@@ -35,7 +35,8 @@ SELECT sequence, op_id, kind, bucket, key, version_id, committed_ms FROM changes
 WHERE sequence > :after ORDER BY sequence LIMIT :limit
 """
 
-# Read at the beginning of every transaction: whether to log changes, whether any can be trimmed, and the last sequence.
+# Read at the start of every transaction. It returns whether the change log has consumers, whether the log has rows that
+# might be trimmed, and the last sequence number.
 HAS_CONSUMERS: Final = "SELECT EXISTS (SELECT 1 FROM consumers), EXISTS (SELECT 1 FROM changes), sequence FROM plan"
 TRIM: Final = """
 DELETE FROM changes WHERE sequence IN
@@ -44,8 +45,8 @@ DELETE FROM changes WHERE sequence IN
      ORDER BY sequence LIMIT :limit)
 """
 
-# A ttl of 0 leaves a lease that has expired, which anybody may take over. So may one that would last for more than
-# twice its ttl, because it was written while the clock was wrong.
+# Acquires or renews a lease. Any holder may take over an expired lease, so a TTL of 0 releases it. A lease with more
+# than twice the TTL remaining may also be taken over, because it was written while the clock was wrong.
 LEASE: Final = Mutation(
     "",
     None,

@@ -1,4 +1,7 @@
-"""Refusals of mutations. The name of the failed CHECK, which is in the database's error message, identifies them."""
+"""Maps rejected mutations to S3 errors.
+
+A rejected mutation violates a named CHECK constraint, and the database's error message contains that name.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +47,7 @@ _ERRORS: dict[str, Callable[[], S3Error]] = {
 
 
 def refusal_in(message: str) -> str | None:
-    """Return the name of the refusal in an error message of the database, or None if it contains none."""
+    """Return the rejection (a CHECK constraint's name) in a database error message, or None if there is none."""
     name = message.rpartition(" ")[2]
     return name if name in _ERRORS or name in (REPEATED, NOTHING_TO_DO) else None
 

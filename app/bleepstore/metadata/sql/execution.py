@@ -1,4 +1,4 @@
-"""Requests to the writer, and how one is executed in its savepoint."""
+"""Write requests for the SQL engines, and the code that executes a request in an SQLite savepoint."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ class SimpleWrites(Protocol):
 
 
 class Request:
-    """One change of the database. `size_bytes` is the number of inline bytes that it writes."""
+    """One change to the database. `size_bytes` is the number of inline bytes that it writes."""
 
     __slots__ = ("_params", "mutation", "op_id", "size_bytes")
-    members: Sequence[Request] = ()  # of a batch
+    members: Sequence[Request] = ()  # empty unless the request is a Batch
 
     def __init__(self, mutation: Mutation, named: values.Named | None, op_id: str = "", size_bytes: int = 0) -> None:
         self.mutation = mutation
@@ -45,14 +45,14 @@ class Request:
         return self._params
 
     def on(self, writer: SimpleWrites) -> object | None:
-        """Execute the request by the short way (metadata/sqlite/simple_writes.py). Return its result or error, or None if that is impossible.
+        """Try to execute the request as a simple write. Return its result or error, or None if it does not qualify.
 
-        After an exception the transaction must not be committed.
+        If this raises an exception, the transaction must not be committed.
         """
         return None
 
     def slot(self) -> int | None:
-        """Return the slot of the cached key or bucket that this request changes, or None (generations.py)."""
+        """Return the index of the generation counter that this request invalidates, or None (generations.py)."""
         return slot_of(self.mutation, self.params)
 
     def _named(self) -> values.Named:
@@ -60,10 +60,10 @@ class Request:
 
 
 class Batch(Request):
-    """Several changes that are made together or not at all. Batches may contain batches.
+    """Several requests that are applied atomically. Batches may be nested.
 
-    The rows of its outcome are the plan rows of its members. If a member has nothing to do or was done before, the whole
-    batch ends there, and the outcome is that of its first member.
+    The `rows` of a batch's outcome are the plan rows of its members. If a member has nothing to do or repeats an
+    earlier request, the whole batch is undone, and the outcome is that of its first member.
     """
 
     __slots__ = ("members",)
@@ -74,14 +74,14 @@ class Batch(Request):
         self.members = [each for member in members for each in member.members or (member,)]
 
     def slot(self) -> None:
-        return None  # those of the members count
+        return None  # the writer uses the generation counters of the members instead
 
     def _named(self) -> values.Named:
         return self.members[0].params
 
 
 class PublishRequest(Request):
-    """Publishes a version. Its result is a Published by the short way, and an Outcome otherwise."""
+    """A request to publish a version. Its result is a Published if it ran as a simple write, otherwise an Outcome."""
 
     __slots__ = ("_columns", "_condition", "_new")
 
@@ -91,7 +91,7 @@ class PublishRequest(Request):
         super().__init__(objects.publish_of(new), None, op_id, 0 if inline is None else len(inline))
         self._new = new
         self._condition = condition
-        # The submitter computes this, not the writer, to keep the write turn short.
+        # Compute the columns in the submitter, not in the writer, so that the write lock is held only briefly.
         is_plain = condition is None and content.manifest is None and new.lock is None
         self._columns = values.columns_of(new) if is_plain else None
 
@@ -106,7 +106,7 @@ class PublishRequest(Request):
 
 
 class RemoveRequest(Request):
-    """Removes an object or a version. Its result is a Removed by the short way, and an Outcome otherwise."""
+    """A request to remove an object or a version. Its result is a Removed for a simple write, otherwise an Outcome."""
 
     __slots__ = ("_condition", "_removal")
 
@@ -127,9 +127,9 @@ class RemoveRequest(Request):
 
 
 def execute(connection: apsw.Connection, request: Request, is_logging: bool, now_ms: int) -> Outcome | Exception:
-    """Execute a request in a savepoint. Return its outcome, or undo it and return the error.
+    """Execute a request in a savepoint. Return its outcome, or roll it back and return the error.
 
-    If the connection is not in a transaction afterwards, the whole group is lost.
+    If the connection is no longer in a transaction afterwards, all requests of the group commit have been rolled back.
     """
     connection.execute("SAVEPOINT request")
     try:
@@ -184,9 +184,9 @@ def _log(connection: apsw.Connection, request: Request, now_ms: int) -> None:
 
 
 def _refused(connection: apsw.Connection, request: Request, name: str) -> Outcome | Exception:
-    """Return the answer to a request that was refused and changed nothing.
+    """Return the S3 error for a request that a CHECK constraint rejected.
 
-    A request that was done before, or has nothing to do, gets an outcome and not an error.
+    A request that repeats an earlier one, or has nothing to do, gets an Outcome instead of an error.
     """
     if name not in (REPEATED, NOTHING_TO_DO):
         return s3_error(name)
@@ -204,7 +204,7 @@ def _undo(connection: apsw.Connection) -> None:
 
 
 def _as_answer(error: Exception, connection: apsw.Connection) -> Exception:
-    """Return the error for the submitter. An error that concerns the whole group is returned unchanged."""
+    """Return the error to report to the submitter. An error that affects the whole transaction is left unchanged."""
     if isinstance(error, apsw.FullError) or not isinstance(error, apsw.Error) or not connection.in_transaction:
         return error
     return ServiceUnavailable(f"The metadata database failed: {error}")

@@ -1,9 +1,14 @@
-"""The statements of the sweep: what has lost a reference is garbage, then condemned, then forgotten.
+"""SQL for the sweep, which deletes blobs that are no longer referenced.
 
-A version row refers to a blob, or to an upload whose part rows refer to blobs. While there is a piece of garbage of
-kind "blob", its blob can be condemned only through it, after its own grace period. A blob is condemned in a commit that
-finds no other reference to it, and no publish accepts a condemned blob (I3). Only then are its bytes deleted, and after
-them the rows that led to it. So the sweep can continue after a crash at any point.
+A version row refers either to a blob or to an upload, whose part rows refer to blobs. When a reference is dropped, an
+entry is added to the `garbage` table. The sweep then works in three steps, and can resume after a crash at any point:
+
+ 1. It condemns the blob, in a commit that finds no other reference to it. No publish accepts a condemned blob (I3).
+ 2. It deletes the blob's bytes.
+ 3. It deletes the rows that led it to the blob (FORGET).
+
+While a blob has a garbage entry of kind "blob", it can be condemned only through that entry, after the entry's own
+grace period.
 """
 
 from __future__ import annotations
@@ -19,8 +24,8 @@ READ_PIECE: Final = "SELECT kind, ref FROM garbage WHERE id = :id"
 
 _CONDEMN: Final = "ON CONFLICT (blob) DO UPDATE SET condemned_ms = excluded.condemned_ms"
 
-# The grace period begins when the last reference is lost. So a younger piece of garbage for the same blob or upload
-# replaces this one.
+# The grace period begins when the last reference is dropped, so a newer garbage entry for the same blob or upload
+# supersedes this entry.
 _YOUNGER: Final = """
     EXISTS (SELECT 1 FROM garbage AS younger WHERE younger.ref = garbage.ref AND younger.kind = garbage.kind
         AND (younger.created_ms, younger.id) > (garbage.created_ms, garbage.id))
@@ -46,13 +51,13 @@ CONDEMN_BLOB: Final = Mutation(
     frees=True,
 )
 
-# The caller reads the part numbers beforehand. They stay valid, because the part list of such an upload no longer
-# grows.
+# The caller reads the part numbers beforehand. They stay valid, because no parts are added to an upload that is being
+# swept.
 _NUMBERS: Final = "number IN (SELECT value FROM json_each(:numbers))"
 _STILL_GARBAGE: Final = "EXISTS (SELECT 1 FROM garbage WHERE id = :id)"
 _CONDEMN_PARTS: Final = (
-    # Delete the parts whose blob another row refers to, and leave the blob to that row. If several parts of this slice
-    # share a blob, the last one stays.
+    # If another row refers to a part's blob, delete the part without condemning the blob. If several parts in this
+    # batch share a blob, only the last of them is kept.
     Step(
         f"""
         DELETE FROM parts WHERE upload_id = :upload_id AND {_NUMBERS} AND {_STILL_GARBAGE} AND (
@@ -84,7 +89,7 @@ CONDEMN_MANIFEST: Final = Mutation(
                 EXISTS (SELECT 1 FROM versions WHERE versions.upload_id = garbage.ref) OR {_YOUNGER})
             """  # noqa: S608 - constants
         ),
-        # From here on, no publish accepts the manifest.
+        # Once the upload is condemned, no publish accepts its manifest.
         Step(f"UPDATE uploads SET state = 'condemned' WHERE upload_id = :upload_id AND {_STILL_GARBAGE}"),  # noqa: S608
         *_CONDEMN_PARTS,
         Step(
@@ -115,7 +120,7 @@ CONDEMN_UNLISTED: Final = Mutation(
     frees=True,
 )
 
-# `upload_id` is one of the deleted bucket's open uploads, or NULL if none is left.
+# Sweeps the open uploads of a deleted bucket. `upload_id` is one of them, or NULL if none is left.
 CONDEMN_PENDING: Final = Mutation(
     "",
     None,

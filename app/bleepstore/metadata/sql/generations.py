@@ -1,11 +1,13 @@
-"""Generation numbers of keys and buckets, which tell all processes whether a cached read is still valid.
+"""Generation counters in shared memory, which let every process check whether a cached read is still valid.
 
-    <database>.slots    SLOTS native 64-bit numbers, selected by the hash of a key or bucket; then OTHER_SLOTS more
+    <database>.slots    SLOTS native 64-bit counters, indexed by the hash of a key or bucket; then OTHER_SLOTS more
 
-Every process that uses the database maps this file. Before COMMIT, the writer makes the slots of everything that it
-changes odd. After COMMIT, it sets them to the next even number. A cached read is valid only while its slots are even
-and have the same values as *before* the read. So an acknowledged change has already changed its slots, and during a
-commit all processes read from the database. If a writer dies in between, its slots stay odd, and these reads go to the
+Every process that uses the database maps this file. Before COMMIT, the writer makes the counters of all changed keys
+and buckets odd. After COMMIT, it advances them to the next even number. A cached read is valid only while its counters
+are even and have the values that they had *before* the read.
+
+A change has therefore invalidated all caches by the time it is acknowledged, and during a commit all processes read
+from the database. If a writer dies between the two steps, its counters stay odd, and the affected reads go to the
 database until the next write.
 """
 
@@ -21,32 +23,32 @@ from bleepstore.metadata.sql.mutation import Mutation, Params
 from bleepstore.util import file_modes
 
 SLOTS: Final = 65_536
-OTHER_SLOTS: Final = 512  # one page
-IDENTITIES_SLOT: Final = SLOTS  # for all records of users
+OTHER_SLOTS: Final = 512  # one memory page of counters
+IDENTITIES_SLOT: Final = SLOTS  # a single counter covers all identity records
 _MASK: Final = SLOTS - 1
-_BYTES: Final = 8  # of one slot
+_BYTES: Final = 8  # size of one counter
 
-# The kinds of changes that alter what `look_up` finds for a key, or what it and `bucket` find for a bucket.
+# The kinds of mutation that invalidate the cached lookups of one key, and those that invalidate a whole bucket.
 KINDS_OF_KEYS: Final = frozenset({"publish", "remove", "update_version"})
 KINDS_OF_BUCKETS: Final = frozenset({"create_bucket", "delete_bucket", "set_versioning", "put_document"})
 
 
 class Slots:
-    """The mapping of one process. Create it after fork."""
+    """One process's memory mapping of the generation counters. Create it after fork."""
 
     def __init__(self, path: str) -> None:
-        """Raises: OSError if the directory does not exist or the disk is full."""
+        """Map the file of counters. Raises: OSError if the directory does not exist or the disk is full."""
         self._map = _map(f"{path}.slots")
         self.values = memoryview(self._map).cast("q")
 
     def begin(self, slots: Iterable[int]) -> None:
-        """Make slots odd. Call it before COMMIT, with the write turn held."""
+        """Make these counters odd. Call this before COMMIT, while holding the write lock."""
         values = self.values
         for slot in slots:
             values[slot] |= 1
 
     def end(self, slots: Iterable[int]) -> None:
-        """Set slots to the next even number. Call it after COMMIT, unless the outcome is unknown."""
+        """Advance these counters to the next even number. Call this after COMMIT, unless its outcome is unknown."""
         values = self.values
         for slot in slots:
             values[slot] = (values[slot] | 1) + 1
@@ -65,7 +67,7 @@ def slot_of_key(bucket: str, key: str) -> int:
 
 
 def slot_of(mutation: Mutation, params: Params) -> int | None:
-    """Return the slot of the key or bucket that a mutation changes, or None if it alters nothing that is cached."""
+    """Return the index of the generation counter that a mutation invalidates, or None if no cache is affected."""
     if mutation.kind in KINDS_OF_KEYS:
         return slot_of_key(str(params["bucket"]), str(params["key"]))
     if mutation.kind in KINDS_OF_BUCKETS:

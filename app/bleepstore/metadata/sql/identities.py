@@ -1,4 +1,4 @@
-"""The records of users and what belongs to them."""
+"""Identity records (users, groups, roles, policies and access keys) in the SQL engines."""
 
 from __future__ import annotations
 

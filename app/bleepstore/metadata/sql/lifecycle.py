@@ -1,7 +1,8 @@
-"""Versions by age, and reminders, for lifecycle rules (metadata/features/lifecycle.py).
+"""SQL for lifecycle rules: scans of versions by age, and scheduled rechecks (metadata/features/lifecycle.py).
 
-Sequences grow with every commit, so `versions` itself is in the order of age. The versions of one bucket are picked out
-while reading, because an index for that would cost every write a page of the log.
+Sequence numbers grow with every commit, so the `versions` table is already ordered by age. A scan reads the rows of all
+buckets and filters them, because an index by bucket would add a page of the write-ahead log to every write. Scheduled
+rechecks are stored in the `reminders` table.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from bleepstore.metadata.sql.schema import HIDDEN
 
 Read = Callable[[str, Params], Sequence[Any]]
 
-PASSED_ROWS_MAX: Final = 20_000  # that one call reads, of all buckets
+PASSED_ROWS_MAX: Final = 20_000  # rows that one call reads, counting those of other buckets
 
 CONFIGURED: Final = """
 SELECT bucket.name FROM bucket_documents AS document JOIN buckets AS bucket ON bucket.id = document.bucket_id
@@ -75,7 +76,8 @@ FORGET_ALL: Final = Step("DELETE FROM reminders WHERE bucket_id = (SELECT bucket
 _HAS_RULES: Final = f"EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = plan.bucket_id AND kind = '{DOCUMENT}')"  # noqa: S608
 _NOW: Final = "INSERT INTO reminders (bucket_id, due_ms, key) SELECT plan.bucket_id, 0, :key FROM plan"
 REMIND_OF_CHANGE: Final = Step(f"{_NOW} WHERE {_HAS_RULES} ON CONFLICT DO NOTHING")
-# The last step of a removal: rules look at a version that is current again, and at a delete marker that is alone now.
+# The last step of a removal. It schedules a lifecycle recheck of the key if an older version has become current, or if
+# the current row is a delete marker, which may have no versions left under it.
 REMIND_OF_REMOVAL: Final = Step(
     f"""
     {_NOW} WHERE :version_id IS NOT NULL AND {_HAS_RULES} AND (plan.promoted IS NOT NULL OR EXISTS (

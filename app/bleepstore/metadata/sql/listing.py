@@ -1,4 +1,4 @@
-"""Listings: choose the statement for a query (listing_statements.py), and build the page from its result."""
+"""Listings in the SQL engines: chooses the statement for a query (listing_statements.py) and builds the page."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Read = Callable[[str, Params], Sequence[Sequence[Any]]]
 
 KEY_MAX_BYTES: Final = 1_024
 _LAST_CHARACTER: Final = "\U0010ffff"
-# A text that sorts after every possible key: it is longer than any key and consists of the last character only.
+# A string that sorts after every possible key. It repeats the highest code point and is longer than any key.
 BEHIND_ALL: Final = _LAST_CHARACTER * (KEY_MAX_BYTES // 4 + 1)
 
 _VERSION_ROW: Final = tuple(VERSION_COLUMNS.split(", "))
@@ -38,8 +38,8 @@ _WALK_VERSIONS: Final = listing_statements.walk_versions(_VERSION_ROW)
 _WALK_VERSIONS_SHOWN: Final = listing_statements.walk_versions(listing_statements.VERSION_SHOWN)
 _WALK_UPLOADS: Final = listing_statements.walk_uploads(tuple(UPLOAD_COLUMNS.split(", ")))
 
-# What the short forms in the index stand for: algorithm and type of a checksum for `schema.LISTED_CHECKSUM`, and the
-# usual storage class for the NULL of `schema.LISTED_CLASS`.
+# Decodes the compact values in the listing index. `schema.LISTED_CHECKSUM` maps to a checksum's algorithm and type, and
+# a NULL in `schema.LISTED_CLASS` means the default storage class.
 _KINDS: Final[dict[int | str | None, Sequence[str | None]]] = {
     None: (None, None),
     0: ("CRC64NVME", "FULL_OBJECT"),
@@ -51,13 +51,13 @@ _decoder: Final = json.JSONDecoder()
 
 
 def _decode(array: str) -> list[Any]:
-    """Do as json.loads for an array that SQLite has written. Skips the search for blanks around it."""
+    """Parse a JSON array from SQLite. Unlike json.loads, this does not search for surrounding whitespace."""
     found: list[Any] = _decoder.raw_decode(array)[0]
     return found
 
 
 class CurrentRow(NamedTuple):
-    """A `Listed` entry of a brief page. Creating one takes a fraction of the time that a Version takes."""
+    """One object in a brief listing. It implements `Listed` and is much cheaper to create than a Version."""
 
     key: str
     modified_ms: int
@@ -69,12 +69,12 @@ class CurrentRow(NamedTuple):
     owner_id: str
 
 
-# The same as CurrentRow._make, without its check of the number of columns.
+# Equivalent to CurrentRow._make, but skips the check of the number of columns.
 _CURRENT_ROW: Final[Callable[[Row], CurrentRow]] = partial(tuple.__new__, CurrentRow)
 
 
 class VersionRow(NamedTuple):
-    """A `ListedVersion` entry of a brief page."""
+    """One version in a brief listing. It implements `ListedVersion`."""
 
     key: str
     modified_ms: int
@@ -90,9 +90,10 @@ class VersionRow(NamedTuple):
 
 
 def successor(prefix: str) -> str | None:
-    """Return the first text that sorts after every text beginning with `prefix`, or None if there is none.
+    """Return the first string that sorts after every string beginning with `prefix`, or None if there is none.
 
-    This works on code points, which sort like UTF-8 bytes (I6), so that the result is valid text.
+    The function increments a code point rather than a byte, so that the result is valid Unicode. Code points sort in
+    the same order as UTF-8 bytes (I6).
     """
     stem = prefix.rstrip(_LAST_CHARACTER)
     if not stem:
@@ -149,9 +150,9 @@ def list_uploads(read: Read, bucket_id: int, query: UploadQuery) -> Page[Upload]
 def _current(
     read: Read, bucket_id: int, query: ListQuery, flat: str, walk: str, make: Callable[[list[list[Any]]], Iterable[T]]
 ) -> Page[T]:
-    """Read a page of current objects by a statement of listing_statements.py.
+    """Read a page of current objects, using the `walk` statement if there is a delimiter and `flat` otherwise.
 
-    The statement asks for one entry or common prefix more than the page holds, which shows whether there are more.
+    The statement fetches one more entry or common prefix than the page holds, to detect whether the page is truncated.
     """
     if query.limit < 1:
         return Page(())
@@ -162,15 +163,15 @@ def _current(
     keys: list[str] = columns[0]
     is_truncated = len(keys) + len(prefixes) > query.limit
     if is_truncated:
-        # Both lists are sorted, so the surplus item is the greater one of their last items.
+        # Both lists are sorted, so the extra item is the greater of their two last items.
         surplus = prefixes if prefixes and (not keys or prefixes[-1] > keys[-1]) else keys
         surplus.pop()
-    # The other columns may now have one item more than the keys: `make` stops after the last key.
+    # The other columns may be one item longer than `keys`. That is harmless, because `make` stops at the last key.
     return Page(tuple(make(columns)), tuple(prefixes), is_truncated, max((*keys[-1:], *prefixes[-1:]), default=""))
 
 
 def _current_rows(columns: list[list[Any]]) -> Iterable[CurrentRow]:
-    """Return the entries for the columns of `walks.CURRENT_SHOWN` or `walks.WITH_OWNER`."""
+    """Build listing entries from the columns of `CURRENT_SHOWN` or `WITH_OWNER` (listing_statements.py)."""
     keys, modified, sizes, etags, checksums, classes, *owners = columns
     algorithms, types = _checksums(checksums)
     shown = (class_ or _USUAL_CLASS for class_ in classes) if any(classes) else repeat(_USUAL_CLASS)
@@ -179,7 +180,7 @@ def _current_rows(columns: list[list[Any]]) -> Iterable[CurrentRow]:
 
 
 def _checksums(said: list[int | str | None]) -> tuple[Iterable[str | None], Iterable[str | None]]:
-    """Return the algorithm and the type of each entry's checksum. On most pages they are all the same."""
+    """Return the checksum algorithms and checksum types of a page's entries. Most pages have only one kind."""
     kinds = {each: _KINDS.get(each) or str(each).split(" ") for each in set(said)}
     if len(kinds) == 1:
         algorithm, type_ = kinds[said[0]]
@@ -206,7 +207,8 @@ def _versions(
 def _place_of(read: Read, bucket_id: int, key: str, version_id: str) -> int | None:
     """Return the sequence after which the next page begins, or None if it begins with the key's newest version.
 
-    If the version has been deleted and its id contains no time, the page repeats versions instead of skipping any.
+    If the marker's version has been deleted and its id contains no timestamp, the page repeats versions rather than
+    risk skipping any.
     """
     named: Params = {"bucket_id": bucket_id, "key": key, "id": version_id}
     found = read(listing_statements.SEQUENCE_OF, named)
@@ -256,14 +258,14 @@ def _is_common_prefix(query: ListQuery | VersionQuery | UploadQuery) -> bool:
 
 
 def _is_inside(query: VersionQuery | UploadQuery) -> bool:
-    """Return whether the remaining versions or uploads of the key `after` belong to this listing."""
+    """Return whether the remaining versions or uploads of the marker key, `query.after`, belong in this listing."""
     return query.after.startswith(query.prefix) and not _is_common_prefix(query)
 
 
 def _page(found: Sequence[Any], limit: int, make: Callable[[Row], T], id_of: Callable[[T], str] | None) -> Page[T]:
-    """Return the page for the arrays that a statement of listing_statements.py returned.
+    """Build a page from the JSON arrays that a listing statement returned.
 
-    They contain one item more than the page if there are more.
+    If the page is truncated, the arrays contain one item more than `limit`.
     """
     is_common: list[int] | None = None if found[0] is None else _decode(found[0])
     columns: list[list[Any]] = [_decode(array) for array in found[1:]]

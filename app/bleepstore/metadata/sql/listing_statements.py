@@ -1,16 +1,16 @@
-"""The SQL statements of listings.
+"""The SQL statements for listing objects, versions and uploads.
 
-Without a delimiter, a page is a range of an index: the flat_ statements. With a delimiter, a recursive query walks from
-entry to entry and jumps over all keys of a common prefix at once: the walk_ statements. Their cost depends on the size
-of the page and not on that of the bucket.
+Without a delimiter, a page is a range of an index (the `flat_*` statements). With a delimiter, a recursive query walks
+from entry to entry and skips all keys of a common prefix at once (the `walk_*` statements). Either way, the cost
+depends on the size of the page and not on the size of the bucket.
 
 Each statement returns one row, with a JSON array per column:
 
     current objects        the common prefixes (NULL if flat), the entries' keys, the requested columns
     versions and uploads   whether an item is a common prefix (NULL if flat), its key or prefix, the requested columns
 
-So SQLite takes one step for a page and needs the GIL once. With a step per entry, a scan would have to wait for a busy
-hub at each of them.
+SQLite therefore takes one step per page and needs the GIL only once. With one step per entry, the scan thread would
+have to wait for a busy gevent hub to release the GIL at every entry.
 """
 
 from __future__ import annotations
@@ -28,10 +28,11 @@ from bleepstore.metadata.sql.schema import (
     ROOT_ID,
 )
 
-# The columns of a brief page, after the key. They repeat the expressions of the index (schema.py), so that SQLite reads
-# no rows; listing.py decodes them. The index only tells whether the owner is root. If owners are requested, the rows of
-# all other owners' objects are read. WITH_OWNER says `CASE x WHEN 1`, because SQLite would compute `CASE WHEN x` from
-# the row.
+# The columns of a brief listing, after the key. They repeat the expressions of the covering index (schema.py), so that
+# SQLite reads no table rows. listing.py decodes them.
+#
+# The index records only whether the owner is root, so a listing with owners reads the rows of all other owners'
+# objects. WITH_OWNER uses `CASE x WHEN 1`, because SQLite would evaluate `CASE WHEN x` from the table row.
 CURRENT_SHOWN: Final = (
     "modified_ms",
     "size_bytes",
@@ -41,7 +42,7 @@ CURRENT_SHOWN: Final = (
 )
 WITH_OWNER: Final = (*CURRENT_SHOWN, f"CASE {LISTED_IS_ROOTS} WHEN 1 THEN '{ROOT_ID}' ELSE owner_id END")
 
-# The same for versions, in the order of `listing.VersionRow`.
+# The columns of a brief listing of versions, after the key, in the order of `listing.VersionRow`.
 VERSION_SHOWN: Final = (
     "version.modified_ms",
     "version.size_bytes",
@@ -67,12 +68,12 @@ def flat_current(columns: Sequence[str]) -> str:
 def walk_current(columns: Sequence[str]) -> str:
     """Return the statement for a page of current objects with a delimiter.
 
-    Most folders contain mainly objects or mainly folders, and many contain only objects. So a page that begins with an
-    entry is first read as a range of the index, `run`, which takes less than half the time of a walk from key to key.
-    The walk begins at the first common prefix, `stop`.
+    Most folders contain mainly objects or mainly subfolders, and many contain only objects. A page that begins with an
+    object is therefore first read as an index range (`run`), which takes less than half the time of walking from key to
+    key. The walk begins at the first common prefix (`stop`).
 
-    Entries and common prefixes are returned separately. An outer join would keep them in one order, but read each
-    entry's row.
+    Entries and common prefixes are returned separately. An outer join would keep them in a single order, but it would
+    read each entry's table row.
     """
     shown = ("version.key", *columns)
     return f"""
@@ -101,10 +102,9 @@ def walk_current(columns: Sequence[str]) -> str:
     """  # noqa: S608 - called with constants
 
 
-# The listings of versions merge two indexes, and sort both by `rank`, descending, within a key. In versions_hidden it
-# is the sequence. In versions_listed it is the ETag, the next column of that index after the key. SQLite sorts numbers
-# after anything else in descending order, so the current object comes first, and each index delivers its rows already
-# sorted.
+# Version listings merge two indexes, ordered by key and then by `rank`, descending. In versions_hidden, `rank` is the
+# sequence. In versions_listed, it is the ETag, which is that index's next column after the key. In descending order
+# SQLite sorts numbers after strings and blobs, so the current object comes first and neither index needs sorting.
 def flat_versions(columns: Sequence[str]) -> str:
     return _page(
         None,
@@ -150,9 +150,9 @@ def _page(is_common: str | None, shown: str, columns: Sequence[str], source: str
 
 
 def _named(columns: Sequence[str]) -> str:
-    """Return the SELECT of an inner query, with the columns c0, c1 and so on.
+    """Return the SELECT clause of an inner query, with its columns named c0, c1 and so on.
 
-    Because that query has the order and the limit of the page, SQLite does not merge it into the outer one.
+    The inner query has the page's ORDER BY and LIMIT, so SQLite does not flatten it into the outer query.
     """
     return "SELECT " + ", ".join(f"{column} AS c{number}" for number, column in enumerate(columns))
 
@@ -166,12 +166,12 @@ def _arrays(columns: Sequence[str]) -> str:
 
 
 def _cut(key: str) -> str:
-    """Return an expression for the delimiter's position in the key's bytes after the prefix. 0: the key is an entry."""
+    """Return an expression for the delimiter's byte position in the key after the prefix, or 0 if it has none."""
     return f"instr(substr(CAST({key} AS BLOB), :prefix_bytes + 1), CAST(:delimiter AS BLOB))"
 
 
 def _next_start(cut: str) -> str:
-    """Return an expression for where the next key is searched: after an entry, or after all keys of a common prefix."""
+    """Return an expression for where the walk continues: after an entry, or after all keys of a common prefix."""
     return f"""
     CASE {cut} WHEN 0 THEN walk.key || :nul
     ELSE CAST(substr(CAST(walk.key AS BLOB), 1, :prefix_bytes + {cut} - 1) AS TEXT) || :past END
@@ -187,15 +187,15 @@ ELSE CAST(substr(CAST(walk.key AS BLOB), 1, :prefix_bytes + walk.cut - 1 + :deli
 
 
 def _first_listed(start: str) -> str:
-    """Return an expression for the first current object's key from `start` on, or NULL. It reads only the index."""
+    """Return an expression for the first current object's key at or after `start`, or NULL. It reads only the index."""
     return f"""
     (SELECT key FROM versions WHERE bucket_id = :bucket_id AND key >= {start} AND key < :end AND {LISTED}
      ORDER BY key LIMIT 1)
     """  # noqa: S608 - called with constants
 
 
-# The first row of the next two walks is the place where the last page ended, if that was within a key: a version or an
-# upload. Otherwise its `cut` is NULL, and the walk begins at `:start`.
+# The next two recursive queries begin with a seed row. If the previous page ended within a key, the seed is the version
+# or upload at which it ended. Otherwise the seed's `cut` is NULL, and the walk begins at `:start`.
 _BEGIN_OR_NEXT: Final = f"CASE WHEN walk.cut IS NULL THEN :start ELSE {_next_start('walk.cut')} END"
 
 _VERSIONS: Final = f"""

@@ -1,4 +1,7 @@
-"""Replace the blob of a row by a copy in another place. The old blob becomes garbage, as if it had been overwritten."""
+"""Mutations that point a version or a part at a copy of its blob in another storage location.
+
+The old blob becomes garbage, as if the object had been overwritten.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +14,8 @@ from bleepstore.metadata.sql.generations import slot_of_key
 from bleepstore.metadata.sql.mutation import Mutation, Step, plan
 from bleepstore.metadata.sql.params import Named
 
-# If the row refers to another blob than expected, there is nothing to do. The only refusal is for a copy that the sweep
-# has condemned, or may have deleted already.
+# If the row no longer refers to the expected blob, there is nothing to do. The move is rejected only if the sweep has
+# condemned the copy or may already have deleted it.
 _DECIDE: Final = """CASE
     WHEN found.blob = :new THEN 'repeated'
     WHEN found.blob IS DISTINCT FROM :old THEN 'nothing_to_do'
@@ -30,13 +33,14 @@ MOVE_BLOB: Final = Mutation(
     "",
     plan(
         "SELECT version.blob AS blob FROM (SELECT 1) AS one LEFT JOIN versions AS version"
-        " ON version.sequence = :sequence AND version.key = :key",  # a renamed row has another slot in the caches
+        # Match the key too, because a renamed row has a different generation counter.
+        " ON version.sequence = :sequence AND version.key = :key",
         refusal=_DECIDE,
     ),
     (_OLD_IS_GARBAGE, Step("UPDATE versions SET blob = :new WHERE sequence = :sequence")),
 )
 
-# The upload's revision stays, because nothing changes that Complete compares with the client's list.
+# The upload's revision is unchanged, because a move affects nothing that CompleteMultipartUpload validates.
 MOVE_PART: Final = Mutation(
     "",
     plan(
@@ -57,7 +61,10 @@ READ_BACKENDS: Final = "SELECT name FROM backends ORDER BY name"
 
 
 class Move(Request):
-    """Checks in the write turn, when nobody else can sweep, whether the copy is still certain to exist."""
+    """A request to move a blob. Until the deadline `sure_until_s`, the copy is trusted to exist.
+
+    The deadline is checked under the write lock, when no other process can sweep.
+    """
 
     __slots__ = ("_named_before", "_sure_until_s")
 
@@ -71,7 +78,7 @@ class Move(Request):
 
 
 class MoveVersion(Move):
-    """Moves the blob of a version. It changes the key's slot, because caches hold the old reference."""
+    """A request to move a version's blob. It invalidates the key's cache entries, which hold the old reference."""
 
     __slots__ = ("_version",)
 

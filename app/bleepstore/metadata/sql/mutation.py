@@ -1,10 +1,14 @@
-"""Mutations: constant SQL statements with named parameters, which together change everything or nothing.
+"""Mutations: lists of constant SQL statements with named parameters that are applied atomically.
 
-The first statement, the plan, finds the rows concerned and decides what to do with them. It writes its decision into
-the only row of the table `plan`, where it also takes the next sequence number. A failed precondition violates one of
-the named CHECKs of that table. The steps that follow change the rows that the plan row names. A step whose row is NULL
-there would change nothing, so an engine that sees the plan row skips it. Python reads nothing between the statements,
-so the same statements also work in an engine that takes a whole batch at once, or in PostgreSQL.
+The first statement, the *plan*, finds the affected rows and decides what to do with them. It writes that decision to
+the only row of the `plan` table and takes the next sequence number. If a precondition fails, the statement violates one
+of that table's named CHECK constraints, which rejects the mutation.
+
+The remaining statements, the *steps*, change the rows that the plan row identifies. A step has no effect if its column
+in the plan row is NULL, so an engine that can read the plan row skips it.
+
+No Python logic is needed between the statements. They therefore also work in an engine that takes a whole batch at
+once, or in PostgreSQL.
 """
 
 from __future__ import annotations
@@ -18,20 +22,20 @@ Params = Mapping[str, Value]
 
 
 class Found(NamedTuple):
-    """The plan row. The numbers are sequences of `versions` rows, unless the name says otherwise."""
+    """The row of the `plan` table. `target`, `doomed`, `superseded` and `promoted` are sequences of `versions` rows."""
 
-    sequence: int  # this mutation's own
+    sequence: int  # the sequence number of this mutation
     bucket_id: int | None
     versioning: str
-    version_id: str | None  # of the row that is added or removed
+    version_id: str | None  # the id of the version that is added or removed
     modified_ms: int | None
     target: int | None  # the row to change in place
     doomed: int | None  # the row to delete
-    superseded: int | None  # the current row, no longer current
+    superseded: int | None  # the row that stops being current
     promoted: int | None  # the row that becomes current
     is_marker: int | None
     adds_marker: int | None
-    is_counted: int | None  # the usage of a user changes, or the bucket has a quota (quota_steps.py)
+    is_counted: int | None  # set if a user's usage may change or the bucket has a quota (quota_steps.py)
 
 
 COLUMNS: Final = Found._fields
@@ -39,11 +43,11 @@ COLUMNS: Final = Found._fields
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A statement after the plan. `needs` names the plan column that is NULL if the step has nothing to do."""
+    """A statement that runs after the plan. The step can be skipped if the plan column named by `needs` is NULL."""
 
     sql: str
     needs: str | None = None
-    index: int = field(init=False)  # of `needs` in the plan row; -1: always do it
+    index: int = field(init=False)  # position of `needs` in the plan row, or -1 if the step always runs
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "index", -1 if self.needs is None else COLUMNS.index(self.needs))
@@ -51,11 +55,14 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Mutation:
-    """`kind` is its name in the change log. It is empty if the mutation does not change the content of the store.
+    """An atomic change to the database: an optional plan statement, followed by steps.
 
-    `answer` is a query that runs last, in the same transaction. If the mutation is repeated or has nothing to do,
-    `recall` runs instead. `grows`: refused while the disk is almost full. `frees`: blobs are deleted or marks are
-    written because of this mutation, so it must be on the disk before it is answered, whatever `synchronous` says.
+        kind     Its name in the change log. Empty if the mutation does not change the store's content.
+        answer   A query that runs last, in the same transaction, and produces the result.
+        recall   A query that runs instead of `answer` if the mutation is repeated or has nothing to do.
+        grows    The mutation is rejected while the disk is almost full.
+        frees    Blobs are deleted or ownership markers are written as a consequence. The commit must therefore be on
+                 disk before it is acknowledged, regardless of the `synchronous` setting.
     """
 
     kind: str
@@ -68,7 +75,7 @@ class Mutation:
 
 
 class Outcome(NamedTuple):
-    """The result of a mutation. `refusal` is None if it was executed, or else "repeated" or "nothing_to_do"."""
+    """The result of a mutation. `refusal` is None if it was applied, otherwise "repeated" or "nothing_to_do"."""
 
     found: Found | None
     rows: Sequence[Sequence[Any]]
@@ -76,7 +83,7 @@ class Outcome(NamedTuple):
 
 
 def plan(found: str, refusal: str, **columns: str) -> str:
-    """Return a plan statement. `found` is a SELECT of one row; the other arguments are expressions over that row."""
+    """Return a plan statement. `found` is a SELECT of one row, and the other arguments are expressions over it."""
     unknown = set(columns) - set(COLUMNS)
     assert not unknown, unknown
     sets = [f"{name} = {columns.get(name, 'NULL')}" for name in COLUMNS if name != "sequence"]
@@ -84,10 +91,11 @@ def plan(found: str, refusal: str, **columns: str) -> str:
         f"UPDATE plan SET sequence = plan.sequence + 1, refusal = {refusal}, {', '.join(sets)} "  # noqa: S608 - constants
         f"FROM ({found}) AS found RETURNING {', '.join(COLUMNS)}"
     )
-    return " ".join(text.split())  # a shorter text is found faster among the prepared ones
+    return " ".join(text.split())  # a shorter string is faster to look up in the statement cache
 
 
-# How FROM begins in every plan statement for a named bucket. It gives one row, of NULLs if there is no such bucket.
+# The start of the FROM clause in every plan statement that looks up a bucket by name. It yields exactly one row, whose
+# columns are NULL if the bucket does not exist.
 BUCKET: Final = "(SELECT 1) AS one LEFT JOIN buckets AS bucket ON bucket.name = :bucket"
 
 LOG_CHANGE: Final = """

@@ -1,7 +1,7 @@
-"""Mutations that publish, remove and change versions.
+"""Mutations that publish, remove and update object versions.
 
-A key's newest row, the one with the highest sequence, is its current one. If the versioning of a bucket is off or
-suspended, a new version replaces the one with the id "null", which need not be the key's newest.
+A key's current row is its newest row, the one with the highest sequence. If a bucket's versioning is off or suspended,
+a new version replaces the version with the id "null", which need not be the key's newest.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ NEWEST: Final = f"LEFT JOIN versions AS newest ON newest.sequence = {newest_of('
 
 
 def _named(version_id: str) -> str:
-    """Return an expression for the sequence of the key's row with this id, current or not."""
+    """Return an expression for the sequence of the key's row with this version id, whether or not it is current."""
     return f"""
     CASE WHEN newest.version_id = {version_id} THEN newest.sequence
     ELSE (SELECT sequence FROM versions WHERE bucket_id = bucket.id AND key = :key AND version_id = {version_id}
@@ -31,7 +31,10 @@ def _named(version_id: str) -> str:
 
 
 def protected(sequence: str, unless: str = "0", at_ms: str = ":now_ms") -> str:
-    """Return a condition: the row's lock protects it (domain/object_lock.py), and `unless` does not override that."""
+    """Return an SQL condition that is true if Object Lock protects the row (domain/object_lock.py).
+
+    `unless` is an SQL condition that bypasses governance retention.
+    """
     return f"""
     EXISTS (SELECT 1 FROM versions WHERE sequence = {sequence} AND lock IS NOT NULL AND (lock ->> 2
         OR (lock ->> 1 >= {at_ms} AND NOT (lock ->> 0 = '{GOVERNANCE}' AND {unless}))))
@@ -54,9 +57,9 @@ def same(version_id: str) -> str:
 
 
 def unless_holds(etag: str, size_bytes: str, modified_ms: str, of: str = "") -> str:
-    """Return the cases in which an object with these values does not meet a condition of the request.
+    """Return the WHEN clauses that reject a request if an object with these values fails one of its preconditions.
 
-    `of` is what the names of the condition's parameters begin with.
+    `of` is the prefix of the preconditions' parameter names.
     """
     return f"""
     WHEN :{of}if_match IS NOT NULL AND {etag} NOT IN (SELECT value FROM json_each(:{of}if_match)) THEN 'precondition_failed'
@@ -69,13 +72,13 @@ def unless_holds(etag: str, size_bytes: str, modified_ms: str, of: str = "") -> 
     """  # noqa: S608 - called with constants
 
 
-# Conditions apply to the current object. A delete marker does not count as one.
+# Checks a request's preconditions against the current object. A delete marker does not count as an object.
 CONDITION: Final = f"""
     WHEN :none_match AND is_object THEN 'precondition_failed'
     WHEN :needs_object AND NOT is_object THEN 'no_such_key'
     {unless_holds("CASE WHEN is_object THEN etag END", "size_bytes", "CASE WHEN is_object THEN newest_ms END")}
 """
-# Or to the version that the request names. A delete marker has nothing with which a condition could compare.
+# Checks a request's preconditions against the version that it names. A delete marker has no values to compare.
 _CONDITION_ON_NAMED: Final = f"""
     WHEN :none_match AND own_etag IS NOT NULL THEN 'precondition_failed'
     WHEN :needs_object AND gone IS NULL THEN 'no_such_version'
@@ -83,11 +86,11 @@ _CONDITION_ON_NAMED: Final = f"""
     {unless_holds("own_etag", "own_size", "own_ms")}
 """
 
-# The modification time of a key never goes back, even if the clock does.
+# A key's modification time never decreases, even if the clock goes back.
 MODIFIED_MS: Final = "CASE WHEN newest_ms > :now_ms THEN newest_ms ELSE :now_ms END"
 
-# Delete the row that is replaced or removed. It leaves a piece of garbage, unless the new row refers to the same bytes.
-# The ids of garbage are never used again: a sweep that is late would otherwise condemn new garbage under an old id.
+# Deletes the row that is replaced or removed. Its content becomes garbage, unless the new row refers to the same bytes.
+# Garbage ids are never reused, because a delayed sweep could otherwise condemn new garbage under an old id.
 DROP_DOOMED: Final = (
     Step(
         """
@@ -100,13 +103,12 @@ DROP_DOOMED: Final = (
         """,
         "doomed",
     ),
-    # Inline bytes are deleted with their last reference: readers have a snapshot (I4).
+    # Inline bytes can be deleted in the same commit as their row, because readers use a snapshot (I4).
     Step("DELETE FROM inline_data WHERE sequence = (SELECT doomed FROM plan)", "doomed"),
     Step("DELETE FROM versions WHERE sequence = (SELECT doomed FROM plan)", "doomed"),
     Step("UPDATE versions SET is_current = 0 WHERE sequence = (SELECT superseded FROM plan)", "superseded"),
 )
 
-# -- publish -----------------------------------------------------------------------------------------------------
 
 
 def _publish_plan(extra: str) -> str:
@@ -161,7 +163,7 @@ _COMPLETE: Final = (
     ),
 )
 
-# The answer to a repeated request, whose first attempt succeeded but whose answer was lost.
+# Returns the result for a repeated request whose first attempt succeeded but whose reply was lost.
 PUBLISHED_BEFORE: Final = f"""
 SELECT version.version_id, version.sequence, version.modified_ms, bucket.versioning
 FROM buckets AS bucket {NEWEST} JOIN versions AS version ON version.sequence = {same(":version_id")}
@@ -220,7 +222,6 @@ def publish_of(new: NewVersion) -> Mutation:
     return PUBLISH_INLINE if content.is_inline else PUBLISH_BLOB
 
 
-# -- remove ------------------------------------------------------------------------------------------------------
 
 _GONE: Final = f"""
 SELECT *, :version_id IS NULL AND versioning <> '' AS adds,
@@ -282,12 +283,12 @@ _PROMOTE_AND_MARK: Final = (
 )
 _REMOVE_STEPS: Final = (*COUNT_REMOVED, *COUNT_LEAVING, *DROP_DOOMED, *_PROMOTE_AND_MARK)
 REMOVE: Final = Mutation("remove", _remove_plan(_GONE, CONDITION), _REMOVE_STEPS, recall=_REMOVED_BEFORE)
-# The removal of a version by its id, with a condition on this version.
+# Removes a version by its id, if that version meets the request's preconditions.
 REMOVE_NAMED_IF: Final = Mutation(
     "remove", _remove_plan(_GONE_WITH_VALUES, _CONDITION_ON_NAMED), _REMOVE_STEPS, recall=_REMOVED_BEFORE
 )
 
-# `Premise` in domain/types.py. All rows of a key are hidden, except a current object.
+# The check of a removal's `Premise` (domain/types.py). "Hidden" rows are all rows of a key except a current object.
 _HIDDEN_ROWS: Final = f"versions WHERE bucket_id = found.bucket_id AND key = :key AND {HIDDEN}"
 _PREMISE: Final = f"""
     WHEN :judged IS DISTINCT FROM CASE WHEN :version_id IS NULL THEN newest ELSE named END
@@ -309,14 +310,13 @@ REMOVE_JUDGED_NAMED_IF: Final = Mutation(
 
 
 def remove_of(removal: Removal, condition: Condition | None) -> Mutation:
-    """Return the cheapest mutation that checks all that this removal asks for."""
+    """Return the cheapest mutation that checks all of this removal's conditions."""
     is_named = condition is not None and removal.version_id is not None
     if removal.premise is not None:
         return REMOVE_JUDGED_NAMED_IF if is_named else REMOVE_JUDGED
     return REMOVE_NAMED_IF if is_named else REMOVE
 
 
-# -- change in place ---------------------------------------------------------------------------------------------
 
 UPDATE_VERSION: Final = Mutation(
     "update_version",

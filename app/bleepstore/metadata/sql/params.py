@@ -1,4 +1,4 @@
-"""Convert values to the named parameters of statements."""
+"""Converts domain objects to the named parameters of SQL statements."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def of_version(new: NewVersion, condition: Condition | None) -> Named:
 
 
 def columns_of(new: NewVersion) -> tuple[Value, ...]:
-    """Return the columns that metadata/sqlite/simple_writes.py binds by position, for a version with inline bytes or one blob."""
+    """Return the columns that a simple write binds by position, for a version with inline bytes or one blob."""
     content, checksum = new.content, new.checksum
     return (
         new.key,
@@ -82,7 +82,7 @@ def of_removal(removal: Removal, condition: Condition | None) -> Named:
         "locks_at_ms": removal.locks_at_ms,
         "newest": removal.newest,
         "bypass": int(removal.bypasses_governance),
-        # A delete marker refers to no bytes, so those of the removed row always become garbage.
+        # A delete marker has no content, so the removed row's content always becomes garbage.
         "blob": None,
         "upload_id": None,
         **of_condition(condition),
@@ -158,7 +158,7 @@ def of_condition(condition: Condition | None) -> Named:
     return {
         "none_match": int(condition.if_none_match_any),
         "needs_object": int(condition.needs_object),
-        # ("*",) asks for any object, which `needs_object` already covers.
+        # ("*",) matches any existing object, which `needs_object` already checks.
         "if_match": None if match is None or match == ("*",) else json.dumps(match),
         "if_size_bytes": condition.if_match_size_bytes,
         "if_modified_s": condition.if_match_modified_s,

@@ -1,4 +1,4 @@
-"""What the store knows about itself: notes, which are texts stored by name, and which blobs it has."""
+"""SQL for system properties (named strings in the `notes` table) and for sampling a backend's blob references."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ PUT_NOTE: Final = Mutation(
     WHERE (SELECT body FROM notes WHERE name = :name) IS :expected
     ON CONFLICT (name) DO UPDATE SET body = excluded.body RETURNING 1
     """,
-    frees=True,  # marks in the places of the blobs are written because of it
+    frees=True,  # ownership markers are written after this commit, so it must be durable
 )
 SYNC: Final = Mutation("", None, frees=True)
 KEEP_NOTE: Final = "INSERT INTO notes (name, body) VALUES (:name, :body) ON CONFLICT (name) DO NOTHING"
 READ_PROGRESS: Final = "SELECT sequence FROM plan"
 
-# References of the main back end contain no colon. Those of a named back end begin with its name and a colon.
+# Blob references of the main backend contain no colon. Those of a named backend begin with its name and a colon.
 _BLOBS: Final = "SELECT blob FROM {0} WHERE blob >= :first AND blob < :end AND instr(blob, ':') = :colon LIMIT :limit"
 SOME_BLOBS: Final = f"""
 SELECT blob FROM ({_BLOBS.format("versions")}) UNION SELECT blob FROM ({_BLOBS.format("parts")}) LIMIT :limit
@@ -29,7 +29,7 @@ SELECT blob FROM ({_BLOBS.format("versions")}) UNION SELECT blob FROM ({_BLOBS.f
 
 
 def named_blobs(backend: str | None, limit: int) -> dict[str, str | int]:
-    """Return the parameters of SOME_BLOBS. The `backend` None is the main one."""
+    """Return the parameters of SOME_BLOBS for a named backend, or for the main backend if `backend` is None."""
     if backend is None:
         return {"first": "", "end": "\U0010ffff", "colon": 0, "limit": limit}
     return {"first": f"{backend}:", "end": f"{backend};", "colon": len(backend) + 1, "limit": limit}

@@ -1,7 +1,8 @@
-"""Steps of mutations that count what users have, and refuse what would pass a quota.
+"""Mutation steps that update users' usage counters and reject writes that would exceed a quota.
 
-They come before the steps that change rows, and run only if the plan's column `is_counted` is set: most writes are
-root's, to buckets without a quota. metadata/sqlite/simple_writes.py does the same for its writes.
+They precede the steps that change rows. They are needed only if the plan's `is_counted` column is set, because most
+writes are by root, to buckets without a quota. Simple writes (metadata/sqlite/simple_writes.py) skip these steps and
+apply the rule in domain/quotas.py directly.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from typing import Final
 from bleepstore.metadata.sql.mutation import Step
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, LISTED, ROOT_ID
 
-# Each change is (objects, size_bytes, user_id). The sum of all is the bucket's, whoever has written them.
+# The changes in usage from rows that are deleted, superseded or promoted, as (objects, size_bytes, user_id). Their sum
+# over all users is the change in the bucket's usage.
 _LEAVING: Final = f"""
 SELECT -({LISTED}) AS objects, -size_bytes AS size_bytes, {COUNTED_WRITER} AS user_id
 FROM versions WHERE sequence = (SELECT doomed FROM plan)
@@ -29,7 +31,7 @@ def _coming(size_bytes: str, user_id: str) -> str:
 _WRITER: Final = f"nullif(coalesce(:writer, :owner_id), '{ROOT_ID}')"
 _APPENDER: Final = f"nullif(coalesce(:writer, source.writer, source.owner_id), '{ROOT_ID}')"
 _SOURCE_WRITER: Final = f"nullif(coalesce(source.writer, source.owner_id), '{ROOT_ID}')"
-# The next mutation deletes the source of a rename, which may make room for the copy.
+# The second mutation of a rename deletes the source, which may make room for the new version.
 _SOURCE_LEAVES: Final = f"""
 UNION ALL SELECT -1, CASE WHEN version_id = 'null' AND (SELECT versioning FROM plan) <> 'Enabled' THEN -size_bytes ELSE 0 END,
     {COUNTED_WRITER} FROM versions WHERE sequence = (SELECT target FROM plan)
@@ -49,7 +51,11 @@ def exceeds(used: str, max_bytes: str, max_objects: str) -> str:
 
 
 def _counted(coming: str = "", also: str = "") -> tuple[Step, ...]:
-    """Return the steps for a mutation. `also` are changes of the next one that count towards the quotas already."""
+    """Return the steps that check quotas and update users' usage for one mutation.
+
+    `added` selects the usage of the new version. `anticipated` selects changes that the next mutation will make, which
+    are included in the quota check but not yet counted.
+    """
     changes = _LEAVING + coming
     count = Step(
         f"""
@@ -62,7 +68,7 @@ def _counted(coming: str = "", also: str = "") -> tuple[Step, ...]:
         "is_counted",
     )
     if not coming:
-        return (count,)  # what only deletes is never refused
+        return (count,)  # a mutation that only deletes is never rejected
     checked = changes + also
     return (
         Step(
@@ -95,16 +101,17 @@ COUNT_PUBLISHED: Final = _counted(_coming(":size_bytes", _WRITER))
 COUNT_APPENDED: Final = _counted(_coming(":size_bytes", _APPENDER))
 COUNT_RENAMED: Final = _counted(_coming("source.size_bytes", _SOURCE_WRITER), _SOURCE_LEAVES)
 
-# Expressions for the plan's column `is_counted`. `newest_writer` is a column of objects.FOUND.
+# The rest of this module builds expressions for the plan's `is_counted` column. `newest_writer` is a column of
+# objects.FOUND.
 _HAS_QUOTA: Final = "EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = found.bucket_id AND kind = 'quota')"
 
 
 def counts_new(user_id: str = _WRITER) -> str:
-    """Return the expression for a mutation that adds a version of this user, and may replace others."""
+    """Return the `is_counted` expression for a mutation that adds a version by this user and may replace others."""
     return (
         f"CASE WHEN {user_id} IS NOT NULL OR newest_writer IS NOT NULL OR null_row <> newest OR {_HAS_QUOTA} THEN 1 END"
     )
 
 
-# A version that is deleted by its id may be anybody's, and so may the one that becomes current.
+# A version that is deleted by id may count towards any user's quota, and so may the version that becomes current.
 COUNTS_REMOVED: Final = "CASE WHEN newest_writer IS NOT NULL OR :version_id IS NOT NULL OR gone <> newest THEN 1 END"

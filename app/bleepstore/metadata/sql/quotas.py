@@ -1,4 +1,7 @@
-"""Quotas in tables. The limits of buckets are documents, those of users are in `user_usage`."""
+"""Reads quotas and sets users' limits in the SQL engines. quota_steps.py enforces them.
+
+A bucket's limits are one of its configuration documents. A user's limits are in the `user_usage` table.
+"""
 
 from __future__ import annotations
 

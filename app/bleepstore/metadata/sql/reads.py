@@ -1,4 +1,4 @@
-"""How the contract's reads run their statements, in every SQL engine."""
+"""The interface through which `SqlStore` runs read-only statements. Each SQL engine implements it."""
 
 from __future__ import annotations
 
@@ -12,25 +12,25 @@ R = TypeVar("R")
 
 
 class Reads(Protocol):
-    """Runs the statements that read. Implemented by `reading.Reader` and `remote.RemoteReader`."""
+    """Runs read-only statements. Implemented by `Reader` (metadata/sqlite/readers.py) and `remote.RemoteReader`."""
 
     def bucket(self, name: str) -> Bucket:
-        """Raises: NoSuchBucket."""
+        """Return the bucket with this name. Raises: NoSuchBucket."""
 
     def look_up(self, bucket: str, key: str, version_id: str | None, inline: bool) -> Lookup:
-        """Raises: NoSuchBucket."""
+        """Return the bucket and the key's current or named version, if it exists. Raises: NoSuchBucket."""
 
     def rows(self, sql: str, params: Params) -> list[Any]:
-        """Return all rows of a statement that reads only a few."""
+        """Return all rows of a quick statement that reads only a few rows."""
 
     def scan_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Return all rows of one statement."""
+        """Return all rows of a statement that may read many rows."""
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Do as `scan_rows` for the statement of a listing."""
+        """Return all rows of a listing statement, like `scan_rows`. The engine may run a short listing more cheaply."""
 
     def scan(self, function: Callable[..., R], *args: Any) -> R:
-        """Return `function(read, *args)`. `read(sql, params)` returns all rows of a statement."""
+        """Return `function(read, *args)`, where `read(sql, params)` returns all rows of a statement."""
 
 
 __all__ = ["Reads"]

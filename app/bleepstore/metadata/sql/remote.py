@@ -1,12 +1,14 @@
-"""For SQL engines that are servers: a request becomes a list of statements, which the server runs in one transaction.
+"""The base class for SQL engines that run as a separate server, such as rqlite.
 
-    a mark of the operation     refused if it is there already: the request has been done before
-    the plan, the steps         as mutation.py describes them
-    the change log              if there are consumers
-    the answer                  what the mutation reads at its end
-    the result                  into the mark, for whoever sends the same request again
+Each write request becomes a list of statements, which the server runs in one transaction:
 
-So a request whose answer was lost is sent again without harm, and gets the first one's result.
+    insert a row into `operations`   fails if the op id exists, which means that the request has already run
+    run the plan and the steps       see mutation.py
+    append to the change log         only if it has consumers
+    run the `answer` query           produces the mutation's result
+    store the result                 in the `operations` row, for retries of the same request
+
+A request whose reply was lost can therefore be retried safely. The retry returns the result of the first attempt.
 """
 
 from __future__ import annotations
@@ -34,9 +36,9 @@ from bleepstore.metadata.sql.params import Named
 from bleepstore.metadata.sql.rows import BUCKET_COLUMNS, VERSION_COLUMNS, VERSION_WIDTH, newest_of
 from bleepstore.metadata.sql.store import SqlStore
 
-CONCURRENT_MAX: Final = 16  # requests of one `submit_all`
-OPERATIONS_KEPT_MS: Final = 24 * 3_600_000  # how long a repeated request is recognised
-_FORGOTTEN_MAX: Final = 20  # old operations, and as many changes, that one request deletes
+CONCURRENT_MAX: Final = 16  # requests that one `submit_all` call runs concurrently
+OPERATIONS_KEPT_MS: Final = 24 * 3_600_000  # how long a retried request is recognised
+_FORGOTTEN_MAX: Final = 20  # each request deletes up to this many expired operations, and as many change log rows
 
 R = TypeVar("R")
 
@@ -59,7 +61,7 @@ _PLAN_ROW: Final = f"(SELECT json_array({', '.join(COLUMNS)}) FROM plan)"  # noq
 _KEEP_FOUND: Final = f"""
 UPDATE operations SET found = json_insert(COALESCE(found, '[]'), '$[#]', json({_PLAN_ROW})) WHERE op_id = :op_id
 """  # noqa: S608 - constants
-# rqlite returns the rows of simple statements only.
+# The result is read with UPDATE ... RETURNING, because rqlite returns rows only for simple statements.
 _TELL: Final = "UPDATE operations SET committed_ms = :committed_ms WHERE op_id = :op_id RETURNING found, answer, number"
 _FORGET: Final = f"""
 DELETE FROM operations WHERE op_id IN (SELECT op_id FROM operations
@@ -102,7 +104,7 @@ class Statement(NamedTuple):
 
 
 class Refused(Exception):
-    """A CHECK of the plan row refused the transaction, and nothing has changed. `name` is that of the refusal."""
+    """A CHECK constraint on the plan row rejected the transaction, so nothing changed. `name` is the constraint."""
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -110,14 +112,14 @@ class Refused(Exception):
 
 
 class Done(Exception):
-    """The transaction has been done before, by a request with the same op id."""
+    """An earlier request with the same op id has already committed this transaction."""
 
 
 Query = Callable[[str, Params], list[Any]]
 
 
 class RemoteReader:
-    """Runs reads by functions of the engine, which return all rows of a statement: see `query` and `read`."""
+    """Implements `Reads` with an engine's `query` and `read` methods (see RemoteSqlStore)."""
 
     def __init__(self, query: Query, read: Query) -> None:
         self.rows = query
@@ -151,9 +153,10 @@ def _bucket(row: Sequence[Any]) -> Bucket:
 
 
 class RemoteSqlStore(SqlStore):
-    """A subclass runs transactions and queries. All methods may wait, in native threads (metadata/threads.py).
+    """A metadata store on an SQL server. A subclass implements `query` and `transact`.
 
-    `newest` is the number of the newest operation that this process has done.
+    All methods may block, so they run in native threads (metadata/threads.py). `newest` is the number of the newest
+    operation that this process has committed.
     """
 
     def __init__(self) -> None:
@@ -167,21 +170,24 @@ class RemoteSqlStore(SqlStore):
 
     @abstractmethod
     def query(self, sql: str, named: Params) -> list[Any]:
-        """Return the rows of a statement that reads. Raises: MetadataUnavailable."""
+        """Return the rows of a read-only statement. Raises: MetadataUnavailable."""
 
     def read(self, sql: str, named: Params) -> list[Any]:
-        """As `query`, for what clients ask for. An engine may let operators choose to get older rows there."""
+        """Run a query on behalf of a client. Unlike `query`, this may return stale rows if the operator allows it."""
         return self.query(sql, named)
 
     @abstractmethod
     def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:
-        """Run the statements in one transaction. Return the only row of the last one.
+        """Run the statements in one transaction, and return the only row of the last statement.
 
-        Raises: Refused, Done, MetadataUnavailable (nothing has happened), OutcomeUnknown.
+        Raises: Refused, Done, MetadataUnavailable (nothing was changed), OutcomeUnknown.
         """
 
     def submit(self, request: Request) -> Outcome:
-        """Run a request in one transaction, and return its outcome. Raises: its refusal; as `transact`."""
+        """Run a request in one transaction, and return its outcome.
+
+        Raises: the S3 error of a rejected request, MetadataUnavailable, OutcomeUnknown.
+        """
         op_id = request.op_id or secrets.token_hex(16)
         try:
             found, answer, number = self.transact(list(self._statements(request, op_id)))
@@ -243,7 +249,7 @@ class RemoteSqlStore(SqlStore):
 
 
 def _answer(sql: str, named: Params) -> Iterator[Statement]:
-    """Yield the statements that run a mutation's answer and keep its rows in the operation's mark."""
+    """Yield the statements that run a mutation's `answer` query and store its rows in the `operations` row."""
     if sql.lstrip().startswith("SELECT"):
         names = ", ".join(f"c{number}" for number in range(_width(sql)))
         yield Statement(
@@ -251,7 +257,7 @@ def _answer(sql: str, named: Params) -> Iterator[Statement]:
             f"(SELECT json_group_array(json_array({names})) FROM answer) WHERE op_id = :op_id",
             named,
         )
-    else:  # it changes rows, and returns a 1 for each
+    else:  # the statement changes rows and returns a 1 for each
         yield Statement(sql, named)
         yield Statement("UPDATE operations SET answer = changes() WHERE op_id = :op_id", named)
 

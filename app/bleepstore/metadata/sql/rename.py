@@ -1,7 +1,10 @@
-"""Mutations that rename an object. Each rename is two of them, in one savepoint: what the key gains, what the source loses.
+"""Mutations that rename an object.
 
-In a bucket that never had versioning, the row gets another key and keeps its sequence, to which its inline bytes belong.
-In other buckets the key gets a new version, and the source is deleted by the mutation that deletes all objects.
+A rename is two mutations in one savepoint, one for the destination key and one for the source key.
+
+In a bucket that never had versioning, the row's key is changed in place. The row keeps its sequence, under which its
+inline bytes are stored. In other buckets, the destination gets a new version, and the ordinary REMOVE mutation deletes
+the source.
 """
 
 from __future__ import annotations
@@ -50,12 +53,13 @@ _REFUSAL: Final = f"""
     WHEN null_row IS NOT NULL AND {protected("null_row")} THEN 'object_locked'
 """
 
-# Notes remember the tokens of clients. Their names begin with the hour, so that old ones are found without an index.
+# Clients' idempotency tokens are stored as system properties. After this prefix, each name begins with the hour, so
+# that expired tokens can be found without an extra index.
 _TOKENS: Final = "rename "
 _KNOWN: Final = (
     "WHEN :token IS NOT NULL AND EXISTS (SELECT 1 FROM notes WHERE name IN (:token, :token_before)) THEN 'repeated'"
 )
-_FORGOTTEN_MAX: Final = 20  # old tokens that one rename deletes
+_FORGOTTEN_MAX: Final = 20  # expired tokens that one rename deletes
 _REMEMBER: Final = (
     Step(
         "INSERT INTO notes (name, body) SELECT :token, json_array(:request, version_id, modified_ms, versioning) FROM plan"
@@ -97,7 +101,8 @@ _IN_PLACE: Final = (
     Step("UPDATE versions SET key = :key WHERE sequence = (SELECT target FROM plan)"),
     REMIND_OF_CHANGE,
 )
-# The row has left already. This gives the change log and the caches their entry of the source.
+# The second mutation of an in-place rename. The row has already moved, so this only logs the removal of the source key
+# and invalidates its cache entries.
 _LEAVE: Final = Mutation(
     "remove",
     plan(
@@ -136,7 +141,7 @@ COPY_ANNOTATIONS: Final = Step(
     SELECT plan.sequence, annotations.modified_ms, {_ANNOTATION} FROM plan JOIN annotations ON annotations.sequence = plan.target
     """  # noqa: S608 - constants
 )
-# The same as `inherited_lock` in domain/renames.py.
+# The SQL form of `inherited_lock` in domain/renames.py.
 LOCK: Final = """
 CASE WHEN :retention IS NULL OR source.lock ->> 0 IS NOT NULL THEN source.lock
 ELSE json_set(:retention, '$[2]', json(source.lock -> 2)) END
@@ -165,7 +170,7 @@ _AS_VERSION: Final = (
 
 
 def _mutations(plan: str, steps: tuple[Step, ...], *, grows: bool) -> tuple[Mutation, Mutation]:
-    """Return the mutation for renames without a token, and the one for those with one."""
+    """Return two variants of a rename mutation, the first without an idempotency token and the second with one."""
     return (
         Mutation("publish", plan, steps, recall=_RENAMED_BEFORE, grows=grows),
         Mutation("publish", plan, (*steps, *_REMEMBER), recall=_RENAMED_BEFORE, grows=grows),
@@ -177,20 +182,20 @@ _RENAME_AS_VERSION: Final = _mutations(_AS_VERSION_PLAN, _AS_VERSION, grows=True
 
 
 def in_place(rename: Rename, op_id: str) -> Batch:
-    """Return the request for a bucket without versions. In another one it has nothing to do."""
+    """Return the rename request for a bucket that never had versioning. In any other bucket it has nothing to do."""
     gain = Request(_RENAME_IN_PLACE[rename.token is not None], _of_rename(rename), op_id)
     return Batch((gain, Request(_LEAVE, {"bucket": rename.bucket, "key": rename.source}, op_id)))
 
 
 def as_version(rename: Rename, op_id: str) -> Batch:
-    """Return the request for any other bucket."""
+    """Return the rename request for a bucket whose versioning is enabled or suspended."""
     gain = Request(_RENAME_AS_VERSION[rename.token is not None], _of_rename(rename), op_id)
     removal = Removal(rename.bucket, rename.source, None, rename.marker_id, rename.owner_id, rename.created_ms)
     return Batch((gain, Request(REMOVE, params.of_removal(removal, None), op_id)))
 
 
 def renamed_before(rename: Rename, outcome: Outcome) -> Published:
-    """Return the result of a rename that was done before. Raises: IdempotencyParameterMismatch."""
+    """Return the original result of a repeated rename. Raises: IdempotencyParameterMismatch."""
     body, version_id, modified_ms, versioning = outcome.rows[0]
     if body is not None:
         request, version_id, modified_ms, versioning = json.loads(body)
@@ -214,7 +219,8 @@ def _of_rename(rename: Rename) -> params.Named:
         "token_before": None if token is None else _name(hour - 1, rename.bucket, token.text),
         "oldest_token": _name(hour - 1),
         "request": None if token is None else token.request,
-        # What is replaced always becomes garbage. If the renamed object shares its bytes, the sweep finds that out.
+        # The replaced object's content always becomes garbage. If the renamed object shares those bytes, the sweep
+        # detects the reference and keeps them.
         "blob": None,
         "upload_id": None,
         **params.of_condition(rename.condition),

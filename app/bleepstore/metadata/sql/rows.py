@@ -1,4 +1,4 @@
-"""Convert rows to values and back. Texts that many rows have in common are encoded and decoded only once."""
+"""Converts between database rows and domain objects. Values that many rows share are cached when converted."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.sql.mutation import Value
 from bleepstore.metadata.sql.schema import HIDDEN, LISTED
 
-DECODED_MAX = 512  # results that each cache of decoded texts or encoded values keeps
+DECODED_MAX = 512  # entries in each cache of encoded or decoded values
 
 BUCKET_COLUMNS = (
     "bucket.id, bucket.name, bucket.owner_id, bucket.region, bucket.created_ms, bucket.versioning, bucket.generation"
@@ -67,13 +67,13 @@ def newest_of(bucket_id: str, key: str) -> str:
 
 
 def bucket(row: Row, documents: Mapping[str, str] | None = None) -> Bucket:
-    """Return the bucket of a row of BUCKET_COLUMNS."""
+    """Build a Bucket from a row of BUCKET_COLUMNS."""
     id_, name, owner_id, region, created_ms, versioning, generation = row
     return Bucket(id_, name, owner_id, region, created_ms, Versioning(versioning), generation, documents or {})
 
 
 def version(bucket_name: str, key: str, row: Row, inline: bytes | None = None) -> Version:
-    """Return the version of a row of VERSION_COLUMNS."""
+    """Build a Version from a row of VERSION_COLUMNS."""
     (
         sequence, version_id, is_current, is_marker, owner_id, modified_ms, size_bytes, etag, is_inline, blob,
         upload_id, runs, attributes, tags, acl, algorithm, value, type_, lock, encryption, writer,
@@ -100,7 +100,7 @@ def version(bucket_name: str, key: str, row: Row, inline: bytes | None = None) -
 
 
 def upload(bucket_name: str, row: Row) -> Upload:
-    """Return the upload of a row of UPLOAD_COLUMNS."""
+    """Build an Upload from a row of UPLOAD_COLUMNS."""
     (
         upload_id, key, owner_id, initiator_id, created_ms, state, revision, attributes, tags, acl,
         checksum_algorithm, checksum_type, completed, runs, lock, encryption, writer,
@@ -119,20 +119,19 @@ def upload(bucket_name: str, row: Row) -> Upload:
 
 
 def part(row: Row) -> Part:
-    """Return the part of a row of PART_COLUMNS."""
+    """Build a Part from a row of PART_COLUMNS."""
     number, size_bytes, etag, modified_ms, blob, algorithm, value, type_, seal = row
     checksum = None if algorithm is None else Checksum(algorithm, value, type_)
     return Part(number, size_bytes, etag, modified_ms, BlobRef(blob), checksum, encryptions.load_seal(seal))
 
 
-# -- values to columns -------------------------------------------------------------------------------------------
 
 
 @lru_cache(DECODED_MAX)
 def dump_attributes(attributes: Attributes) -> str | None:
-    """Return [headers, user metadata, storage class, website redirect] as JSON, or None if none of them was set.
+    """Return [headers, user metadata, storage class, website redirect] as JSON, or None if all have their defaults.
 
-    A restored object has a fifth member.
+    For a restored object, the array has a fifth element with the restore state.
     """
     return None if attributes == _PLAIN else _dump(attributes[:4] if attributes.restored is None else attributes)
 

@@ -1,4 +1,4 @@
-"""Scans of versions and parts, for fsck, export and large manifests. Each call continues where the last one ended."""
+"""Paged scans of versions and parts, for fsck, export and large manifests."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bleepstore.metadata.sql.uploads import READ_PARTS, SCAN_PARTS
 
 Read = Callable[[str, Params], Sequence[Any]]
 
-_ROWS_MAX: Final = 1_000  # per statement, so that none runs for long; fewer if inline bytes are read
+_ROWS_MAX: Final = 1_000  # rows per statement, so that no statement runs for long
 _INLINE_ROWS_MAX: Final = 100
 
 _SCAN: Final = f"""

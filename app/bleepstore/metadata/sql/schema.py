@@ -1,29 +1,29 @@
-"""The tables, as numbered migrations. `PRAGMA user_version` is the number of migrations that a file has had.
+"""The database schema, as numbered migrations. `PRAGMA user_version` is the number of migrations applied.
 
-    plan              one row: the last sequence number assigned, and what the current mutation has found and decided
-    buckets
-    bucket_documents  the configuration documents of buckets
-    versions          one row per object version or delete marker
-    inline_data       the bytes of inline versions
-    uploads
-    parts             the parts of uploads; those of a completed upload are the content of its objects
-    garbage           what has lost a reference
-    condemned         blobs that no publish accepts any more
-    changes           the change log; empty while no consumer is registered
-    consumers         who reads the change log, and how far each has read
-    leases
-    backends          names of back ends that references may begin with
-    bucket_usage      how many objects, versions and bytes each bucket has
-    notes             texts by name: what the store knows about itself
-    annotations       the annotations of versions
-    annotation_payloads   their texts, which copies share
-    reminders         keys that lifecycle rules have to look at again
-    identities        users, groups, roles, policies and access keys, as `domain/identities.py` writes them
-    user_usage        what each user has written and is still there, and his quota
+    plan                  one row: the last sequence number assigned, and the current mutation's decision
+    buckets               one row per bucket
+    bucket_documents      bucket configuration documents
+    versions              one row per object version or delete marker
+    inline_data           the bytes of inline versions
+    uploads               multipart uploads
+    parts                 the parts of uploads, which become the object's content when an upload completes
+    garbage               blobs and uploads that have lost a reference
+    condemned             blobs that may no longer be published
+    changes               the change log, which is empty while no consumer is registered
+    consumers             readers of the change log, and their positions
+    leases                named leases, with their holders and expiry times
+    backends              backend names that blob references may begin with
+    bucket_usage          each bucket's number of objects, versions and bytes
+    notes                 system properties, as named strings
+    annotations           the annotations of versions
+    annotation_payloads   annotation contents, which copies share
+    reminders             scheduled rechecks: keys that lifecycle rules must evaluate again
+    identities            users, groups, roles, policies and access keys, serialised by `domain/identities.py`
+    user_usage            each user's usage and quota
 
-Text is compared by its UTF-8 bytes everywhere (I6). SQLite's default collation, BINARY, does that, and so does
-PostgreSQL's COLLATE "C". A key may contain NUL, where SQLite's functions substr, instr and length stop reading a TEXT.
-They therefore get CAST(key AS BLOB).
+Strings are always compared by their UTF-8 bytes (I6). SQLite's default collation, BINARY, does that, and so does
+PostgreSQL's COLLATE "C". A key may contain NUL, at which SQLite's substr, instr and length stop reading a TEXT value.
+Statements therefore pass CAST(key AS BLOB) to these functions.
 """
 
 from __future__ import annotations
@@ -31,7 +31,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-# Each refusal has its own CHECK on plan.refusal, so that the error message names the refusal (constraint_errors.py).
+# Each reason for rejecting a mutation has its own CHECK constraint on plan.refusal, so that the database's error
+# message names the reason (constraint_errors.py).
 _FIRST_REFUSALS: Final = (
     "no_such_bucket",
     "bucket_exists",
@@ -145,9 +146,8 @@ _VERSIONS = (
     "CREATE TABLE inline_data (sequence INTEGER PRIMARY KEY, bytes BLOB NOT NULL)",
 )
 
-# The states of an upload are open, completed, aborted, and condemned (its parts are being deleted). Callers cannot see
-# the last two. Uploads that were open when their bucket was deleted stay open: without the bucket, no request finds
-# them.
+# An upload is open, completed, aborted or condemned (its parts are being deleted). Callers never see aborted or
+# condemned uploads. Uploads that were open when their bucket was deleted stay open, but no request can reach them.
 _UPLOADS = (
     """
     CREATE TABLE uploads (
@@ -232,15 +232,15 @@ _ONE_INDEX_BY_KEY = (
     "DROP INDEX versions_by_key",
 )
 
-# What a listing shows besides key, time and size, in a form that takes few bytes in an index:
+# The fields that a listing shows besides key, time and size, in the compact form that the index stores:
 #
 #     ETag             its hexadecimal digits as bytes
-#     checksum         0 or 1 for the usual kinds, which SQLite stores without any bytes; the names for others
-#     storage class    NULL for the usual one
-#     owner            whether it is root
+#     checksum         0 or 1 for the common kinds (SQLite stores these in zero bytes), otherwise algorithm and type
+#     storage class    NULL for STANDARD
+#     owner            whether the owner is root
 #
-# Like a released migration, these expressions are never changed. The index is not unique, because it has more columns
-# than the key. The plan of each mutation ensures that a key has only one current row, and verify.py checks it.
+# These expressions are part of a released migration and must never change. The index cannot enforce one current row per
+# key, because it has more columns than the key. Each mutation's plan ensures that, and verify.py checks it.
 LISTED_ETAG: Final = "CASE WHEN etag = lower(etag) THEN ifnull(unhex(etag), etag) ELSE etag END"
 LISTED_CHECKSUM: Final = """
 CASE checksum_algorithm || ' ' || checksum_type WHEN 'CRC64NVME FULL_OBJECT' THEN 0 WHEN 'CRC32 FULL_OBJECT' THEN 1
@@ -252,8 +252,8 @@ LISTED_CLASS: Final = "nullif(attributes ->> 2, 'STANDARD')"
 ROOT_ID: Final = "4a02dc76939eaf76a21730475fb3bba112ab523e861bbdba9b900811368290d7"
 LISTED_IS_ROOTS: Final = f"owner_id = '{ROOT_ID}'"
 
-# Rows are stored in the order in which they were written, so the rows of 1,000 neighbouring keys can lie on 1,000 pages
-# of the file. The index therefore contains everything that a listing shows.
+# Rows are stored in the order in which they were written, so the rows of 1,000 neighbouring keys can be spread over
+# 1,000 pages of the file. The index therefore covers every field that a listing shows.
 _LISTED_SHOWN = (
     "DROP INDEX versions_listed",
     f"""
@@ -262,11 +262,11 @@ _LISTED_SHOWN = (
     """,
 )
 
-# Names of back ends that references may begin with, including those of past configurations.
+# Backend names that blob references may begin with, including names from earlier configurations.
 _BACKENDS = ("CREATE TABLE backends (name TEXT NOT NULL PRIMARY KEY) WITHOUT ROWID",)
 
-# What each bucket holds (usage.py). It is not part of `buckets`, whose rows seldom change: every commit writes a row
-# here, and these small rows fill only a few pages.
+# Each bucket's usage counters (usage.py). They are kept apart from `buckets`, whose rows seldom change, because every
+# commit writes a row here and these small rows fill only a few pages.
 _USAGE = (
     """
     CREATE TABLE bucket_usage (
@@ -289,7 +289,7 @@ _USAGE = (
 )
 
 _NOTES = (
-    # What the store knows about itself: its id, the places that hold its blobs, clocks.
+    # System properties, such as the store's id, the ownership records of its storage locations, and its clocks.
     "CREATE TABLE notes (name TEXT NOT NULL PRIMARY KEY, body TEXT NOT NULL) WITHOUT ROWID",
     """
     CREATE TABLE reminders (
@@ -299,19 +299,21 @@ _NOTES = (
         PRIMARY KEY (bucket_id, due_ms, key)
     ) WITHOUT ROWID
     """,
-    # What protects a version from deletion, as `object_lock.dump` writes it.
+    # The Object Lock retention and legal hold, serialised by `object_lock.dump`.
     "ALTER TABLE versions ADD COLUMN lock TEXT",
     "ALTER TABLE uploads ADD COLUMN lock TEXT",
-    # How the bytes are encrypted, as `encryption.dump` and `dump_seal` write it.
+    # The encryption parameters, serialised by `encryption.dump` and `dump_seal`.
     "ALTER TABLE versions ADD COLUMN encryption TEXT",
     "ALTER TABLE uploads ADD COLUMN encryption TEXT",
     "ALTER TABLE parts ADD COLUMN seal TEXT",
     *_renewed_plan(_MORE_REFUSALS),
 )
 
-# A version's annotations belong to its sequence, which no other version ever gets. A payload is written once, under the
-# sequence of the mutation that writes it, and goes with the last annotation that refers to it. Deleting a version leaves
-# its annotations to the sweep: there can be a gigabyte of them (I5). A trigger on `versions` would slow down every delete.
+# Annotations are keyed by their version's sequence, which is never reused. A payload is written once, under the
+# sequence of the mutation that writes it, and is deleted with the last annotation that refers to it.
+#
+# Deleting a version leaves its annotations to the sweep, because there can be a gigabyte of them (I5). A trigger on
+# `versions` would also slow down every delete.
 _ANNOTATIONS = (
     """
     CREATE TABLE annotations (
@@ -343,8 +345,9 @@ _IDENTITIES = (
     "CREATE TABLE identities (kind TEXT NOT NULL, name TEXT NOT NULL, body TEXT NOT NULL, PRIMARY KEY (kind, name))",
 )
 
-# Users whom the store keeps share root's canonical id as owner, so a row also tells who has written it: a unique user id,
-# or a canonical id. NULL: the owner has. What root has written is not counted, because root has no quota.
+# The user whose quota a row counts towards, or NULL for root, who has no quota. Objects written by the store's own
+# users all have root's canonical id as their owner, so the `writer` column records who wrote the row. It holds a unique
+# user id or a canonical id, or NULL if the owner wrote the row.
 COUNTED_WRITER: Final = f"nullif(coalesce(writer, owner_id), '{ROOT_ID}')"
 _QUOTAS = (
     "ALTER TABLE versions ADD COLUMN writer TEXT",

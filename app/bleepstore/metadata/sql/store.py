@@ -1,6 +1,6 @@
-"""What all SQL engines share: the contract's reads, and the writes that are one mutation each.
+"""The base class of the SQL metadata engines. It implements the reads, and the writes that are one mutation each.
 
-An engine adds how statements are run: `submit` and `submit_all` (writing.py) and `_opened`.
+An engine defines how statements are run, by implementing `submit` and `submit_all` (writing.py) and `_opened`.
 """
 
 from __future__ import annotations

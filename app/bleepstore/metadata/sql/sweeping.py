@@ -1,4 +1,4 @@
-"""Condemn the blobs of a piece of garbage, one slice at a time."""
+"""Condemns the blobs of a garbage entry, one batch at a time."""
 
 from __future__ import annotations
 
@@ -15,28 +15,30 @@ from bleepstore.metadata.sql.mutation import Mutation, Value
 Read = Callable[[str, dict[str, Any]], Sequence[Any]]
 Write = Callable[[Mutation, dict[str, Value]], Sequence[Sequence[Any]]]
 
-MANIFESTS_MAX = 100  # versions that are compared with the unlisted parts of their upload
+MANIFESTS_MAX = 100  # versions that `spare` checks for references to an upload's unlisted parts
 
 
 def spare(read: Read, write: Write, piece: Garbage) -> bool:
-    """Drop garbage of unlisted parts if a version has one of them, and return whether it was dropped.
+    """Drop a garbage entry for unlisted parts if a version uses one of those parts. Return whether it was dropped.
 
-    For blobs and manifests, the commit that condemns looks for live rows itself. For unlisted parts it trusts the
-    upload's row. Appends only add parts, so the newest versions have all that older ones have.
+    For blobs and manifests, the commit that condemns them checks for live references itself. For unlisted parts, that
+    commit trusts the upload's row, so this function checks the versions. The newest versions suffice, because appends
+    only add parts.
     """
     if piece.kind is not GarbageKind.UNLISTED:
         return False
     used = _numbers_in(read(garbage.VERSION_RUNS, {"upload_id": piece.ref, "limit": MANIFESTS_MAX}))
     if used <= _numbers_in(read(garbage.UPLOAD_RUNS, {"upload_id": piece.ref})):
         return False
-    # Parts that are really unlisted go with the upload's last version.
+    # Any parts that really are unlisted are deleted after the upload's last version is removed.
     return bool(write(garbage.DROP_PIECE, {"id": piece.id}))
 
 
 def condemn(read: Read, write: Write, garbage_id: int, now_ms: int) -> list[BlobRef]:
-    """Return blobs that may be deleted now. An empty answer means that the piece of garbage is done with and gone.
+    """Condemn and return the next batch of a garbage entry's blobs, which the caller may then delete.
 
-    The reads here only choose the next slice. The commit decides which blobs may be deleted.
+    An empty list means that the entry is finished and has been removed. The reads in this function only choose the
+    batch. The commit decides which blobs may be deleted.
     """
     blobs: list[BlobRef] = []
     while not blobs:
@@ -73,14 +75,17 @@ def _numbers(read: Read, upload_id: str) -> str:
 
 
 def _unlisted(read: Read, upload_id: str) -> str:
-    """Return the numbers of the parts that are in no run. The parts and runs of a completed upload no longer change."""
+    """Return a batch of the part numbers that the completed upload's manifest omits, as a JSON array.
+
+    The parts and runs of a completed upload no longer change, so the result stays valid.
+    """
     listed = _numbers_in(read(garbage.UPLOAD_RUNS, {"upload_id": upload_id}))
     rows = read(garbage.PART_NUMBERS, {"upload_id": upload_id, "limit": PART_NUMBER_MAX})
     return json.dumps([row[0] for row in rows if row[0] not in listed][:GARBAGE_SLICE_MAX])
 
 
 def _numbers_in(rows: Sequence[Any]) -> set[int]:
-    """Return the part numbers in the runs of these rows."""
+    """Return all part numbers in these rows, each of which holds a JSON array of part runs."""
     numbers: set[int] = set()
     for runs in {row[0] for row in rows}:
         for first, count, _ in json.loads(runs):

@@ -1,4 +1,4 @@
-"""Multipart uploads and their parts. When an upload completes, its part rows stay and become the object's content."""
+"""SQL for multipart uploads. When an upload completes, its part rows stay and become the object's content."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ PUT_PART: Final = Mutation(
             ON old.upload_id = :upload_id AND old.number = :number AND old.blob <> :blob
             """
         ),
-        # Complete is refused if the revision has changed since it validated the part list.
+        # CompleteMultipartUpload is rejected if the revision has changed since it validated the part list.
         Step(
             """
             UPDATE uploads SET revision = revision + 1, parts_count = parts_count + CASE WHEN EXISTS

@@ -1,9 +1,11 @@
-"""The usage of each bucket, updated in the commit that changes it, so that nobody has to count rows.
+"""Per-bucket usage counters. They are updated in the commit that changes the usage, so no query has to count rows.
 
-`bucket_usage` has one row per bucket. `objects` counts the current objects, `versions` all rows except delete markers,
-and `size_bytes` is the size of all these versions. metadata/sqlite/simple_writes.py adds up what its writes change, and updates each bucket
-once per transaction. Every other mutation that adds or removes versions has the steps below, before those that change
-the rows. verify.py counts again and compares.
+`bucket_usage` has one row per bucket. `objects` counts the current objects, `versions` counts all rows except delete
+markers, and `size_bytes` is the total size of those versions.
+
+Simple writes (metadata/sqlite/simple_writes.py) accumulate their changes and update each bucket once per transaction.
+Every other mutation that adds or removes versions runs the steps below before it changes the rows. verify.py recounts
+the rows and compares the result with the counters.
 """
 
 from __future__ import annotations
@@ -20,16 +22,16 @@ _HERE: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
 
 
 def _if(which: str) -> str:
-    """Return the end of a step that changes nothing without the row `which`: some engines run all steps."""
+    """Return a WHERE clause that matches nothing if the plan column `which` is NULL. Some engines never skip steps."""
     return f"{_HERE} AND (SELECT {which} FROM plan) IS NOT NULL"  # noqa: S608 - called with constants
 
 
 def _row(which: str, what: str) -> str:
-    """Return an expression for `what`, of the row whose sequence is in the plan's column `which`."""
+    """Return a subquery that evaluates `what` on the version whose sequence is in the plan column `which`."""
     return f"(SELECT {what} FROM versions WHERE sequence = (SELECT {which} FROM plan))"  # noqa: S608 - called with constants
 
 
-# For a row that is deleted, is no longer current, or becomes current: in the order of the steps that change these rows.
+# Counts the rows that are deleted, superseded or promoted, in the order of the steps that change those rows.
 COUNT_LEAVING: Final = (
     Step(
         f"""
@@ -47,7 +49,7 @@ COUNT_LEAVING: Final = (
 COUNT_COMING: Final = Step(
     f"UPDATE bucket_usage SET objects = objects + 1, versions = versions + 1, size_bytes = size_bytes + :size_bytes {_HERE}"  # noqa: S608
 )
-# For a new version with the content of the row `target`.
+# Counts a new version that has the same content as the plan's `target` row.
 COUNT_COPIED: Final = Step(
     f"""
     UPDATE bucket_usage SET objects = objects + 1, versions = versions + 1,
@@ -59,7 +61,7 @@ BEGIN: Final = Step(
 )
 END: Final = Step("DELETE FROM bucket_usage WHERE bucket_id = (SELECT bucket_id FROM plan)")
 
-# For objects without versions, where the numbers of objects and of versions change alike.
+# Counts unversioned objects, for which the numbers of objects and of versions change by the same amount.
 COUNT_PLAIN: Final = """
 UPDATE bucket_usage SET objects = objects + ?2, versions = versions + ?2, size_bytes = size_bytes + ?3 WHERE bucket_id = ?1
 """
@@ -69,7 +71,7 @@ INSERT INTO user_usage (user_id, objects, size_bytes) VALUES (?1, ?2, ?3)
 ON CONFLICT (user_id) DO UPDATE SET objects = objects + excluded.objects, size_bytes = size_bytes + excluded.size_bytes
 """
 
-# One statement, so that all numbers are of the same moment. Uploads of deleted buckets are not counted.
+# A single statement, so that all counters come from one snapshot. Uploads of deleted buckets are not counted.
 _READ: Final = """
 SELECT '', count(*), COALESCE(sum(objects), 0), COALESCE(sum(versions), 0), COALESCE(sum(size_bytes), 0),
     (SELECT count(*) FROM uploads WHERE state = 'open' AND bucket_id IN (SELECT id FROM buckets)), NULL

@@ -1,4 +1,4 @@
-"""Checks of the engine's own data, for damaged pages of the file and for rows that contradict each other."""
+"""Integrity checks of the metadata database. They find damaged pages in the file, and inconsistent rows."""
 
 from __future__ import annotations
 
@@ -16,22 +16,22 @@ _TABLES: Final = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name N
 
 Read = Callable[[str, Params], Sequence[Any]]
 
-PROBLEMS_MAX: Final = 100  # of each kind, as more would not help the reader
-_SLICE_ROWS: Final = 2_000  # so that no single read takes long
+PROBLEMS_MAX: Final = 100  # problems reported per kind; a longer list would not help the operator
+_SLICE_ROWS: Final = 2_000  # rows per read, so that no single read takes long
 
 
 def _has_newer(where: str) -> str:
-    """Return a condition: one of the two indexes, LISTED or HIDDEN (schema.py), has a newer row of the same key."""
+    """Return an SQL condition that is true if the key has a newer row matching `where` (LISTED or HIDDEN)."""
     return f"""
     EXISTS (SELECT 1 FROM versions WHERE bucket_id = version.bucket_id AND key = version.key AND {where}
         AND sequence > version.sequence)
     """  # noqa: S608 - called with constants
 
 
-# Encrypted bytes have an authentication tag behind each frame (domain/encryption.py).
+# Encrypted bytes have an authentication tag after each frame (domain/encryption.py).
 _TAGS_OF_FRAMES: Final = f"{TAG_BYTES} * ((version.size_bytes + {FRAME_BYTES - 1}) / {FRAME_BYTES})"
 
-# These checks read `versions` in slices by sequence, and return rows of (sequence, sentence).
+# These checks read `versions` in batches by sequence, and return rows of (sequence, message).
 _BY_SEQUENCE: Final = (
     f"""
     SELECT version.sequence, 'is_current of version ' || version.sequence || ' is wrong' FROM slice AS version
@@ -97,7 +97,8 @@ _ONCE: Final = (
 )
 
 
-# One statement per bucket, so that all of its counts are of the same moment. Buckets are few, or have few rows.
+# Each bucket is recounted in one statement, so that its counts come from one snapshot. This assumes that buckets are
+# either few or small.
 _BUCKETS: Final = "SELECT id, name FROM buckets WHERE id > :after ORDER BY id LIMIT :limit"
 _MISCOUNTED: Final = f"""
 SELECT 1 FROM (SELECT 1) LEFT JOIN bucket_usage ON bucket_id = :id
@@ -110,7 +111,8 @@ _USAGE_OF_NOBODY: Final = """
 SELECT 'there are usage counters for bucket ' || bucket_id || ', which does not exist' FROM bucket_usage
 WHERE bucket_id NOT IN (SELECT id FROM buckets) LIMIT :limit
 """
-# A row of zeros is as good as none. Users are few, but this reads every version; nobody can write between the two counts.
+# Recounts the usage of all users in one statement, so that no write can come between reading the counters and counting.
+# It reads every version, although users are few. A row of zeros is equivalent to a missing row.
 _MISCOUNTED_USERS: Final = f"""
 SELECT 'the usage counters of user ' || user_id || ' are wrong' FROM (
     SELECT user_id, objects, size_bytes FROM user_usage
@@ -121,15 +123,18 @@ SELECT 'the usage counters of user ' || user_id || ' are wrong' FROM (
 
 
 def problems(read: Read) -> list[str]:
-    """Return the problems, a sentence each and at most PROBLEMS_MAX of a kind. Checking the pages is one long read."""
+    """Return one message per problem in the database, with at most PROBLEMS_MAX of each kind.
+
+    The check of the file's pages runs as a single long read.
+    """
     found = _pages(read)
     if found:
-        return found  # checks of the rows mean little in a damaged file
+        return found  # row checks are unreliable in a damaged file
     return problems_of_rows(read)
 
 
 def problems_of_rows(read: Read) -> list[str]:
-    """Return the problems that are not about pages of a file, for engines that are servers."""
+    """Return the inconsistencies between rows. Remote engines, which cannot check file pages, run only this check."""
     found = _rows(read)
     for check in (*_ONCE, _USAGE_OF_NOBODY, _MISCOUNTED_USERS):
         found += [row[0] for row in read(check, {"limit": PROBLEMS_MAX})]
@@ -137,9 +142,10 @@ def problems_of_rows(read: Read) -> list[str]:
 
 
 def recheck(read: Read) -> list[str]:
-    """Return the problems that can make a needed blob look like an orphan: damaged pages and contradictory rows.
+    """Return the problems that can make a needed blob look like an orphan: damaged pages and inconsistent rows.
 
-    Raises: ServiceUnavailable if the check of a table was interrupted, because it kept the log from being emptied.
+    Raises: ServiceUnavailable if a table's check was interrupted because it kept the write-ahead log from being
+    emptied.
     """
     found: list[str] = []
     try:

@@ -1,6 +1,6 @@
 """SQL expressions for version ids.
 
-The ids of a key's versions sort like the versions: see `version_id_after` in app/bleepstore/domain/names.py.
+A key's version ids sort in the same order as its versions. See `version_id_after` in domain/names.py.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ def _has_time(version_id: str) -> str:
     return f"ltrim(substr({version_id}, 1, {VERSION_TIME_DIGITS}), '0123456789') = ''"
 
 
-# The id after which a new one must sort, for a statement with the bucket as `bucket` and the key's newest row as
-# `newest`. If the newest id is "null", which contains no time, it is that of the row before: a key has only one row
-# with the id "null".
+# The version id that a new id must sort after. The statement must alias the bucket as `bucket` and the key's newest row
+# as `newest`. If the newest id is "null", which contains no timestamp, the previous row's id is used. A key has at most
+# one row with the id "null".
 NEWEST_ID: Final = """
 CASE WHEN bucket.versioning = 'Enabled' AND newest.version_id = 'null' THEN
     (SELECT version_id FROM versions WHERE bucket_id = bucket.id AND key = :key AND NOT is_current
@@ -27,7 +27,7 @@ ELSE newest.version_id END
 
 
 def after_newest(version_id: str) -> str:
-    """Return an expression that does the same as `version_id_after`, for a statement with NEWEST_ID as `newest_id`."""
+    """Return the SQL form of `version_id_after`. The statement must select NEWEST_ID as `newest_id`."""
     return f"""
     CASE WHEN newest_id > {version_id} AND {_has_time("newest_id")} AND {_has_time(version_id)}
     THEN printf('%0{VERSION_TIME_DIGITS}d', substr(newest_id, 1, {VERSION_TIME_DIGITS}) + 1)
@@ -37,13 +37,13 @@ def after_newest(version_id: str) -> str:
 
 
 def same_as_newest(version_id: str) -> str:
-    """Return an expression that does the same as `is_same_version_id`, for the key's newest row."""
+    """Return the SQL form of `is_same_version_id`, which compares `version_id` with the id of the key's newest row."""
     tail = VERSION_TIME_DIGITS + 1
     return f"NULLIF(substr(newest.version_id, {tail}), '') = substr({version_id}, {tail})"
 
 
-# The oldest version of a key that is newer than a deleted one, whose id is `:id`. Ids below ':' begin with a digit,
-# because the colon follows the digits in ASCII.
+# NEXT_NEWER finds a key's oldest version that is newer than the deleted version `:id`. Ids that sort before ':' begin
+# with a digit, because the colon follows the digits in ASCII.
 _NEWER: Final = f"version_id > :id AND version_id < ':' AND {_has_time('version_id')}"
 NEXT_NEWER: Final = f"""
 SELECT COALESCE(

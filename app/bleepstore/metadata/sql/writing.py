@@ -1,4 +1,4 @@
-"""Changes of buckets, objects and uploads, as requests to a writer. All SQL engines share this part."""
+"""The write methods that all SQL engines share. Each builds a request and submits it to the engine's writer."""
 
 from __future__ import annotations
 
@@ -45,11 +45,14 @@ RENAMES_MAX = 1_000
 class Writing(MetadataStore):
     @abstractmethod
     def submit(self, request: Request) -> Any:
-        """Execute a request and return its result once it is durable. Raises: its refusal, SlowDown, OutcomeUnknown."""
+        """Execute a request and return its result once it is durable.
+
+        Raises: the S3 error of a rejected request, SlowDown, OutcomeUnknown.
+        """
 
     @abstractmethod
     def submit_all(self, requests: Sequence[Request]) -> Sequence[Any]:
-        """Execute many requests in few commits, each on its own. Return the result or the S3 error of each.
+        """Execute independent requests in as few commits as the engine can. Return the result or the S3 error of each.
 
         Raises: any error that is not an S3 error.
         """
@@ -58,7 +61,6 @@ class Writing(MetadataStore):
         outcome: Outcome = self.submit(Request(mutation, named, op_id))
         return outcome
 
-    # -- buckets -------------------------------------------------------------------------------------------------
 
     def create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
         named: params.Named = {
@@ -85,7 +87,6 @@ class Writing(MetadataStore):
         mutation = buckets.DELETE_DOCUMENT if body is None else buckets.PUT_DOCUMENT
         self.write(mutation, {"bucket": name, "document": kind, "body": body, "generation": generation}, op_id)
 
-    # -- objects -------------------------------------------------------------------------------------------------
 
     def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
         outcome: Published | Outcome = self.submit(PublishRequest(new, condition, op_id))
@@ -118,7 +119,7 @@ class Writing(MetadataStore):
                 return [renaming.renamed_before(renames[0], outcome)]
             if outcome.refusal is None:
                 break
-        # Each rename is two changes. The first one is that of the new key.
+        # Each rename produces two plan rows. The first is for the destination key.
         gains = [Found._make(row) for row in outcome.rows[::2]]
         is_in_place = gains[0].versioning == ""
         return [
@@ -132,7 +133,6 @@ class Writing(MetadataStore):
         outcomes = self.submit_all([RemoveRequest(*each) for each in removals])
         return [outcome if isinstance(outcome, S3Error) else _removed(outcome) for outcome in outcomes]
 
-    # -- uploads -------------------------------------------------------------------------------------------------
 
     def create_upload(self, upload: Upload, op_id: str) -> None:
         self.write(uploads.CREATE_UPLOAD, params.of_upload(upload), op_id)
@@ -144,7 +144,6 @@ class Writing(MetadataStore):
         named: params.Named = {"bucket": bucket, "key": key, "upload_id": upload_id, "now_ms": now_ms}
         self.write(uploads.ABORT_UPLOAD, named, op_id)
 
-    # -- moving --------------------------------------------------------------------------------------------------
 
     def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
         if version.content.blob is None:
@@ -161,7 +160,7 @@ class Writing(MetadataStore):
 def _published_by(outcome: Outcome) -> Published:
     if outcome.found is not None:
         return _published(outcome.found)
-    version_id, sequence, modified_ms, versioning = outcome.rows[0]  # done before
+    version_id, sequence, modified_ms, versioning = outcome.rows[0]  # a repeated request
     return Published(version_id, sequence, modified_ms, Versioning(versioning))
 
 

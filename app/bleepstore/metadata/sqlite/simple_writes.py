@@ -1,17 +1,18 @@
-"""The short way: fewer statements for most writes, which are to objects without versions and have no conditions.
+"""Simple writes: a shortcut with fewer statements for unconditional, unversioned writes, which are the most common.
 
-It handles two cases, provided that the key has no row at all, or only a current object with the id "null" and no lock:
+The key must have either no row at all, or only a current object with the version id "null" and no Object Lock. Two
+operations then qualify:
 
     publish    inline bytes or one blob, into a bucket whose versioning is not enabled
     remove     from a bucket that never had versioning
 
-Then there is nothing to decide: the old row is deleted, and a publish inserts the new one. All other requests use the
-mutation of the same name in metadata/sql/objects.py, whose plan statement is authoritative. In the cases above, the short way has
-the same effect with fewer and shorter statements, whose values are bound by position. The transaction has already
-begun, so what is read here stays true until the commit.
+Both delete the old row, and a publish inserts the new one. All other requests use the mutations in
+metadata/sql/objects.py, whose plan statements define the correct behaviour. A simple write has the same effect, but
+uses fewer and shorter statements and binds their values by position. It runs inside the writer's transaction, so the
+rows that it reads cannot be changed by others before the commit.
 
-Requests have no savepoints here. Whatever can be refused is refused before anything is changed. If a statement fails
-after that, the writer executes the whole group again with the mutations of metadata/sql/objects.py.
+Simple writes use no savepoints, so they run every check that can reject a request before they change anything. If a
+statement fails after that, the writer rolls back and executes the whole group of requests again as mutations.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ Bound = tuple[Any, ...]
 _BUCKET: Final = """
 SELECT id, versioning, (SELECT body FROM bucket_documents WHERE bucket_id = id AND kind = 'quota') FROM buckets WHERE name = ?1
 """
-# Whether the key has other rows than a current object, and the columns of the current object.
+# Returns whether the key has any rows besides a current object, followed by the current object's columns.
 _ROW: Final = f"""
 SELECT EXISTS (SELECT 1 FROM versions WHERE bucket_id = ?1 AND key = ?2 AND {HIDDEN}),
 row.sequence, row.version_id, row.modified_ms, row.is_inline, row.blob, row.upload_id, row.size_bytes, row.lock,
@@ -55,7 +56,7 @@ _COUNT: Final = "UPDATE plan SET sequence = ?1"
 
 
 class _Bucket(Account):
-    """A bucket that the transaction uses."""
+    """A bucket that the transaction writes to, with its pending changes in usage."""
 
     __slots__ = ("id", "versioning")
 
@@ -66,7 +67,10 @@ class _Bucket(Account):
 
 
 class Lane:
-    """The short way in one transaction. It counts sequence numbers; `settle` writes the last one to the plan row."""
+    """Executes the simple writes of one transaction.
+
+    It keeps the sequence number and the changes in usage in memory until `settle` writes them to the database.
+    """
 
     def __init__(self, connection: apsw.Connection, sequence: int, now_ms: int, *, is_logging: bool) -> None:
         self._execute = connection.cursor().execute
@@ -77,7 +81,7 @@ class Lane:
         self._users: dict[str, Account] = {}
 
     def settle(self) -> None:
-        """Write the last sequence number and the usage. Needed before COMMIT, and before others read the plan row."""
+        """Write the last sequence number and the changes in usage. Call this before COMMIT and before any mutation."""
         if self._sequence != self._settled:
             self._execute(_COUNT, (self._sequence,))
             self._settled = self._sequence
@@ -90,17 +94,17 @@ class Lane:
             self._forget()
 
     def resume(self, sequence: int | None, *, is_logging: bool) -> None:
-        """Continue after a mutation of another module, which used `sequence`, if any, and may have changed a bucket."""
+        """Continue after a mutation, which may have changed a bucket. `sequence` is the number that it took, if any."""
         if sequence is not None:
             self._sequence = self._settled = sequence
         self._is_logging = is_logging
         self._forget()
 
     def publish(self, new: NewVersion, columns: Bound, op_id: str) -> Published | Exception | None:
-        """Publish a version. Return its result or refusal, or None if the short way does not apply. Then nothing
-        changes.
+        """Publish a version. Return the result or the S3 error, or None if this is not a simple write.
 
-        `columns` are those of `params.columns_of(new)`. After an exception the transaction must not be committed.
+        Nothing has changed if an error or None is returned. If an exception is raised, the transaction must not be
+        committed. `columns` is the result of `params.columns_of(new)`.
         """
         bucket = self._bucket(new.bucket)
         if bucket is None:
@@ -131,7 +135,7 @@ class Lane:
         if doomed is None:
             modified_ms = now_ms
         else:
-            # The modification time of a key never goes back, even if the clock does.
+            # A key's modification time never decreases, even if the clock goes back.
             modified_ms = max(now_ms, modified_ms)
             ref = blob or upload_id
             if ref is not None and ref != content.blob:
@@ -146,7 +150,10 @@ class Lane:
         return Published(NULL_VERSION, sequence, modified_ms, versioning)
 
     def remove(self, removal: Removal, op_id: str) -> Removed | Exception | None:
-        """Remove an object. Results and exceptions are as for `publish`."""
+        """Remove an object. Return the result or the S3 error, or None if this is not a simple write.
+
+        If an exception is raised, the transaction must not be committed.
+        """
         bucket = self._bucket(removal.bucket)
         if bucket is None:
             return s3_error("no_such_bucket")
@@ -189,7 +196,10 @@ class Lane:
         return bucket
 
     def _count_users(self, writer: str | None, size_bytes: int, gone_writer: str | None, gone_bytes: int) -> bool:
-        """Count a new object for its writer, and the one that it replaces for that one's. Return False if it is refused."""
+        """Charge a new object to its writer, and credit the replaced object to the user who wrote it.
+
+        Return False, without counting anything, if the new object would exceed its writer's quota.
+        """
         if writer == gone_writer:
             size_bytes, objects = size_bytes - gone_bytes, 0
         else:
@@ -215,7 +225,7 @@ class Lane:
 
     def _drop(self, sequence: int, is_inline: int) -> None:
         if is_inline:
-            # Inline bytes are deleted with their last reference: readers have a snapshot (I4).
+            # Inline bytes can be deleted in the same commit as their row, because readers use a snapshot (I4).
             self._execute(_DROP_BYTES, (sequence,))
         self._execute(_DROP_ROW, (sequence,))
 
