@@ -46,7 +46,7 @@ class Claim(NamedTuple):
         return used.size_bytes <= self.size_bytes and used.objects <= self.objects
 
 
-class Share(NamedTuple):
+class OtherBucket(NamedTuple):
     """A user's claim and usage in another bucket. `tx` is the transaction that read the claim and can revoke it."""
 
     bucket_id: int
@@ -104,8 +104,7 @@ class KeyedQuotas(Counters):
         return limits == NO_LIMITS or self._admits_for_user(tx, bucket.id, user_id, limits, change)
 
     def _admits_for_user(self, tx: Transaction, bucket_id: int, user_id: str, limits: Limits, change: Used) -> bool:
-        """Return whether the user's quota allows a change, using the claim protocol described above. Raises: Conflict.
-        """
+        """Return whether the user's quota allows a change, using this module's claim protocol. Raises: Conflict."""
         here = read_counters(tx, user_id)
 
         def fits(elsewhere: Iterable[Used]) -> bool:
@@ -113,54 +112,54 @@ class KeyedQuotas(Counters):
 
         claim, needed = _claim_in(tx, user_id), total(here, change)
         if not claim.covers(needed):
-            if not fits(each.used for each in self._shares(user_id, bucket_id)):
+            if not fits(each.used for each in self._other_buckets(user_id, bucket_id)):
                 return False
             self._replace_claim(tx, user_id, _new_claim(needed, limits, self._clock_ms()))
-        shares = self._shares(user_id, bucket_id)
-        if not fits(each.used for each in shares):
+        others = self._other_buckets(user_id, bucket_id)
+        if not fits(each.used for each in others):
             if claim.waiting_since_ms != NOT_WAITING:
                 self._replace_claim(tx, user_id, Claim())  # other writers must not wait for a rejected write
             return False
-        if not fits(each.at_most for each in shares):
-            self._revoke(user_id, shares, (claim.waiting_since_ms, bucket_id))
-            if not fits(self._used(each.bucket_id, user_id) for each in shares):
+        if not fits(each.at_most for each in others):
+            self._revoke(user_id, others, (claim.waiting_since_ms, bucket_id))
+            if not fits(self._used(each.bucket_id, user_id) for each in others):
                 raise Conflict  # a claim was used before it could be revoked
         if claim.waiting_since_ms != NOT_WAITING:
-            tx.put(_place(user_id), dump(claim._replace(waiting_since_ms=NOT_WAITING)))
+            tx.put(_claim_key(user_id), dump(claim._replace(waiting_since_ms=NOT_WAITING)))
         return True
 
-    def _shares(self, user_id: str, except_for: int) -> list[Share]:
+    def _other_buckets(self, user_id: str, except_for: int) -> list[OtherBucket]:
         """Return a user's claims and usage in all their buckets except `except_for`."""
-        shares = []
+        others = []
         for bucket_id in self._buckets_of(user_id):
             if bucket_id != except_for:
                 tx = self._in(layout.bucket_scope(bucket_id))
                 # Read the claim before the counters. If the claim is gone, the counters include every write that it
                 # allowed.
                 claim = _claim_in(tx, user_id)
-                shares.append(Share(bucket_id, tx, claim, self._used_by(user_id, bucket_id)))
-        return shares
+                others.append(OtherBucket(bucket_id, tx, claim, self._used_by(user_id, bucket_id)))
+        return others
 
     def _replace_claim(self, tx: Transaction, user_id: str, claim: Claim) -> NoReturn:
         """Commit a claim instead of the transaction's writes. Always raises Conflict, so that the write is retried."""
         tx.discard_writes()
-        tx.put(_place(user_id), dump(claim))
+        tx.put(_claim_key(user_id), dump(claim))
         tx.commit()
         raise Conflict
 
-    def _revoke(self, user_id: str, shares: Sequence[Share], rank: tuple[int, int]) -> None:
+    def _revoke(self, user_id: str, others: Sequence[OtherBucket], rank: tuple[int, int]) -> None:
         """Revoke a user's claims in other buckets. `rank` is (`waiting_since_ms`, bucket id) of the caller's own claim.
 
         Raises: Conflict, if a claim has changed or has been waiting longer than the caller's.
         """
-        for bucket_id, _, claim, _ in shares:
+        for bucket_id, _, claim, _ in others:
             is_alive = abs(self._clock_ms() - claim.waiting_since_ms) < PATIENCE_MS
             if is_alive and (claim.waiting_since_ms, bucket_id) < rank:
                 raise Conflict
-        for share in shares:
-            if share.claim != Claim():
-                share.tx.delete(_place(user_id))
-                share.tx.commit()
+        for other in others:
+            if other.claim != Claim():
+                other.tx.delete(_claim_key(user_id))
+                other.tx.commit()
 
 
 def _new_claim(needed: Used, limits: Limits, now_ms: int) -> Claim:
@@ -169,9 +168,9 @@ def _new_claim(needed: Used, limits: Limits, now_ms: int) -> Claim:
 
 
 def _claim_in(tx: Transaction, user_id: str) -> Claim:
-    value = tx.get(_place(user_id))
+    value = tx.get(_claim_key(user_id))
     return Claim() if value is None else Claim(*load(value))
 
 
-def _place(user_id: str) -> bytes:
+def _claim_key(user_id: str) -> bytes:
     return layout.CLAIM + user_id.encode()

@@ -26,7 +26,7 @@ from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.listing import BEHIND_ALL, successor
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
 from bleepstore.metadata.sql.objects import publish_of
-from bleepstore.metadata.sql.writing import Writing
+from bleepstore.metadata.sql.writing import SqlWrites
 
 if TYPE_CHECKING:
     from bleepstore.metadata.sql.reads import Reads
@@ -34,8 +34,8 @@ if TYPE_CHECKING:
 READ_ON_HUB_MAX_BYTES: Final = 131_072  # larger payloads are read in a thread, off the gevent hub
 DROPPED_ROWS_MAX: Final = 100  # annotations deleted per batch
 DROPPED_BYTES_MAX: Final = 8 << 20
-ANNOTATED_SLICE: Final = 1_000  # annotated versions checked per batch
-_BEGINNING: Final = -(1 << 63)
+ANNOTATED_BATCH_MAX: Final = 1_000  # annotated versions checked per batch
+_SCAN_START: Final = -(1 << 63)
 
 _COLUMNS: Final = "name, modified_ms, size_bytes, etag, checksum_algorithm, checksum_value, seal"
 READ_ANNOTATION: Final = f"SELECT {_COLUMNS}, payload FROM annotations WHERE sequence = :sequence AND name = :name"  # noqa: S608
@@ -158,18 +158,18 @@ DROP_ANNOTATIONS: Final = Mutation(
 )
 
 
-class SqlAnnotations(Writing):
+class SqlAnnotations(SqlWrites):
     """The annotation methods of the SQL engines."""
 
     annotates = True
-    _passed = _BEGINNING  # the last sequence that `drop_annotations` has checked
+    _scan_cursor = _SCAN_START  # the last sequence that `drop_annotations` has checked
 
     @property
     @abstractmethod
     def _opened(self) -> Reads: ...
 
     def put_annotation(self, version: Version, new: Annotation, payload: bytes, op_id: str) -> None:
-        named = {**_of(version), **_columns(new, payload)}
+        named = {**_version_params(version), **_columns(new, payload)}
         if self.submit(Request(PUT_ANNOTATION, named, op_id, len(payload))).refusal == NOTHING_TO_DO:
             raise AnnotationLimitExceeded
 
@@ -186,7 +186,7 @@ class SqlAnnotations(Writing):
             if payloads := read(READ_PAYLOAD, {"id": payload}):
                 return annotation, payloads[0][0]
             if payload == missing:
-                raise InternalError("The text of the annotation is lost. `bleepstore fsck` says more.")
+                raise InternalError("The annotation's payload is lost. Run `bleepstore fsck` for details.")
             missing = payload  # the annotation may have been replaced since its row was read, so read it again
         return None
 
@@ -204,7 +204,12 @@ class SqlAnnotations(Writing):
     def delete_annotation(
         self, version: Version, name: str, now_ms: int, op_id: str, *, bypasses_governance: bool = False
     ) -> None:
-        named: params.Named = {**_of(version), "name": name, "now_ms": now_ms, "bypass": int(bypasses_governance)}
+        named: params.Named = {
+            **_version_params(version),
+            "name": name,
+            "now_ms": now_ms,
+            "bypass": int(bypasses_governance),
+        }
         self.write(DELETE_ANNOTATION, named, op_id)
 
     def publish_annotated(self, new: NewVersion, condition: Condition | None, op_id: str, source: Version) -> Published:
@@ -226,28 +231,28 @@ class SqlAnnotations(Writing):
         until_ms = now_ms + STAGED_MS
         staged = version._replace(sequence=-(until_ms << _STAGE_BITS) - secrets.randbits(_STAGE_BITS))
         for new, payload in given:
-            named = {**_of(staged), **_columns(new, payload)}
+            named = {**_version_params(staged), **_columns(new, payload)}
             self.submit(Request(STAGE_ANNOTATION, named, "", len(payload)))
         return staged
 
     def drop_annotations(self, now_ms: int) -> bool:
         named: params.Named = {
-            "after": self._passed,
-            "limit": ANNOTATED_SLICE,
+            "after": self._scan_cursor,
+            "limit": ANNOTATED_BATCH_MAX,
             "staged": -(now_ms << _STAGE_BITS),
         }
         found = self._opened.scan_rows(ANNOTATED, named)
         gone = [sequence for sequence, is_gone in found if is_gone]
         if gone:
             self.write(DROP_ANNOTATIONS, {"gone": json.dumps(gone)})
-            self._passed = gone[0] - 1  # this version may have more annotations to delete
+            self._scan_cursor = gone[0] - 1  # this version may have more annotations to delete
             return True
-        has_more = len(found) == ANNOTATED_SLICE
-        self._passed = found[-1][0] if has_more else _BEGINNING
+        has_more = len(found) == ANNOTATED_BATCH_MAX
+        self._scan_cursor = found[-1][0] if has_more else _SCAN_START
         return has_more
 
 
-def _of(version: Version) -> params.Named:
+def _version_params(version: Version) -> params.Named:
     return {
         "bucket": version.bucket,
         "key": version.key,

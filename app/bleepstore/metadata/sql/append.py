@@ -15,21 +15,21 @@ from bleepstore.metadata.sql.objects import (
     MODIFIED_MS,
     NEWEST,
     PUBLISHED_BEFORE,
+    earlier_attempt,
     protected,
-    same,
 )
-from bleepstore.metadata.sql.quota_steps import COUNT_APPENDED, counts_new
+from bleepstore.metadata.sql.quota_steps import COUNT_APPENDED, is_new_version_counted
 from bleepstore.metadata.sql.rename import COPY_ANNOTATIONS, LOCK
 from bleepstore.metadata.sql.schema import ROOT_ID
-from bleepstore.metadata.sql.usage import COUNT_COMING, COUNT_LEAVING
+from bleepstore.metadata.sql.usage import COUNT_NEW_VERSION, COUNT_OLD_ROWS
 from bleepstore.metadata.sql.version_ids import after_newest
 
-_KEPT: Final = "owner_id, attributes, tags, acl"
+_COPIED_COLUMNS: Final = "owner_id, attributes, tags, acl"
 
 APPEND: Final = Mutation(
     "publish",
     plan(
-        f"SELECT {FOUND}, {same(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
+        f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
         refusal=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             WHEN found.versioning = 'Enabled' AND same_id IS NOT NULL THEN 'repeated'
@@ -48,12 +48,12 @@ APPEND: Final = Mutation(
         target="newest",
         doomed="null_row",
         superseded="CASE WHEN newest IS DISTINCT FROM null_row THEN newest END",
-        is_counted=counts_new(f"nullif(:writer, '{ROOT_ID}')"),
+        is_counted=is_new_version_counted(f"nullif(:writer, '{ROOT_ID}')"),
     ),
     (
         *COUNT_APPENDED,
-        *COUNT_LEAVING,
-        COUNT_COMING,
+        *COUNT_OLD_ROWS,
+        COUNT_NEW_VERSION,
         Step(
             """
             INSERT INTO parts (upload_id, number, size_bytes, etag, modified_ms, blob,
@@ -69,10 +69,10 @@ APPEND: Final = Mutation(
             f"""
             INSERT INTO versions (sequence, bucket_id, key, version_id, is_current, is_marker, modified_ms, is_inline,
                 size_bytes, etag, upload_id, runs, checksum_algorithm, checksum_value, checksum_type, encryption,
-                lock, writer, {_KEPT})
+                lock, writer, {_COPIED_COLUMNS})
             SELECT plan.sequence, plan.bucket_id, :key, plan.version_id, 1, 0, plan.modified_ms, 0,
                 :size_bytes, :etag, :upload_id, :runs, :checksum_algorithm, :checksum_value, :checksum_type, :encryption,
-                {LOCK}, COALESCE(:writer, writer), {_KEPT}
+                {LOCK}, COALESCE(:writer, writer), {_COPIED_COLUMNS}
             FROM plan JOIN versions AS source ON source.sequence = plan.target
             """  # noqa: S608 - constants
         ),

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from bleepstore.domain.types import Bucket, BucketQuery, Page
 from bleepstore.metadata.sql import rows, usage
-from bleepstore.metadata.sql.lifecycle import FORGET_ALL
+from bleepstore.metadata.sql.lifecycle import DELETE_BUCKET_REMINDERS
 from bleepstore.metadata.sql.listing import BEHIND_ALL, successor
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Params, Step, plan
 from bleepstore.metadata.sql.rows import BUCKET_COLUMNS
@@ -75,7 +75,7 @@ DELETE_BUCKET: Final = Mutation(
         ),
         Step("DELETE FROM bucket_documents WHERE bucket_id = (SELECT bucket_id FROM plan)"),
         usage.END,
-        FORGET_ALL,
+        DELETE_BUCKET_REMINDERS,
         Step("DELETE FROM buckets WHERE id = (SELECT bucket_id FROM plan)"),
     ),
 )

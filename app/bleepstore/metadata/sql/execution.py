@@ -12,7 +12,7 @@ from bleepstore.domain.types import Condition, NewVersion, Published, Removal, R
 from bleepstore.metadata.sql import objects, params as values
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, refusal_in, s3_error
 from bleepstore.metadata.sql.generations import slot_of, slot_of_key
-from bleepstore.metadata.sql.mutation import LOG_CHANGE, Found, Mutation, Outcome
+from bleepstore.metadata.sql.mutation import LOG_CHANGE, Mutation, Outcome, PlanRow
 
 
 class SimpleWrites(Protocol):
@@ -92,8 +92,8 @@ class PublishRequest(Request):
         self._new = new
         self._condition = condition
         # Compute the columns in the submitter, not in the writer, so that the write lock is held only briefly.
-        is_plain = condition is None and content.manifest is None and new.lock is None
-        self._columns = values.columns_of(new) if is_plain else None
+        is_simple = condition is None and content.manifest is None and new.lock is None
+        self._columns = values.columns_of(new) if is_simple else None
 
     def on(self, writer: SimpleWrites) -> object | None:
         return None if self._columns is None else writer.publish(self._new, self._columns, self.op_id)
@@ -116,8 +116,8 @@ class RemoveRequest(Request):
         self._condition = condition
 
     def on(self, writer: SimpleWrites) -> object | None:
-        is_plain = self._condition is None and self._removal.version_id is None and self._removal.premise is None
-        return writer.remove(self._removal, self.op_id) if is_plain else None
+        is_simple = self._condition is None and self._removal.version_id is None and self._removal.premise is None
+        return writer.remove(self._removal, self.op_id) if is_simple else None
 
     def slot(self) -> int:
         return slot_of_key(self._removal.bucket, self._removal.key)
@@ -138,12 +138,12 @@ def execute(connection: apsw.Connection, request: Request, is_logging: bool, now
         name = refusal_in(str(error))
         _undo(connection)
         if name is None:
-            return InternalError(f"The metadata database refused: {error}")
-        return _refused(connection, request, name)
+            return InternalError(f"The metadata database rejected the change: {error}")
+        return _rejected(connection, request, name)
     except Exception as error:
         if connection.in_transaction:
             _undo(connection)
-        return _as_answer(error, connection)
+        return _error_for_submitter(error, connection)
     connection.execute("RELEASE request")
     return outcome
 
@@ -162,7 +162,7 @@ def _statements(connection: apsw.Connection, request: Request, is_logging: bool,
         for step in mutation.steps:
             if step.index < 0 or row[step.index] is not None:
                 connection.execute(step.sql, named)
-        found = Found._make(row)
+        found = PlanRow._make(row)
         if is_logging and mutation.kind:
             _log(connection, request, now_ms)
     rows = [] if mutation.answer is None else connection.execute(mutation.answer, named).fetchall()
@@ -183,7 +183,7 @@ def _log(connection: apsw.Connection, request: Request, now_ms: int) -> None:
     )
 
 
-def _refused(connection: apsw.Connection, request: Request, name: str) -> Outcome | Exception:
+def _rejected(connection: apsw.Connection, request: Request, name: str) -> Outcome | Exception:
     """Return the S3 error for a request that a CHECK constraint rejected.
 
     A request that repeats an earlier one, or has nothing to do, gets an Outcome instead of an error.
@@ -194,7 +194,7 @@ def _refused(connection: apsw.Connection, request: Request, name: str) -> Outcom
     try:
         rows = [] if recall is None else connection.execute(recall, request.params).fetchall()
     except Exception as error:
-        return _as_answer(error, connection)
+        return _error_for_submitter(error, connection)
     return Outcome(None, rows, name)
 
 
@@ -203,7 +203,7 @@ def _undo(connection: apsw.Connection) -> None:
     connection.execute("RELEASE request")
 
 
-def _as_answer(error: Exception, connection: apsw.Connection) -> Exception:
+def _error_for_submitter(error: Exception, connection: apsw.Connection) -> Exception:
     """Return the error to report to the submitter. An error that affects the whole transaction is left unchanged."""
     if isinstance(error, apsw.FullError) or not isinstance(error, apsw.Error) or not connection.in_transaction:
         return error

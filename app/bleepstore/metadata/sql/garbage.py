@@ -20,7 +20,7 @@ from bleepstore.metadata.sql.mutation import Mutation, Step
 READ_GARBAGE: Final = """
 SELECT id, kind, ref, created_ms FROM garbage WHERE created_ms < :before_ms ORDER BY created_ms, id LIMIT :limit
 """
-READ_PIECE: Final = "SELECT kind, ref FROM garbage WHERE id = :id"
+READ_GARBAGE_ENTRY: Final = "SELECT kind, ref FROM garbage WHERE id = :id"
 
 _CONDEMN: Final = "ON CONFLICT (blob) DO UPDATE SET condemned_ms = excluded.condemned_ms"
 
@@ -151,7 +151,9 @@ ORDER BY key, created_ms, upload_id LIMIT 1
 PART_NUMBERS: Final = "SELECT number FROM parts WHERE upload_id = :upload_id ORDER BY number LIMIT :limit"
 UPLOAD_RUNS: Final = "SELECT runs FROM uploads WHERE upload_id = :upload_id"
 VERSION_RUNS: Final = "SELECT runs FROM versions WHERE upload_id = :upload_id ORDER BY sequence DESC LIMIT :limit"
-DROP_PIECE: Final = Mutation("", None, answer="DELETE FROM garbage WHERE id = :id AND kind = 'unlisted' RETURNING 1")
+DROP_UNLISTED_ENTRY: Final = Mutation(
+    "", None, answer="DELETE FROM garbage WHERE id = :id AND kind = 'unlisted' RETURNING 1"
+)
 
 FORGET: Final = Mutation(
     "",

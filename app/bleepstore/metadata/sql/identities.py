@@ -12,7 +12,7 @@ from bleepstore.metadata.sql.execution import Batch, Request
 from bleepstore.metadata.sql.generations import IDENTITIES_SLOT, Slots
 from bleepstore.metadata.sql.mutation import Mutation, Step, plan
 from bleepstore.metadata.sql.params import Named
-from bleepstore.metadata.sql.writing import Writing
+from bleepstore.metadata.sql.writing import SqlWrites
 
 if TYPE_CHECKING:
     from bleepstore.metadata.sql.reads import Reads
@@ -51,7 +51,7 @@ class EditIdentity(Request):
         return IDENTITIES_SLOT
 
 
-class SqlIdentities(Writing):
+class SqlIdentities(SqlWrites):
     keeps_identities = True
     _slots: Slots | None
 

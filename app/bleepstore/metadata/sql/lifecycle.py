@@ -20,7 +20,7 @@ from bleepstore.metadata.sql.schema import HIDDEN
 
 Read = Callable[[str, Params], Sequence[Any]]
 
-PASSED_ROWS_MAX: Final = 20_000  # rows that one call reads, counting those of other buckets
+SCANNED_ROWS_MAX: Final = 20_000  # rows that one call reads, counting those of other buckets
 
 CONFIGURED: Final = """
 SELECT bucket.name FROM bucket_documents AS document JOIN buckets AS bucket ON bucket.id = document.bucket_id
@@ -32,7 +32,7 @@ SELECT name FROM buckets WHERE name > :after AND EXISTS (SELECT 1 FROM reminders
 ORDER BY name LIMIT :limit
 """
 
-_LAST_PASSED: Final = """
+_LAST_SCANNED: Final = """
 SELECT max(sequence) FROM (SELECT sequence FROM versions WHERE sequence > :after ORDER BY sequence LIMIT :limit)
 """
 _WRITTEN: Final = f"""
@@ -43,7 +43,7 @@ ORDER BY version.sequence LIMIT :limit
 
 
 def written_after(read: Read, bucket: Bucket, sequence: int, limit: int) -> Written:
-    last = read(_LAST_PASSED, {"after": sequence, "limit": PASSED_ROWS_MAX})[0][0]
+    last = read(_LAST_SCANNED, {"after": sequence, "limit": SCANNED_ROWS_MAX})[0][0]
     if last is None:
         return Written((), sequence)
     found = read(_WRITTEN, {"after": sequence, "last": last, "bucket_id": bucket.id, "limit": limit})
@@ -71,7 +71,7 @@ FORGET_REMINDER: Final = Mutation(
     None,
     (Step("DELETE FROM reminders WHERE bucket_id = :bucket_id AND due_ms = :due_ms AND key = :key"),),
 )
-FORGET_ALL: Final = Step("DELETE FROM reminders WHERE bucket_id = (SELECT bucket_id FROM plan)")
+DELETE_BUCKET_REMINDERS: Final = Step("DELETE FROM reminders WHERE bucket_id = (SELECT bucket_id FROM plan)")
 
 _HAS_RULES: Final = f"EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = plan.bucket_id AND kind = '{DOCUMENT}')"  # noqa: S608
 _NOW: Final = "INSERT INTO reminders (bucket_id, due_ms, key) SELECT plan.bucket_id, 0, :key FROM plan"

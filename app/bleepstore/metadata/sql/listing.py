@@ -40,12 +40,12 @@ _WALK_UPLOADS: Final = listing_statements.walk_uploads(tuple(UPLOAD_COLUMNS.spli
 
 # Decodes the compact values in the listing index. `schema.LISTED_CHECKSUM` maps to a checksum's algorithm and type, and
 # a NULL in `schema.LISTED_CLASS` means the default storage class.
-_KINDS: Final[dict[int | str | None, Sequence[str | None]]] = {
+_CHECKSUM_KINDS: Final[dict[int | str | None, Sequence[str | None]]] = {
     None: (None, None),
     0: ("CRC64NVME", "FULL_OBJECT"),
     1: ("CRC32", "FULL_OBJECT"),
 }
-_USUAL_CLASS: Final = "STANDARD"
+_DEFAULT_CLASS: Final = "STANDARD"
 
 _decoder: Final = json.JSONDecoder()
 
@@ -105,7 +105,7 @@ def successor(prefix: str) -> str | None:
 
 
 def list_current(read: Read, bucket_id: int, query: ListQuery) -> Page[Version]:
-    make = _whole(query)
+    make = _version_factory(query)
     return _current(
         read, bucket_id, query, _FLAT_CURRENT, _WALK_CURRENT, lambda rows: map(make, zip(*rows, strict=False))
     )
@@ -118,7 +118,7 @@ def list_current_briefly(read: Read, bucket_id: int, query: ListQuery) -> Page[C
 
 
 def list_versions(read: Read, bucket_id: int, query: VersionQuery) -> Page[Version]:
-    return _versions(read, bucket_id, query, _FLAT_VERSIONS, _WALK_VERSIONS, _whole(query))
+    return _versions(read, bucket_id, query, _FLAT_VERSIONS, _WALK_VERSIONS, _version_factory(query))
 
 
 def list_versions_briefly(read: Read, bucket_id: int, query: VersionQuery) -> Page[VersionRow]:
@@ -131,10 +131,10 @@ def list_uploads(read: Read, bucket_id: int, query: UploadQuery) -> Page[Upload]
     params = _params(bucket_id, query)
     seed = None
     if query.after_upload_id is not None and _is_inside(query):
-        place = read(
+        created = read(
             listing_statements.CREATION_OF, {"bucket_id": bucket_id, "key": query.after, "id": query.after_upload_id}
         )
-        seed = place[0][0] if place else creation_of_upload(query.after_upload_id)
+        seed = created[0][0] if created else creation_of_upload(query.after_upload_id)
         if seed is None:
             params["start"] = query.after
     params |= {
@@ -174,18 +174,18 @@ def _current_rows(columns: list[list[Any]]) -> Iterable[CurrentRow]:
     """Build listing entries from the columns of `CURRENT_SHOWN` or `WITH_OWNER` (listing_statements.py)."""
     keys, modified, sizes, etags, checksums, classes, *owners = columns
     algorithms, types = _checksums(checksums)
-    shown = (class_ or _USUAL_CLASS for class_ in classes) if any(classes) else repeat(_USUAL_CLASS)
+    shown = (class_ or _DEFAULT_CLASS for class_ in classes) if any(classes) else repeat(_DEFAULT_CLASS)
     owner_ids = owners[0] if owners else repeat("")
     return map(_CURRENT_ROW, zip(keys, modified, sizes, etags, algorithms, types, shown, owner_ids, strict=False))
 
 
-def _checksums(said: list[int | str | None]) -> tuple[Iterable[str | None], Iterable[str | None]]:
+def _checksums(encoded: list[int | str | None]) -> tuple[Iterable[str | None], Iterable[str | None]]:
     """Return the checksum algorithms and checksum types of a page's entries. Most pages have only one kind."""
-    kinds = {each: _KINDS.get(each) or str(each).split(" ") for each in set(said)}
+    kinds = {each: _CHECKSUM_KINDS.get(each) or str(each).split(" ") for each in set(encoded)}
     if len(kinds) == 1:
-        algorithm, type_ = kinds[said[0]]
+        algorithm, type_ = kinds[encoded[0]]
         return repeat(algorithm), repeat(type_)
-    return [kinds[each][0] for each in said], [kinds[each][1] for each in said]
+    return [kinds[each][0] for each in encoded], [kinds[each][1] for each in encoded]
 
 
 def _versions(
@@ -196,7 +196,7 @@ def _versions(
     params = _params(bucket_id, query)
     seed = None
     if query.after_version_id is not None and _is_inside(query):
-        seed = _place_of(read, bucket_id, query.after, query.after_version_id)
+        seed = _resume_sequence(read, bucket_id, query.after, query.after_version_id)
         if seed is None:
             params["start"] = query.after
     params |= {"seed_cut": None if seed is None else 0, "seed_key": query.after, "seed_sequence": seed}
@@ -204,7 +204,7 @@ def _versions(
     return _page(found[0], query.limit, make, lambda row: row.version_id)
 
 
-def _place_of(read: Read, bucket_id: int, key: str, version_id: str) -> int | None:
+def _resume_sequence(read: Read, bucket_id: int, key: str, version_id: str) -> int | None:
     """Return the sequence after which the next page begins, or None if it begins with the key's newest version.
 
     If the marker's version has been deleted and its id contains no timestamp, the page repeats versions rather than
@@ -217,7 +217,7 @@ def _place_of(read: Read, bucket_id: int, key: str, version_id: str) -> int | No
     return found[0][0] if found else None
 
 
-def _whole(query: ListQuery | VersionQuery) -> Callable[[Row], Version]:
+def _version_factory(query: ListQuery | VersionQuery) -> Callable[[Row], Version]:
     return lambda row: rows.version(query.bucket, row[0], row[1:])
 
 

@@ -66,15 +66,15 @@ class Move(Request):
     The deadline is checked under the write lock, when no other process can sweep.
     """
 
-    __slots__ = ("_named_before", "_sure_until_s")
+    __slots__ = ("_base_params", "_sure_until_s")
 
     def __init__(self, mutation: Mutation, named: Named, sure_until_s: float) -> None:
         super().__init__(mutation, None)
-        self._named_before = named
+        self._base_params = named
         self._sure_until_s = sure_until_s
 
     def _named(self) -> Named:
-        return {**self._named_before, "is_sure": int(time.monotonic() < self._sure_until_s)}
+        return {**self._base_params, "is_sure": int(time.monotonic() < self._sure_until_s)}
 
 
 class MoveVersion(Move):

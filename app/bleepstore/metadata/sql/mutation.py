@@ -21,7 +21,7 @@ Value = str | int | bytes | None
 Params = Mapping[str, Value]
 
 
-class Found(NamedTuple):
+class PlanRow(NamedTuple):
     """The row of the `plan` table. `target`, `doomed`, `superseded` and `promoted` are sequences of `versions` rows."""
 
     sequence: int  # the sequence number of this mutation
@@ -38,7 +38,7 @@ class Found(NamedTuple):
     is_counted: int | None  # set if a user's usage may change or the bucket has a quota (quota_steps.py)
 
 
-COLUMNS: Final = Found._fields
+COLUMNS: Final = PlanRow._fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,12 +57,12 @@ class Step:
 class Mutation:
     """An atomic change to the database: an optional plan statement, followed by steps.
 
-        kind     Its name in the change log. Empty if the mutation does not change the store's content.
-        answer   A query that runs last, in the same transaction, and produces the result.
-        recall   A query that runs instead of `answer` if the mutation is repeated or has nothing to do.
-        grows    The mutation is rejected while the disk is almost full.
-        frees    Blobs are deleted or ownership markers are written as a consequence. The commit must therefore be on
-                 disk before it is acknowledged, regardless of the `synchronous` setting.
+    kind     Its name in the change log. Empty if the mutation does not change the store's content.
+    answer   A query that runs last, in the same transaction, and produces the result.
+    recall   A query that runs instead of `answer` if the mutation is repeated or has nothing to do.
+    grows    The mutation is rejected while the disk is almost full.
+    frees    Blobs are deleted or ownership markers are written as a consequence. The commit must therefore be on
+             disk before it is acknowledged, regardless of the `synchronous` setting.
     """
 
     kind: str
@@ -77,7 +77,7 @@ class Mutation:
 class Outcome(NamedTuple):
     """The result of a mutation. `refusal` is None if it was applied, otherwise "repeated" or "nothing_to_do"."""
 
-    found: Found | None
+    found: PlanRow | None
     rows: Sequence[Sequence[Any]]
     refusal: str | None = None
 

@@ -12,10 +12,15 @@ from bleepstore.domain.object_lock import GOVERNANCE
 from bleepstore.domain.types import Condition, NewVersion, Removal
 from bleepstore.metadata.sql.lifecycle import REMIND_OF_CHANGE, REMIND_OF_REMOVAL
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
-from bleepstore.metadata.sql.quota_steps import COUNT_PUBLISHED, COUNT_REMOVED, COUNTS_REMOVED, counts_new
+from bleepstore.metadata.sql.quota_steps import (
+    COUNT_PUBLISHED,
+    COUNT_REMOVED,
+    IS_REMOVAL_COUNTED,
+    is_new_version_counted,
+)
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS, newest_of
 from bleepstore.metadata.sql.schema import HIDDEN, ROOT_ID
-from bleepstore.metadata.sql.usage import COUNT_COMING, COUNT_LEAVING
+from bleepstore.metadata.sql.usage import COUNT_NEW_VERSION, COUNT_OLD_ROWS
 from bleepstore.metadata.sql.version_ids import NEWEST_ID, after_newest, same_as_newest
 
 NEWEST: Final = f"LEFT JOIN versions AS newest ON newest.sequence = {newest_of('bucket.id', ':key')}"
@@ -51,12 +56,12 @@ FOUND: Final = f"""
 """
 
 
-def same(version_id: str) -> str:
+def earlier_attempt(version_id: str) -> str:
     """Return an expression for the sequence of the row that an earlier attempt of the same request added."""
     return f"CASE WHEN {same_as_newest(version_id)} THEN newest.sequence ELSE ({_named(version_id)}) END"
 
 
-def unless_holds(etag: str, size_bytes: str, modified_ms: str, of: str = "") -> str:
+def precondition_checks(etag: str, size_bytes: str, modified_ms: str, of: str = "") -> str:
     """Return the WHEN clauses that reject a request if an object with these values fails one of its preconditions.
 
     `of` is the prefix of the preconditions' parameter names.
@@ -76,14 +81,14 @@ def unless_holds(etag: str, size_bytes: str, modified_ms: str, of: str = "") -> 
 CONDITION: Final = f"""
     WHEN :none_match AND is_object THEN 'precondition_failed'
     WHEN :needs_object AND NOT is_object THEN 'no_such_key'
-    {unless_holds("CASE WHEN is_object THEN etag END", "size_bytes", "CASE WHEN is_object THEN newest_ms END")}
+    {precondition_checks("CASE WHEN is_object THEN etag END", "size_bytes", "CASE WHEN is_object THEN newest_ms END")}
 """
 # Checks a request's preconditions against the version that it names. A delete marker has no values to compare.
 _CONDITION_ON_NAMED: Final = f"""
     WHEN :none_match AND own_etag IS NOT NULL THEN 'precondition_failed'
     WHEN :needs_object AND gone IS NULL THEN 'no_such_version'
     WHEN :needs_object AND own_etag IS NULL THEN 'precondition_failed'
-    {unless_holds("own_etag", "own_size", "own_ms")}
+    {precondition_checks("own_etag", "own_size", "own_ms")}
 """
 
 # A key's modification time never decreases, even if the clock goes back.
@@ -110,10 +115,9 @@ DROP_DOOMED: Final = (
 )
 
 
-
 def _publish_plan(extra: str) -> str:
     return plan(
-        f"SELECT {FOUND}, {same(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
+        f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
         refusal=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             {extra}
@@ -127,11 +131,11 @@ def _publish_plan(extra: str) -> str:
         modified_ms=MODIFIED_MS,
         doomed="null_row",
         superseded="CASE WHEN newest IS DISTINCT FROM null_row THEN newest END",
-        is_counted=counts_new(),
+        is_counted=is_new_version_counted(),
     )
 
 
-_COUNT: Final = (*COUNT_PUBLISHED, *COUNT_LEAVING, COUNT_COMING)
+_COUNT: Final = (*COUNT_PUBLISHED, *COUNT_OLD_ROWS, COUNT_NEW_VERSION)
 _INSERT: Final = Step(
     """
     INSERT INTO versions (sequence, bucket_id, key, version_id, is_current, is_marker, owner_id, modified_ms, size_bytes,
@@ -166,7 +170,7 @@ _COMPLETE: Final = (
 # Returns the result for a repeated request whose first attempt succeeded but whose reply was lost.
 PUBLISHED_BEFORE: Final = f"""
 SELECT version.version_id, version.sequence, version.modified_ms, bucket.versioning
-FROM buckets AS bucket {NEWEST} JOIN versions AS version ON version.sequence = {same(":version_id")}
+FROM buckets AS bucket {NEWEST} JOIN versions AS version ON version.sequence = {earlier_attempt(":version_id")}
 WHERE bucket.name = :bucket
 """  # noqa: S608 - constants
 
@@ -222,11 +226,10 @@ def publish_of(new: NewVersion) -> Mutation:
     return PUBLISH_INLINE if content.is_inline else PUBLISH_BLOB
 
 
-
 _GONE: Final = f"""
 SELECT *, :version_id IS NULL AND versioning <> '' AS adds,
     CASE WHEN :version_id IS NULL THEN null_row ELSE named END AS gone
-FROM (SELECT {FOUND}, {_named(":version_id")} AS named, {same(":marker_id")} AS same_id
+FROM (SELECT {FOUND}, {_named(":version_id")} AS named, {earlier_attempt(":marker_id")} AS same_id
       FROM {BUCKET} {NEWEST})
 """  # noqa: S608 - constants
 _GONE_WITH_VALUES: Final = f"""
@@ -259,13 +262,13 @@ def _remove_plan(gone: str, condition: str) -> str:
          AND sequence < newest ORDER BY sequence DESC LIMIT 1) END""",
         is_marker="adds OR (SELECT is_marker FROM versions WHERE sequence = gone)",
         adds_marker="CASE WHEN adds THEN 1 END",
-        is_counted=COUNTS_REMOVED,
+        is_counted=IS_REMOVAL_COUNTED,
     )
 
 
 _REMOVED_BEFORE: Final = f"""
 SELECT bucket.versioning, marker.version_id
-FROM buckets AS bucket {NEWEST} LEFT JOIN versions AS marker ON marker.sequence = {same(":marker_id")}
+FROM buckets AS bucket {NEWEST} LEFT JOIN versions AS marker ON marker.sequence = {earlier_attempt(":marker_id")}
 WHERE bucket.name = :bucket
 """  # noqa: S608 - constants
 
@@ -281,7 +284,7 @@ _PROMOTE_AND_MARK: Final = (
     ),
     REMIND_OF_REMOVAL,
 )
-_REMOVE_STEPS: Final = (*COUNT_REMOVED, *COUNT_LEAVING, *DROP_DOOMED, *_PROMOTE_AND_MARK)
+_REMOVE_STEPS: Final = (*COUNT_REMOVED, *COUNT_OLD_ROWS, *DROP_DOOMED, *_PROMOTE_AND_MARK)
 REMOVE: Final = Mutation("remove", _remove_plan(_GONE, CONDITION), _REMOVE_STEPS, recall=_REMOVED_BEFORE)
 # Removes a version by its id, if that version meets the request's preconditions.
 REMOVE_NAMED_IF: Final = Mutation(
@@ -301,10 +304,10 @@ _PREMISE: Final = f"""
                 + (SELECT count(*) FROM (SELECT 1 FROM {_HIDDEN_ROWS} AND sequence > :judged LIMIT :newer_min)) END
     THEN 'precondition_failed'
 """  # noqa: S608 - constants
-REMOVE_JUDGED: Final = Mutation(
+REMOVE_WITH_PREMISE: Final = Mutation(
     "remove", _remove_plan(_GONE, CONDITION + _PREMISE), _REMOVE_STEPS, recall=_REMOVED_BEFORE
 )
-REMOVE_JUDGED_NAMED_IF: Final = Mutation(
+REMOVE_NAMED_IF_WITH_PREMISE: Final = Mutation(
     "remove", _remove_plan(_GONE_WITH_VALUES, _CONDITION_ON_NAMED + _PREMISE), _REMOVE_STEPS, recall=_REMOVED_BEFORE
 )
 
@@ -313,9 +316,8 @@ def remove_of(removal: Removal, condition: Condition | None) -> Mutation:
     """Return the cheapest mutation that checks all of this removal's conditions."""
     is_named = condition is not None and removal.version_id is not None
     if removal.premise is not None:
-        return REMOVE_JUDGED_NAMED_IF if is_named else REMOVE_JUDGED
+        return REMOVE_NAMED_IF_WITH_PREMISE if is_named else REMOVE_WITH_PREMISE
     return REMOVE_NAMED_IF if is_named else REMOVE
-
 
 
 UPDATE_VERSION: Final = Mutation(

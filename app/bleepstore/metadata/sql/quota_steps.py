@@ -14,7 +14,7 @@ from bleepstore.metadata.sql.schema import COUNTED_WRITER, LISTED, ROOT_ID
 
 # The changes in usage from rows that are deleted, superseded or promoted, as (objects, size_bytes, user_id). Their sum
 # over all users is the change in the bucket's usage.
-_LEAVING: Final = f"""
+_OLD_ROWS: Final = f"""
 SELECT -({LISTED}) AS objects, -size_bytes AS size_bytes, {COUNTED_WRITER} AS user_id
 FROM versions WHERE sequence = (SELECT doomed FROM plan)
 UNION ALL SELECT -({LISTED}), 0, {COUNTED_WRITER} FROM versions WHERE sequence = (SELECT superseded FROM plan)
@@ -22,7 +22,7 @@ UNION ALL SELECT NOT is_marker, 0, {COUNTED_WRITER} FROM versions WHERE sequence
 """  # noqa: S608 - constants
 
 
-def _coming(size_bytes: str, user_id: str) -> str:
+def _new_version(size_bytes: str, user_id: str) -> str:
     return f"""
     UNION ALL SELECT 1, {size_bytes}, {user_id} FROM plan LEFT JOIN versions AS source ON source.sequence = plan.target
     """  # noqa: S608 - called with constants
@@ -32,7 +32,7 @@ _WRITER: Final = f"nullif(coalesce(:writer, :owner_id), '{ROOT_ID}')"
 _APPENDER: Final = f"nullif(coalesce(:writer, source.writer, source.owner_id), '{ROOT_ID}')"
 _SOURCE_WRITER: Final = f"nullif(coalesce(source.writer, source.owner_id), '{ROOT_ID}')"
 # The second mutation of a rename deletes the source, which may make room for the new version.
-_SOURCE_LEAVES: Final = f"""
+_SOURCE_REMOVED: Final = f"""
 UNION ALL SELECT -1, CASE WHEN version_id = 'null' AND (SELECT versioning FROM plan) <> 'Enabled' THEN -size_bytes ELSE 0 END,
     {COUNTED_WRITER} FROM versions WHERE sequence = (SELECT target FROM plan)
 """  # noqa: S608 - constants
@@ -50,13 +50,13 @@ def exceeds(used: str, max_bytes: str, max_objects: str) -> str:
     """
 
 
-def _counted(coming: str = "", also: str = "") -> tuple[Step, ...]:
+def _quota_steps(added: str = "", anticipated: str = "") -> tuple[Step, ...]:
     """Return the steps that check quotas and update users' usage for one mutation.
 
     `added` selects the usage of the new version. `anticipated` selects changes that the next mutation will make, which
     are included in the quota check but not yet counted.
     """
-    changes = _LEAVING + coming
+    changes = _OLD_ROWS + added
     count = Step(
         f"""
         INSERT INTO user_usage (user_id, objects, size_bytes)
@@ -67,9 +67,9 @@ def _counted(coming: str = "", also: str = "") -> tuple[Step, ...]:
         """,  # noqa: S608 - constants
         "is_counted",
     )
-    if not coming:
+    if not added:
         return (count,)  # a mutation that only deletes is never rejected
-    checked = changes + also
+    checked = changes + anticipated
     return (
         Step(
             f"""
@@ -96,17 +96,17 @@ def _counted(coming: str = "", also: str = "") -> tuple[Step, ...]:
     )
 
 
-COUNT_REMOVED: Final = _counted()
-COUNT_PUBLISHED: Final = _counted(_coming(":size_bytes", _WRITER))
-COUNT_APPENDED: Final = _counted(_coming(":size_bytes", _APPENDER))
-COUNT_RENAMED: Final = _counted(_coming("source.size_bytes", _SOURCE_WRITER), _SOURCE_LEAVES)
+COUNT_REMOVED: Final = _quota_steps()
+COUNT_PUBLISHED: Final = _quota_steps(_new_version(":size_bytes", _WRITER))
+COUNT_APPENDED: Final = _quota_steps(_new_version(":size_bytes", _APPENDER))
+COUNT_RENAMED: Final = _quota_steps(_new_version("source.size_bytes", _SOURCE_WRITER), _SOURCE_REMOVED)
 
 # The rest of this module builds expressions for the plan's `is_counted` column. `newest_writer` is a column of
 # objects.FOUND.
 _HAS_QUOTA: Final = "EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = found.bucket_id AND kind = 'quota')"
 
 
-def counts_new(user_id: str = _WRITER) -> str:
+def is_new_version_counted(user_id: str = _WRITER) -> str:
     """Return the `is_counted` expression for a mutation that adds a version by this user and may replace others."""
     return (
         f"CASE WHEN {user_id} IS NOT NULL OR newest_writer IS NOT NULL OR null_row <> newest OR {_HAS_QUOTA} THEN 1 END"
@@ -114,4 +114,6 @@ def counts_new(user_id: str = _WRITER) -> str:
 
 
 # A version that is deleted by id may count towards any user's quota, and so may the version that becomes current.
-COUNTS_REMOVED: Final = "CASE WHEN newest_writer IS NOT NULL OR :version_id IS NOT NULL OR gone <> newest THEN 1 END"
+IS_REMOVAL_COUNTED: Final = (
+    "CASE WHEN newest_writer IS NOT NULL OR :version_id IS NOT NULL OR gone <> newest THEN 1 END"
+)

@@ -12,7 +12,7 @@ from bleepstore.domain import quotas
 from bleepstore.domain.quotas import Limits, Quota
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.sql.mutation import Mutation, Step
-from bleepstore.metadata.sql.writing import Writing
+from bleepstore.metadata.sql.writing import SqlWrites
 
 if TYPE_CHECKING:
     from bleepstore.metadata.sql.reads import Reads
@@ -33,7 +33,7 @@ LIMIT_USER: Final = Mutation(
 )
 
 
-class SqlQuotas(Writing):
+class SqlQuotas(SqlWrites):
     has_quotas = True
 
     @property

@@ -31,7 +31,7 @@ from bleepstore.metadata.sql.changes import TRIM
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, s3_error
 from bleepstore.metadata.sql.execution import Batch, Request
 from bleepstore.metadata.sql.identities import EditIdentity
-from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Found, Mutation, Outcome, Params, Step
+from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Mutation, Outcome, Params, PlanRow, Step
 from bleepstore.metadata.sql.params import Named
 from bleepstore.metadata.sql.rows import BUCKET_COLUMNS, VERSION_COLUMNS, VERSION_WIDTH, newest_of
 from bleepstore.metadata.sql.store import SqlStore
@@ -201,7 +201,7 @@ class RemoteSqlStore(SqlStore):
             with after_commit():
                 found, answer, number = self.query(_DONE, {"op_id": op_id})[0]
         self.newest = max(self.newest, number)
-        plans = [Found._make(row) for row in json.loads(found or "[]")]
+        plans = [PlanRow._make(row) for row in json.loads(found or "[]")]
         return Outcome(plans[-1] if plans else None, plans if request.members else _answered(answer))
 
     def submit_all(self, requests: Sequence[Request]) -> Sequence[Any]:

@@ -27,18 +27,18 @@ from bleepstore.metadata.sql.objects import (
     MODIFIED_MS,
     NEWEST,
     REMOVE,
+    earlier_attempt,
+    precondition_checks,
     protected,
-    same,
-    unless_holds,
 )
-from bleepstore.metadata.sql.quota_steps import COUNT_REMOVED, COUNT_RENAMED, counts_new
+from bleepstore.metadata.sql.quota_steps import COUNT_REMOVED, COUNT_RENAMED, is_new_version_counted
 from bleepstore.metadata.sql.rows import newest_of
 from bleepstore.metadata.sql.schema import ROOT_ID
-from bleepstore.metadata.sql.usage import COUNT_COPIED, COUNT_LEAVING
+from bleepstore.metadata.sql.usage import COUNT_COPIED, COUNT_OLD_ROWS
 from bleepstore.metadata.sql.version_ids import after_newest
 
 _FOUND: Final = f"""
-SELECT {FOUND}, {same(":version_id")} AS same_id, source.sequence AS source, source.etag AS source_etag,
+SELECT {FOUND}, {earlier_attempt(":version_id")} AS same_id, source.sequence AS source, source.etag AS source_etag,
     source.size_bytes AS source_size, source.modified_ms AS source_ms,
     nullif(coalesce(source.writer, source.owner_id), '{ROOT_ID}') AS source_writer
 FROM {BUCKET} {NEWEST} LEFT JOIN versions AS source
@@ -48,7 +48,7 @@ _REFUSAL: Final = f"""
     WHEN :seen <> COALESCE(source, 0) THEN 'stale_revision'
     WHEN source IS NULL THEN 'no_such_key'
     WHEN :source_none_match THEN 'precondition_failed'
-    {unless_holds("source_etag", "source_size", "source_ms", "source_")}
+    {precondition_checks("source_etag", "source_size", "source_ms", "source_")}
     {CONDITION}
     WHEN null_row IS NOT NULL AND {protected("null_row")} THEN 'object_locked'
 """
@@ -56,25 +56,25 @@ _REFUSAL: Final = f"""
 # Clients' idempotency tokens are stored as system properties. After this prefix, each name begins with the hour, so
 # that expired tokens can be found without an extra index.
 _TOKENS: Final = "rename "
-_KNOWN: Final = (
+_TOKEN_IS_KNOWN: Final = (
     "WHEN :token IS NOT NULL AND EXISTS (SELECT 1 FROM notes WHERE name IN (:token, :token_before)) THEN 'repeated'"
 )
-_FORGOTTEN_MAX: Final = 20  # expired tokens that one rename deletes
-_REMEMBER: Final = (
+_EXPIRED_TOKENS_MAX: Final = 20  # expired tokens that one rename deletes
+_STORE_TOKEN: Final = (
     Step(
         "INSERT INTO notes (name, body) SELECT :token, json_array(:request, version_id, modified_ms, versioning) FROM plan"
     ),
     Step(
         f"""
         DELETE FROM notes WHERE name IN (SELECT name FROM notes
-            WHERE name >= '{_TOKENS}' AND name < :oldest_token ORDER BY name LIMIT {_FORGOTTEN_MAX})
+            WHERE name >= '{_TOKENS}' AND name < :oldest_token ORDER BY name LIMIT {_EXPIRED_TOKENS_MAX})
         """  # noqa: S608 - constants
     ),
 )
 _RENAMED_BEFORE: Final = f"""
 SELECT (SELECT body FROM notes WHERE name IN (:token, :token_before)),
     version.version_id, version.modified_ms, bucket.versioning
-FROM buckets AS bucket {NEWEST} LEFT JOIN versions AS version ON version.sequence = {same(":version_id")}
+FROM buckets AS bucket {NEWEST} LEFT JOIN versions AS version ON version.sequence = {earlier_attempt(":version_id")}
 WHERE bucket.name = :bucket
 """  # noqa: S608 - constants
 
@@ -82,7 +82,7 @@ _IN_PLACE_PLAN: Final = plan(
     _FOUND,
     refusal=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
-        {_KNOWN}
+        {_TOKEN_IS_KNOWN}
         WHEN found.versioning <> '' THEN 'nothing_to_do'
         {_REFUSAL}
     END""",
@@ -96,14 +96,14 @@ _IN_PLACE_PLAN: Final = plan(
 )
 _IN_PLACE: Final = (
     *COUNT_REMOVED,
-    *COUNT_LEAVING,
+    *COUNT_OLD_ROWS,
     *DROP_DOOMED,
     Step("UPDATE versions SET key = :key WHERE sequence = (SELECT target FROM plan)"),
     REMIND_OF_CHANGE,
 )
 # The second mutation of an in-place rename. The row has already moved, so this only logs the removal of the source key
 # and invalidates its cache entries.
-_LEAVE: Final = Mutation(
+_LOG_SOURCE_REMOVAL: Final = Mutation(
     "remove",
     plan(
         f"SELECT bucket.id AS bucket_id FROM {BUCKET}",  # noqa: S608 - constants
@@ -117,7 +117,7 @@ _AS_VERSION_PLAN: Final = plan(
     _FOUND,
     refusal=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
-        {_KNOWN}
+        {_TOKEN_IS_KNOWN}
         WHEN found.versioning = 'Enabled' AND same_id IS NOT NULL THEN 'repeated'
         {_REFUSAL}
     END""",
@@ -128,9 +128,9 @@ _AS_VERSION_PLAN: Final = plan(
     target="source",
     doomed="null_row",
     superseded="CASE WHEN newest IS DISTINCT FROM null_row THEN newest END",
-    is_counted=counts_new("source_writer"),
+    is_counted=is_new_version_counted("source_writer"),
 )
-_KEPT: Final = (
+_COPIED_COLUMNS: Final = (
     "owner_id, writer, size_bytes, etag, is_inline, blob, upload_id, runs, attributes, tags, acl, "
     "checksum_algorithm, checksum_value, checksum_type, encryption"
 )
@@ -148,13 +148,13 @@ ELSE json_set(:retention, '$[2]', json(source.lock -> 2)) END
 """
 _AS_VERSION: Final = (
     *COUNT_RENAMED,
-    *COUNT_LEAVING,
+    *COUNT_OLD_ROWS,
     COUNT_COPIED,
     *DROP_DOOMED,
     Step(
         f"""
-        INSERT INTO versions (sequence, bucket_id, key, version_id, is_current, is_marker, modified_ms, lock, {_KEPT})
-        SELECT plan.sequence, plan.bucket_id, :key, plan.version_id, 1, 0, plan.modified_ms, {LOCK}, {_KEPT}
+        INSERT INTO versions (sequence, bucket_id, key, version_id, is_current, is_marker, modified_ms, lock, {_COPIED_COLUMNS})
+        SELECT plan.sequence, plan.bucket_id, :key, plan.version_id, 1, 0, plan.modified_ms, {LOCK}, {_COPIED_COLUMNS}
         FROM plan JOIN versions AS source ON source.sequence = plan.target
         """  # noqa: S608 - constants
     ),
@@ -173,7 +173,7 @@ def _mutations(plan: str, steps: tuple[Step, ...], *, grows: bool) -> tuple[Muta
     """Return two variants of a rename mutation, the first without an idempotency token and the second with one."""
     return (
         Mutation("publish", plan, steps, recall=_RENAMED_BEFORE, grows=grows),
-        Mutation("publish", plan, (*steps, *_REMEMBER), recall=_RENAMED_BEFORE, grows=grows),
+        Mutation("publish", plan, (*steps, *_STORE_TOKEN), recall=_RENAMED_BEFORE, grows=grows),
     )
 
 
@@ -183,15 +183,15 @@ _RENAME_AS_VERSION: Final = _mutations(_AS_VERSION_PLAN, _AS_VERSION, grows=True
 
 def in_place(rename: Rename, op_id: str) -> Batch:
     """Return the rename request for a bucket that never had versioning. In any other bucket it has nothing to do."""
-    gain = Request(_RENAME_IN_PLACE[rename.token is not None], _of_rename(rename), op_id)
-    return Batch((gain, Request(_LEAVE, {"bucket": rename.bucket, "key": rename.source}, op_id)))
+    destination = Request(_RENAME_IN_PLACE[rename.token is not None], _of_rename(rename), op_id)
+    return Batch((destination, Request(_LOG_SOURCE_REMOVAL, {"bucket": rename.bucket, "key": rename.source}, op_id)))
 
 
 def as_version(rename: Rename, op_id: str) -> Batch:
     """Return the rename request for a bucket whose versioning is enabled or suspended."""
-    gain = Request(_RENAME_AS_VERSION[rename.token is not None], _of_rename(rename), op_id)
+    destination = Request(_RENAME_AS_VERSION[rename.token is not None], _of_rename(rename), op_id)
     removal = Removal(rename.bucket, rename.source, None, rename.marker_id, rename.owner_id, rename.created_ms)
-    return Batch((gain, Request(REMOVE, params.of_removal(removal, None), op_id)))
+    return Batch((destination, Request(REMOVE, params.of_removal(removal, None), op_id)))
 
 
 def renamed_before(rename: Rename, outcome: Outcome) -> Published:
@@ -215,9 +215,9 @@ def _of_rename(rename: Rename) -> params.Named:
         "now_ms": rename.created_ms,
         "retention": object_lock.dump(rename.retention),
         "seen": rename.seen,
-        "token": None if token is None else _name(hour, rename.bucket, token.text),
-        "token_before": None if token is None else _name(hour - 1, rename.bucket, token.text),
-        "oldest_token": _name(hour - 1),
+        "token": None if token is None else _token_name(hour, rename.bucket, token.text),
+        "token_before": None if token is None else _token_name(hour - 1, rename.bucket, token.text),
+        "oldest_token": _token_name(hour - 1),
         "request": None if token is None else token.request,
         # The replaced object's content always becomes garbage. If the renamed object shares those bytes, the sweep
         # detects the reference and keeps them.
@@ -228,5 +228,5 @@ def _of_rename(rename: Rename) -> params.Named:
     }
 
 
-def _name(hour: int, *names: str) -> str:
+def _token_name(hour: int, *names: str) -> str:
     return " ".join((f"{_TOKENS}{hour:010d}", *names))

@@ -85,11 +85,11 @@ def version(bucket_name: str, key: str, row: Row, inline: bytes | None = None) -
     elif upload_id is not None:
         content = Content(None, Manifest(upload_id, _load_runs(runs)))
     else:
-        content = _NOTHING
+        content = _NO_CONTENT
     return Version(
         bucket_name, key, version_id, sequence, is_current == 1, is_marker == 1, owner_id, modified_ms, size_bytes,
         etag, content,
-        _PLAIN if attributes is None else _load_attributes(attributes),
+        _DEFAULT_ATTRIBUTES if attributes is None else _load_attributes(attributes),
         () if tags is None else _load_pairs(tags),
         None if acl is None else _load_acl(acl),
         None if algorithm is None else Checksum(algorithm, value, type_),
@@ -107,7 +107,7 @@ def upload(bucket_name: str, row: Row) -> Upload:
     ) = row  # fmt: skip
     return Upload(
         upload_id, bucket_name, key, owner_id, initiator_id, created_ms,
-        _PLAIN if attributes is None else _load_attributes(attributes),
+        _DEFAULT_ATTRIBUTES if attributes is None else _load_attributes(attributes),
         () if tags is None else _load_pairs(tags),
         None if acl is None else _load_acl(acl),
         checksum_algorithm, checksum_type, UploadState(state), revision,
@@ -125,15 +125,17 @@ def part(row: Row) -> Part:
     return Part(number, size_bytes, etag, modified_ms, BlobRef(blob), checksum, encryptions.load_seal(seal))
 
 
-
-
 @lru_cache(DECODED_MAX)
 def dump_attributes(attributes: Attributes) -> str | None:
     """Return [headers, user metadata, storage class, website redirect] as JSON, or None if all have their defaults.
 
     For a restored object, the array has a fifth element with the restore state.
     """
-    return None if attributes == _PLAIN else _dump(attributes[:4] if attributes.restored is None else attributes)
+    return (
+        None
+        if attributes == _DEFAULT_ATTRIBUTES
+        else _dump(attributes[:4] if attributes.restored is None else attributes)
+    )
 
 
 def dump_tags(tags: Tags) -> str | None:
@@ -161,8 +163,8 @@ def checksum_params(checksum: Checksum | None) -> dict[str, Value]:
 NO_ATTRIBUTES = '[[],[],"STANDARD",null]'
 NO_TAGS = "[]"  # stored by an update that removes all tags, because NULL would keep the old ones
 
-_PLAIN = Attributes()
-_NOTHING = Content()
+_DEFAULT_ATTRIBUTES = Attributes()
+_NO_CONTENT = Content()
 
 
 _dump = json.JSONEncoder(separators=(",", ":")).encode

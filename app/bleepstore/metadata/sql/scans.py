@@ -33,10 +33,10 @@ def versions(read: Read, after_sequence: int, limit: int, inline: bool) -> list[
     sql, rows_max = (_SCAN_INLINE, _INLINE_ROWS_MAX) if inline else (_SCAN, _ROWS_MAX)
     found: list[Version] = []
     while len(found) < limit:
-        asked = min(rows_max, limit - len(found))
-        page = read(sql, {"after": after_sequence, "limit": asked})
+        requested = min(rows_max, limit - len(found))
+        page = read(sql, {"after": after_sequence, "limit": requested})
         found += [rows.version(row[0], row[1], row[2 : 2 + VERSION_WIDTH], row[-1]) for row in page]
-        if len(page) < asked:
+        if len(page) < requested:
             break
         after_sequence = found[-1].sequence
     return found

@@ -36,10 +36,10 @@ from bleepstore.metadata.sql import (
     buckets,
     changes,
     garbage,
-    lifecycle as aging,
+    lifecycle,
     listing,
-    move as moving,
-    properties as notes,
+    move,
+    properties,
     rows,
     scans,
     sweeping,
@@ -147,38 +147,38 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas):
         return len(self._write_rows(garbage.EXPIRE_CONDEMNED, {"before_ms": before_ms, "limit": limit}))
 
     def backends(self) -> Sequence[str]:
-        return [row[0] for row in self._read(moving.READ_BACKENDS, {})]
+        return [row[0] for row in self._read(move.READ_BACKENDS, {})]
 
     def note(self, name: str) -> str | None:
-        found = self._read(notes.READ_NOTE, {"name": name})
+        found = self._read(properties.READ_NOTE, {"name": name})
         return found[0][0] if found else None
 
     def put_note(self, name: str, text: str, expected: str | None) -> bool:
-        return bool(self._write_rows(notes.PUT_NOTE, {"name": name, "body": text, "expected": expected}))
+        return bool(self._write_rows(properties.PUT_NOTE, {"name": name, "body": text, "expected": expected}))
 
     def some_blobs(self, backend: str | None, limit: int) -> Sequence[BlobRef]:
-        found = self._read(notes.SOME_BLOBS, notes.named_blobs(backend, limit))
+        found = self._read(properties.SOME_BLOBS, properties.named_blobs(backend, limit))
         return [BlobRef(row[0]) for row in found]
 
     def configured(self, kind: str, after: str, limit: int) -> Sequence[str]:
-        found = self._opened.scan_rows(aging.CONFIGURED, {"kind": kind, "after": after, "limit": limit})
+        found = self._opened.scan_rows(lifecycle.CONFIGURED, {"kind": kind, "after": after, "limit": limit})
         return [row[0] for row in found]
 
     def reminded(self, after: str, limit: int) -> Sequence[str]:
-        return [row[0] for row in self._opened.scan_rows(aging.REMINDED, {"after": after, "limit": limit})]
+        return [row[0] for row in self._opened.scan_rows(lifecycle.REMINDED, {"after": after, "limit": limit})]
 
     def written_after(self, bucket: Bucket, sequence: int, limit: int) -> Written:
-        return self._opened.scan(aging.written_after, bucket, sequence, limit)
+        return self._opened.scan(lifecycle.written_after, bucket, sequence, limit)
 
     def remind(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
-        self.submit_all([Request(aging.REMIND, aging.named(bucket, each)) for each in reminders])
+        self.submit_all([Request(lifecycle.REMIND, lifecycle.named(bucket, each)) for each in reminders])
 
     def reminders(self, bucket: Bucket, before_ms: int, limit: int) -> Sequence[Reminder]:
         named = {"bucket_id": bucket.id, "before_ms": before_ms, "limit": limit}
-        return [Reminder(*row) for row in self._read(aging.READ_REMINDERS, named)]
+        return [Reminder(*row) for row in self._read(lifecycle.READ_REMINDERS, named)]
 
     def forget_reminders(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
-        self.submit_all([Request(aging.FORGET_REMINDER, aging.named(bucket, each)) for each in reminders])
+        self.submit_all([Request(lifecycle.FORGET_REMINDER, lifecycle.named(bucket, each)) for each in reminders])
 
     def scan_versions(self, after_sequence: int, limit: int, *, inline: bool = False) -> Sequence[Version]:
         return self._opened.scan(scans.versions, after_sequence, limit, inline)

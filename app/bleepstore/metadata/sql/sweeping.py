@@ -18,20 +18,20 @@ Write = Callable[[Mutation, dict[str, Value]], Sequence[Sequence[Any]]]
 MANIFESTS_MAX = 100  # versions that `spare` checks for references to an upload's unlisted parts
 
 
-def spare(read: Read, write: Write, piece: Garbage) -> bool:
+def spare(read: Read, write: Write, entry: Garbage) -> bool:
     """Drop a garbage entry for unlisted parts if a version uses one of those parts. Return whether it was dropped.
 
     For blobs and manifests, the commit that condemns them checks for live references itself. For unlisted parts, that
     commit trusts the upload's row, so this function checks the versions. The newest versions suffice, because appends
     only add parts.
     """
-    if piece.kind is not GarbageKind.UNLISTED:
+    if entry.kind is not GarbageKind.UNLISTED:
         return False
-    used = _numbers_in(read(garbage.VERSION_RUNS, {"upload_id": piece.ref, "limit": MANIFESTS_MAX}))
-    if used <= _numbers_in(read(garbage.UPLOAD_RUNS, {"upload_id": piece.ref})):
+    used = _numbers_in(read(garbage.VERSION_RUNS, {"upload_id": entry.ref, "limit": MANIFESTS_MAX}))
+    if used <= _numbers_in(read(garbage.UPLOAD_RUNS, {"upload_id": entry.ref})):
         return False
     # Any parts that really are unlisted are deleted after the upload's last version is removed.
-    return bool(write(garbage.DROP_PIECE, {"id": piece.id}))
+    return bool(write(garbage.DROP_UNLISTED_ENTRY, {"id": entry.id}))
 
 
 def condemn(read: Read, write: Write, garbage_id: int, now_ms: int) -> list[BlobRef]:
@@ -42,17 +42,17 @@ def condemn(read: Read, write: Write, garbage_id: int, now_ms: int) -> list[Blob
     """
     blobs: list[BlobRef] = []
     while not blobs:
-        piece = read(garbage.READ_PIECE, {"id": garbage_id})
-        if not piece:
+        entry = read(garbage.READ_GARBAGE_ENTRY, {"id": garbage_id})
+        if not entry:
             break
-        kind, ref = piece[0]
-        mutation, params = _slice(read, GarbageKind(kind), ref)
+        kind, ref = entry[0]
+        mutation, params = _next_batch(read, GarbageKind(kind), ref)
         rows = write(mutation, {**params, "id": garbage_id, "now_ms": now_ms})
         blobs = [BlobRef(row[0]) for row in rows]
     return blobs
 
 
-def _slice(read: Read, kind: GarbageKind, ref: str) -> tuple[Mutation, dict[str, Value]]:
+def _next_batch(read: Read, kind: GarbageKind, ref: str) -> tuple[Mutation, dict[str, Value]]:
     if kind is GarbageKind.BLOB:
         return garbage.CONDEMN_BLOB, {}
     if kind is GarbageKind.MANIFEST:

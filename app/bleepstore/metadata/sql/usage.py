@@ -18,12 +18,12 @@ from bleepstore.domain.types import BucketUsage, Usage
 from bleepstore.metadata.sql.mutation import Params, Step
 from bleepstore.metadata.sql.schema import LISTED
 
-_HERE: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
+_OF_BUCKET: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
 
 
 def _if(which: str) -> str:
     """Return a WHERE clause that matches nothing if the plan column `which` is NULL. Some engines never skip steps."""
-    return f"{_HERE} AND (SELECT {which} FROM plan) IS NOT NULL"  # noqa: S608 - called with constants
+    return f"{_OF_BUCKET} AND (SELECT {which} FROM plan) IS NOT NULL"  # noqa: S608 - called with constants
 
 
 def _row(which: str, what: str) -> str:
@@ -32,7 +32,7 @@ def _row(which: str, what: str) -> str:
 
 
 # Counts the rows that are deleted, superseded or promoted, in the order of the steps that change those rows.
-COUNT_LEAVING: Final = (
+COUNT_OLD_ROWS: Final = (
     Step(
         f"""
         UPDATE bucket_usage SET objects = objects - {_row("doomed", LISTED)}, versions = versions - {_row("doomed", "NOT is_marker")},
@@ -46,14 +46,14 @@ COUNT_LEAVING: Final = (
         "promoted",
     ),
 )
-COUNT_COMING: Final = Step(
-    f"UPDATE bucket_usage SET objects = objects + 1, versions = versions + 1, size_bytes = size_bytes + :size_bytes {_HERE}"  # noqa: S608
+COUNT_NEW_VERSION: Final = Step(
+    f"UPDATE bucket_usage SET objects = objects + 1, versions = versions + 1, size_bytes = size_bytes + :size_bytes {_OF_BUCKET}"  # noqa: S608
 )
 # Counts a new version that has the same content as the plan's `target` row.
 COUNT_COPIED: Final = Step(
     f"""
     UPDATE bucket_usage SET objects = objects + 1, versions = versions + 1,
-        size_bytes = size_bytes + {_row("target", "size_bytes")} {_HERE}
+        size_bytes = size_bytes + {_row("target", "size_bytes")} {_OF_BUCKET}
     """  # noqa: S608 - constants
 )
 BEGIN: Final = Step(
@@ -62,7 +62,7 @@ BEGIN: Final = Step(
 END: Final = Step("DELETE FROM bucket_usage WHERE bucket_id = (SELECT bucket_id FROM plan)")
 
 # Counts unversioned objects, for which the numbers of objects and of versions change by the same amount.
-COUNT_PLAIN: Final = """
+COUNT_UNVERSIONED: Final = """
 UPDATE bucket_usage SET objects = objects + ?2, versions = versions + ?2, size_bytes = size_bytes + ?3 WHERE bucket_id = ?1
 """
 

@@ -17,7 +17,7 @@ _TABLES: Final = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name N
 Read = Callable[[str, Params], Sequence[Any]]
 
 PROBLEMS_MAX: Final = 100  # problems reported per kind; a longer list would not help the operator
-_SLICE_ROWS: Final = 2_000  # rows per read, so that no single read takes long
+_BATCH_ROWS: Final = 2_000  # rows per read, so that no single read takes long
 
 
 def _has_newer(where: str) -> str:
@@ -62,12 +62,12 @@ _BY_SEQUENCE: Final = (
     WHERE version.blob IN (SELECT blob FROM condemned)
     """,
 )
-_SLICE: Final = "WITH slice AS (SELECT * FROM versions WHERE sequence > :after AND sequence <= :last) "
-_LAST_OF_SLICE: Final = """
+_BATCH: Final = "WITH slice AS (SELECT * FROM versions WHERE sequence > :after AND sequence <= :last) "
+_LAST_OF_BATCH: Final = """
 SELECT max(sequence) FROM (SELECT sequence FROM versions WHERE sequence > :after ORDER BY sequence LIMIT :limit)
 """
 
-_ONCE: Final = (
+_UNBATCHED: Final = (
     """
     SELECT 'inline bytes ' || data.sequence || ' belong to no version' FROM inline_data AS data
     LEFT JOIN versions ON versions.sequence = data.sequence AND versions.is_inline
@@ -107,7 +107,7 @@ WHERE objects IS NOT (SELECT count(*) FROM versions WHERE bucket_id = :id AND {L
     OR size_bytes IS NOT (SELECT ifnull(sum(size_bytes), 0) FROM versions WHERE bucket_id = :id AND {LISTED})
         + (SELECT ifnull(sum(size_bytes), 0) FROM versions WHERE bucket_id = :id AND {HIDDEN})
 """  # noqa: S608 - constants
-_USAGE_OF_NOBODY: Final = """
+_USAGE_WITHOUT_BUCKET: Final = """
 SELECT 'there are usage counters for bucket ' || bucket_id || ', which does not exist' FROM bucket_usage
 WHERE bucket_id NOT IN (SELECT id FROM buckets) LIMIT :limit
 """
@@ -136,7 +136,7 @@ def problems(read: Read) -> list[str]:
 def problems_of_rows(read: Read) -> list[str]:
     """Return the inconsistencies between rows. Remote engines, which cannot check file pages, run only this check."""
     found = _rows(read)
-    for check in (*_ONCE, _USAGE_OF_NOBODY, _MISCOUNTED_USERS):
+    for check in (*_UNBATCHED, _USAGE_WITHOUT_BUCKET, _MISCOUNTED_USERS):
         found += [row[0] for row in read(check, {"limit": PROBLEMS_MAX})]
     return found + _miscounted(read)
 
@@ -162,11 +162,11 @@ def _rows(read: Read) -> list[str]:
     found: list[str] = []
     after = 0
     while len(found) < PROBLEMS_MAX:
-        last = read(_LAST_OF_SLICE, {"after": after, "limit": _SLICE_ROWS})[0][0]
+        last = read(_LAST_OF_BATCH, {"after": after, "limit": _BATCH_ROWS})[0][0]
         if last is None:
             break
         for check in _BY_SEQUENCE:
-            found += [row[1] for row in read(_SLICE + check, {"after": after, "last": last})]
+            found += [row[1] for row in read(_BATCH + check, {"after": after, "last": last})]
         after = last
     return found
 
@@ -174,7 +174,7 @@ def _rows(read: Read) -> list[str]:
 def _miscounted(read: Read) -> list[str]:
     found: list[str] = []
     after = 0
-    while len(found) < PROBLEMS_MAX and (buckets := read(_BUCKETS, {"after": after, "limit": _SLICE_ROWS})):
+    while len(found) < PROBLEMS_MAX and (buckets := read(_BUCKETS, {"after": after, "limit": _BATCH_ROWS})):
         after = buckets[-1][0]
         try:
             wrong = [name for id_, name in buckets if read(_MISCOUNTED, {"id": id_})]

@@ -26,10 +26,10 @@ from bleepstore.domain.types import (
     Versioning,
 )
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.metadata.sql import buckets, move as moving, objects, params, rows, uploads
+from bleepstore.metadata.sql import buckets, move, objects, params, rows, uploads
 from bleepstore.metadata.sql.constraint_errors import REPEATED
 from bleepstore.metadata.sql.execution import Batch, PublishRequest, RemoveRequest, Request
-from bleepstore.metadata.sql.mutation import Found, Mutation, Outcome
+from bleepstore.metadata.sql.mutation import Mutation, Outcome, PlanRow
 from bleepstore.util.lazy_import import Later
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ else:
 RENAMES_MAX = 1_000
 
 
-class Writing(MetadataStore):
+class SqlWrites(MetadataStore):
     @abstractmethod
     def submit(self, request: Request) -> Any:
         """Execute a request and return its result once it is durable.
@@ -61,7 +61,6 @@ class Writing(MetadataStore):
         outcome: Outcome = self.submit(Request(mutation, named, op_id))
         return outcome
 
-
     def create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
         named: params.Named = {
             "bucket": new.name,
@@ -71,7 +70,7 @@ class Writing(MetadataStore):
             "documents": json.dumps(dict(new.documents)),
             "versioning": new.versioning.value,
         }
-        found = _done(self.write(buckets.CREATE_BUCKET, named, op_id))
+        found = _plan_row(self.write(buckets.CREATE_BUCKET, named, op_id))
         return Bucket(
             found.sequence, new.name, new.owner_id, new.region, new.created_ms, new.versioning,
             found.sequence, dict(new.documents),
@@ -86,7 +85,6 @@ class Writing(MetadataStore):
     def put_document(self, name: str, kind: str, body: str | None, op_id: str, generation: int | None = None) -> None:
         mutation = buckets.DELETE_DOCUMENT if body is None else buckets.PUT_DOCUMENT
         self.write(mutation, {"bucket": name, "document": kind, "body": body, "generation": generation}, op_id)
-
 
     def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
         outcome: Published | Outcome = self.submit(PublishRequest(new, condition, op_id))
@@ -120,10 +118,11 @@ class Writing(MetadataStore):
             if outcome.refusal is None:
                 break
         # Each rename produces two plan rows. The first is for the destination key.
-        gains = [Found._make(row) for row in outcome.rows[::2]]
-        is_in_place = gains[0].versioning == ""
+        destinations = [PlanRow._make(row) for row in outcome.rows[::2]]
+        is_in_place = destinations[0].versioning == ""
         return [
-            _published(gain._replace(sequence=gain.target) if is_in_place and gain.target else gain) for gain in gains
+            _published(each._replace(sequence=each.target) if is_in_place and each.target else each)
+            for each in destinations
         ]
 
     def remove(self, removal: Removal, condition: Condition | None, op_id: str) -> Removed:
@@ -132,7 +131,6 @@ class Writing(MetadataStore):
     def remove_all(self, removals: Sequence[tuple[Removal, Condition | None, str]]) -> Sequence[Removed | S3Error]:
         outcomes = self.submit_all([RemoveRequest(*each) for each in removals])
         return [outcome if isinstance(outcome, S3Error) else _removed(outcome) for outcome in outcomes]
-
 
     def create_upload(self, upload: Upload, op_id: str) -> None:
         self.write(uploads.CREATE_UPLOAD, params.of_upload(upload), op_id)
@@ -144,17 +142,16 @@ class Writing(MetadataStore):
         named: params.Named = {"bucket": bucket, "key": key, "upload_id": upload_id, "now_ms": now_ms}
         self.write(uploads.ABORT_UPLOAD, named, op_id)
 
-
     def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
         if version.content.blob is None:
             return False
-        return _is_moved(self.submit(moving.MoveVersion(version, new, now_ms, sure_until_s)))
+        return _is_moved(self.submit(move.MoveVersion(version, new, now_ms, sure_until_s)))
 
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        return _is_moved(self.submit(moving.MovePart(upload_id, part, new, now_ms, sure_until_s)))
+        return _is_moved(self.submit(move.MovePart(upload_id, part, new, now_ms, sure_until_s)))
 
     def remember_backend(self, name: str) -> None:
-        self.write(moving.REMEMBER_BACKEND, {"name": name})
+        self.write(move.REMEMBER_BACKEND, {"name": name})
 
 
 def _published_by(outcome: Outcome) -> Published:
@@ -164,7 +161,7 @@ def _published_by(outcome: Outcome) -> Published:
     return Published(version_id, sequence, modified_ms, Versioning(versioning))
 
 
-def _published(found: Found) -> Published:
+def _published(found: PlanRow) -> Published:
     assert found.version_id is not None
     assert found.modified_ms is not None
     return Published(found.version_id, found.sequence, found.modified_ms, Versioning(found.versioning))
@@ -186,6 +183,6 @@ def _removed(outcome: Removed | Outcome) -> Removed:
     return Removed(Versioning(versioning))
 
 
-def _done(outcome: Outcome) -> Found:
+def _plan_row(outcome: Outcome) -> PlanRow:
     assert outcome.found is not None, "a mutation that is never repeated has a plan row"
     return outcome.found

@@ -25,7 +25,7 @@ from bleepstore.domain import quotas
 from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Removed, Versioning
 from bleepstore.metadata.sql.constraint_errors import s3_error
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN
-from bleepstore.metadata.sql.usage import COUNT_PLAIN, COUNT_USER
+from bleepstore.metadata.sql.usage import COUNT_UNVERSIONED, COUNT_USER
 from bleepstore.metadata.sqlite.simple_write_quotas import Account, limit_bucket, user_account
 
 Bound = tuple[Any, ...]
@@ -52,7 +52,7 @@ VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?
 """
 _INSERT_BYTES: Final = "INSERT INTO inline_data (sequence, bytes) VALUES (?1, ?2)"
 _LOG: Final = "INSERT INTO changes (sequence, op_id, kind, bucket, key, version_id, committed_ms) VALUES (?1, ?2, ?3, ?4, ?5, 'null', ?6)"
-_COUNT: Final = "UPDATE plan SET sequence = ?1"
+_SAVE_SEQUENCE: Final = "UPDATE plan SET sequence = ?1"
 
 
 class _Bucket(Account):
@@ -83,22 +83,22 @@ class Lane:
     def settle(self) -> None:
         """Write the last sequence number and the changes in usage. Call this before COMMIT and before any mutation."""
         if self._sequence != self._settled:
-            self._execute(_COUNT, (self._sequence,))
+            self._execute(_SAVE_SEQUENCE, (self._sequence,))
             self._settled = self._sequence
             for bucket in self._buckets.values():
                 if bucket.objects or bucket.size_bytes:
-                    self._execute(COUNT_PLAIN, (bucket.id, bucket.objects, bucket.size_bytes))
+                    self._execute(COUNT_UNVERSIONED, (bucket.id, bucket.objects, bucket.size_bytes))
             for user_id, user in self._users.items():
                 if user.objects or user.size_bytes:
                     self._execute(COUNT_USER, (user_id, user.objects, user.size_bytes))
-            self._forget()
+            self._clear_accounts()
 
     def resume(self, sequence: int | None, *, is_logging: bool) -> None:
         """Continue after a mutation, which may have changed a bucket. `sequence` is the number that it took, if any."""
         if sequence is not None:
             self._sequence = self._settled = sequence
         self._is_logging = is_logging
-        self._forget()
+        self._clear_accounts()
 
     def publish(self, new: NewVersion, columns: Bound, op_id: str) -> Published | Exception | None:
         """Publish a version. Return the result or the S3 error, or None if this is not a simple write.
@@ -113,26 +113,26 @@ class Lane:
         if versioning is Versioning.ENABLED:
             return None
         execute, key, content = self._execute, new.key, new.content
-        has_hidden, doomed, version_id, modified_ms, is_inline, blob, upload_id, gone_bytes, lock, gone_writer = (
+        has_hidden, old_sequence, version_id, modified_ms, is_inline, blob, upload_id, old_bytes, lock, old_writer = (
             execute(_ROW, (bucket_id, key)).get
         )
-        if has_hidden or lock is not None or (doomed is not None and version_id != NULL_VERSION):
+        if has_hidden or lock is not None or (old_sequence is not None and version_id != NULL_VERSION):
             return None
         if content.blob is not None and execute(_CONDEMNED, (content.blob,)).get is not None:
             return s3_error("blob_condemned")
-        objects, size_bytes = (1, new.size_bytes) if doomed is None else (0, new.size_bytes - gone_bytes)
+        objects, size_bytes = (1, new.size_bytes) if old_sequence is None else (0, new.size_bytes - old_bytes)
         if bucket.limits is not None and not bucket.admits(size_bytes, objects):
             return quotas.error_for(None)
         writer = quotas.counted(new.writer, new.owner_id)
-        if (writer is not None or gone_writer is not None) and not self._count_users(
-            writer, new.size_bytes, gone_writer, gone_bytes
+        if (writer is not None or old_writer is not None) and not self._count_users(
+            writer, new.size_bytes, old_writer, old_bytes
         ):
             return quotas.error_for(writer)
         bucket.objects += objects
         bucket.size_bytes += size_bytes
         sequence = self._sequence + 1
         now_ms = new.created_ms
-        if doomed is None:
+        if old_sequence is None:
             modified_ms = now_ms
         else:
             # A key's modification time never decreases, even if the clock goes back.
@@ -140,7 +140,7 @@ class Lane:
             ref = blob or upload_id
             if ref is not None and ref != content.blob:
                 execute(_GARBAGE, (sequence * 2, "manifest" if blob is None else "blob", ref, now_ms))
-            self._drop(doomed, is_inline)
+            self._drop(old_sequence, is_inline)
         execute(_INSERT, (sequence, bucket_id, modified_ms, *columns))
         if content.inline is not None:
             execute(_INSERT_BYTES, (sequence, content.inline))
@@ -161,24 +161,24 @@ class Lane:
         if bucket.versioning is not Versioning.UNVERSIONED:
             return None
         execute, key = self._execute, removal.key
-        has_hidden, doomed, version_id, _, is_inline, blob, upload_id, gone_bytes, lock, gone_writer = execute(
+        has_hidden, old_sequence, version_id, _, is_inline, blob, upload_id, old_bytes, lock, old_writer = execute(
             _ROW, (bucket_id, key)
         ).get
-        if has_hidden or lock is not None or (doomed is not None and version_id != NULL_VERSION):
+        if has_hidden or lock is not None or (old_sequence is not None and version_id != NULL_VERSION):
             return None
-        if removal.newest is not None and removal.newest != doomed:
+        if removal.newest is not None and removal.newest != old_sequence:
             return s3_error("precondition_failed")
-        if doomed is None:
+        if old_sequence is None:
             return _NOTHING_REMOVED
         sequence = self._sequence + 1
         ref = blob or upload_id
         if ref is not None:
             execute(_GARBAGE, (sequence * 2, "manifest" if blob is None else "blob", ref, removal.created_ms))
-        self._drop(doomed, is_inline)
+        self._drop(old_sequence, is_inline)
         bucket.objects -= 1
-        bucket.size_bytes -= gone_bytes
-        if gone_writer is not None:
-            self._user(gone_writer).add(-gone_bytes, -1)
+        bucket.size_bytes -= old_bytes
+        if old_writer is not None:
+            self._user(old_writer).add(-old_bytes, -1)
         if self._is_logging:
             execute(_LOG, (sequence, op_id, "remove", removal.bucket, key, self._now_ms))
         self._sequence = sequence
@@ -195,13 +195,13 @@ class Lane:
                     limit_bucket(self._execute, bucket, id_, quota)
         return bucket
 
-    def _count_users(self, writer: str | None, size_bytes: int, gone_writer: str | None, gone_bytes: int) -> bool:
+    def _count_users(self, writer: str | None, size_bytes: int, old_writer: str | None, old_bytes: int) -> bool:
         """Charge a new object to its writer, and credit the replaced object to the user who wrote it.
 
         Return False, without counting anything, if the new object would exceed its writer's quota.
         """
-        if writer == gone_writer:
-            size_bytes, objects = size_bytes - gone_bytes, 0
+        if writer == old_writer:
+            size_bytes, objects = size_bytes - old_bytes, 0
         else:
             objects = 1
         if writer is not None:
@@ -209,8 +209,8 @@ class Lane:
             if not user.admits(size_bytes, objects):
                 return False
             user.add(size_bytes, objects)
-        if gone_writer is not None and gone_writer != writer:
-            self._user(gone_writer).add(-gone_bytes, -1)
+        if old_writer is not None and old_writer != writer:
+            self._user(old_writer).add(-old_bytes, -1)
         return True
 
     def _user(self, user_id: str) -> Account:
@@ -219,7 +219,7 @@ class Lane:
             user = self._users[user_id] = user_account(self._execute, user_id)
         return user
 
-    def _forget(self) -> None:
+    def _clear_accounts(self) -> None:
         self._buckets.clear()
         self._users.clear()
 
