@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import os
 import signal
-import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
@@ -18,12 +17,10 @@ from typing import Any
 
 import pytest
 
-from tests import ROOT
 from tests.server.application import READY
 from tests.server.wire import Wire, get
-from tests.support.ports import free_port
 from tests.support.servers import RunningServer
-from tests.support.waiting import NEVER_S, PATIENCE_S, attempts, wait_until
+from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until
 
 DEADLINES = (
     "head_timeout_ms", "idle_timeout_ms", "body_stall_ms", "body_window_ms", "send_stall_ms", "linger_timeout_ms",
@@ -38,15 +35,13 @@ UNTIMED: Timed = nullcontext()
 
 
 @dataclass
-class AppServer:
+class AppServer(RunningServer):
     """Master and workers with the application of tests/server/application.py.
 
     `limits` are fields of WireLimits, and `settings` are gunicorn's. `constants` replace those of modules in
-    bleepstore.server: {"worker.HEARTBEAT_S": 5}.
+    bleepstore.server: {"worker.HEARTBEAT_S": 5}. The application stores nothing, so `data_dir` only locates the log.
     """
 
-    log_path: Path
-    workers: int = 1
     shutdown_timeout_s: int = NEVER_S
     certificate: str = ""
     shared: bool = True
@@ -54,10 +49,8 @@ class AppServer:
     settings: dict[str, Any] = field(default_factory=dict)
     constants: dict[str, float] = field(default_factory=dict)
     descriptors: int = 0
-    port: int = field(default_factory=free_port)
-    process: subprocess.Popen[bytes] | None = None
 
-    def start(self) -> AppServer:
+    def command(self) -> list[str]:
         options = {
             "port": self.port, "workers": self.workers, "shutdown_timeout_s": self.shutdown_timeout_s,
             "certificate": self.certificate, "shared": self.shared, "constants": self.constants,
@@ -66,24 +59,14 @@ class AppServer:
         command = [sys.executable, "-m", "tests.server.application", json.dumps(options)]
         if self.descriptors:
             command = ["sh", "-c", f'ulimit -n {self.descriptors}; exec "$@"', "sh", *command]
-        with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(
-                command, cwd=ROOT, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
-            )
-        for _ in attempts():
-            if self.log().count(READY) >= (self.workers if self.shared else 1):
-                return self
-            if self.process.poll() is not None:
-                break
-        raise AssertionError(f"the server did not start:\n{self.log()}")
+        return command
 
-    @property
-    def pid(self) -> int:
-        assert self.process is not None
-        return self.process.pid
+    def environment(self) -> dict[str, str]:
+        return dict(os.environ)
 
-    def worker_pids(self) -> list[int]:
-        return [int(pid) for pid in Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()]
+    def is_ready(self) -> bool:
+        """Read it from the log, because a probe would be a connection that the test does not expect."""
+        return self.log().count(READY) >= (self.workers if self.shared else 1)
 
     def ask(self, data: bytes, method: str = "GET") -> Any:
         with self.wire() as wire:
@@ -108,27 +91,10 @@ class AppServer:
         (pid,) = self.worker_pids()
         return paused(pid)
 
-    def terminate(self) -> int:
-        os.kill(self.pid, signal.SIGTERM)
-        return self.wait()
-
     def wait(self) -> int:
         """Wait for the master to end, and return its exit code."""
         assert self.process is not None
         return self.process.wait(PATIENCE_S)
-
-    def kill(self) -> None:
-        """Everybody in the server's process group."""
-        if self.process is not None:
-            for _ in range(2):
-                try:
-                    os.killpg(self.process.pid, signal.SIGKILL)
-                except ProcessLookupError:
-                    break
-                self.process.wait()
-
-    def log(self) -> str:
-        return self.log_path.read_text(errors="replace")
 
 
 StartApp = Callable[..., AppServer]
@@ -155,7 +121,7 @@ def paused(*pids: int) -> Iterator[None]:
             os.kill(pid, signal.SIGCONT)
 
 
-def connect_with(server: AppServer | RunningServer, sent: bytes) -> Wire:
+def connect_with(server: RunningServer, sent: bytes) -> Wire:
     """Open a connection whose first bytes are there before a worker accepts it, so it cannot time out as silent."""
     with paused(*server.worker_pids()):
         wire = Wire(server.port)
@@ -181,12 +147,12 @@ def start_app(tmp_path: Path) -> Iterator[StartApp]:
     running: list[AppServer] = []
 
     def start(**fields: Any) -> AppServer:
-        running.append(AppServer(tmp_path / f"server{len(running)}.log", **fields))
+        running.append(AppServer(tmp_path / f"server{len(running)}", **fields))
         return running[-1].start()
 
     yield start
     for each in running:
-        each.kill()
+        each.kill9()
 
 
 @pytest.fixture(scope="session")
@@ -197,8 +163,8 @@ def shared_app(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StartApp]:
     def share(**fields: Any) -> AppServer:
         configuration = json.dumps(fields, sort_keys=True)
         if configuration not in running:
-            server = AppServer(tmp_path_factory.mktemp("app") / "server.log", **fields)
-            stack.callback(server.kill)
+            server = AppServer(tmp_path_factory.mktemp("app") / "server", **fields)
+            stack.callback(server.kill9)
             running[configuration] = server.start()
         return running[configuration]
 

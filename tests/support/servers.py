@@ -124,11 +124,14 @@ class RunningServer:
         for _ in attempts(timeout_s, pause_s=0.01):
             if self.process is None or self.process.poll() is not None:
                 break
-            # The first worker answers before the master has begun the others.
-            if self._answers() and len(self.worker_pids()) >= self.workers:
+            if self.is_ready():
                 self.started_s = time.monotonic() - began_s  # noqa: TID251
                 return
         raise ServerDied(f"no answer from {self.endpoint}:\n{self.log()[-8000:]}")
+
+    def is_ready(self) -> bool:
+        # The first worker responds before the master has started the others.
+        return self._answers() and len(self.worker_pids()) >= self.workers
 
     def worker_pids(self) -> list[int]:
         """Children of the master that live."""
