@@ -226,7 +226,7 @@ def test_a_flipped_bit_is_noticed(tmp_path: Path, at: int) -> None:
 
 KILLED_WHILE_SAVING = """
 import itertools, os, signal, sys
-from bleepstore.storage import memory_snapshot
+from bleepstore.storage.memory import snapshot as memory_snapshot
 from bleepstore.storage.memory.backend import MemoryStorage
 path, step, fatal_call = sys.argv[1:]
 storage = MemoryStorage(snapshot_path=path, snapshot_interval_s=3600)

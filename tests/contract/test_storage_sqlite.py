@@ -193,7 +193,7 @@ def test_a_writer_that_was_taken_for_dead_cannot_commit(storage: SqliteStorage, 
 def test_writers_of_several_processes_take_turns(path: str, count: int) -> None:
     program = """
 import sys
-from bleepstore.storage import sqlite_file
+from bleepstore.storage.sqlite import database as sqlite_file
 from bleepstore.storage.sqlite.backend import SqliteStorage
 sqlite_file.BUSY_WAIT_MS = 3_600_000
 storage = SqliteStorage(sys.argv[1], reserve_bytes=0)

@@ -20,7 +20,7 @@ WRITERS = 2
 
 WRITE = """
 import os, sys, threading
-from bleepstore.metadata.sql import space
+from bleepstore.metadata.sqlite import space
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite.scenarios import new_version
 from tests.support.waiting import PATIENCE_S

@@ -24,7 +24,7 @@ NEXT = ("ALTER TABLE leases ADD COLUMN note TEXT", "UPDATE leases SET note = nam
 
 KILLED = """
 import os, signal, sys
-from bleepstore.metadata.sql import migrate
+from bleepstore.metadata.sqlite import migrate
 statements, stop_at = eval(sys.argv[2]), int(sys.argv[3])
 real = migrate.apsw.Connection
 class Connection(real):
@@ -42,7 +42,7 @@ migrate.migrate(sys.argv[1], (*migrate.MIGRATIONS, statements))
 # As KILLED, in the midst of building the index of the third schema: after so many steps of a thousand.
 KILLED_IN_INDEX = """
 import os, signal, sys
-from bleepstore.metadata.sql import migrate
+from bleepstore.metadata.sqlite import migrate
 real, kill_after = migrate.apsw.Connection, int(sys.argv[2])
 class Connection(real):
     steps = 0
