@@ -80,3 +80,17 @@ def test_a_user_meets_his_quota_and_the_buckets(
         assert admin.ask("PUT", path, {"max_bytes": None, "max_objects": None}).status == 200
     his.put_object(Bucket=name, Key="k", Body=b"x" * size_bytes)
     assert used(admin, name) == (size_bytes, 1)
+
+
+def test_above_a_lowered_quota_a_large_object_can_be_replaced_by_a_smaller_one(
+    administered: RunningServer, admin: Admin, name: str
+) -> None:
+    """Large bodies are checked before they are received. That check must allow what the commit allows."""
+    s3, mib = administered.client(), 1 << 20
+    s3.create_bucket(Bucket=name)
+    s3.put_object(Bucket=name, Key="large", Body=b"x" * 3 * mib)
+    assert admin.ask("PUT", f"/admin/buckets/{name}/quota", {"max_bytes": mib}).status == 200
+    s3.put_object(Bucket=name, Key="large", Body=b"x" * 2 * mib)
+    with pytest.raises(ClientError, match="QuotaExceeded"):
+        s3.put_object(Bucket=name, Key="large", Body=b"x" * (2 * mib + 1))
+    assert s3.head_object(Bucket=name, Key="large")["ContentLength"] == 2 * mib

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.core.store import Store
 from bleepstore.domain import quotas
-from bleepstore.domain.errors import InvalidArgument, QuotaExceeded, UserQuotaExceeded
+from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Limits, Quota
 
@@ -44,15 +44,16 @@ def require_room(store: Store, bucket: str, key: str, user_id: str | None, size_
     metadata = store.metadata
     found = metadata.bucket(bucket)
     has_limit = quotas.limits_of(found).max_bytes is not None
-    checked = [(metadata.bucket_quota(found), QuotaExceeded)] if has_limit else []
+    checked: dict[str | None, Quota] = {None: metadata.bucket_quota(found)} if has_limit else {}
     if user_id is not None and metadata.has_quotas:
-        checked.append((metadata.user_quota(user_id), UserQuotaExceeded))
-    for quota, refusal in checked:
-        if quota.max_bytes is None or quota.size_bytes + size_bytes <= quota.max_bytes:
+        checked[user_id] = metadata.user_quota(user_id)
+    for whose, quota in checked.items():
+        limits, used = Limits(quota.max_bytes), (quota.size_bytes, quota.objects)
+        if quotas.admits(limits, used, (size_bytes, 0)):
             continue
         replaced = metadata.look_up(bucket, key).version
-        if quota.size_bytes + size_bytes - (0 if replaced is None else replaced.size_bytes) > quota.max_bytes:
-            raise refusal
+        if not quotas.admits(limits, used, (size_bytes - (0 if replaced is None else replaced.size_bytes), 0)):
+            raise quotas.error_for(whose)
 
 
 def _user_id(store: Store, name: str) -> str:
