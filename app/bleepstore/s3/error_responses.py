@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+from bleepstore.core import lookup
+from bleepstore.core.store import Store
+from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
     InvalidRequest,
     MethodNotAllowed,
@@ -15,9 +20,12 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import HOST_ID
 from bleepstore.domain.principals import Principal
 from bleepstore.s3 import xml
-from bleepstore.s3.outcome import Outcome
+from bleepstore.s3.outcome import Handled, Outcome
 from bleepstore.s3.request import Headers, S3Response
-from bleepstore.s3.routing.routed import Incoming
+from bleepstore.s3.routing.routed import Api, Incoming
+
+if TYPE_CHECKING:
+    from bleepstore.s3.access.rate_limits import FailureLimit
 
 BUCKET_REGION = "x-amz-bucket-region"
 
@@ -32,6 +40,50 @@ NOT_SIGNED_FOR_MINIO_ADMIN = (
     "region out, as mc does: MinioAdmin(endpoint=…, credentials=…)."
 )
 _REFUSALS_OF_MINIO_ADMIN = (NoSuchBucket, MethodNotAllowed)
+
+
+class ErrorResponder:
+    """Turns errors into responses. `failures` counts failed authentication attempts and may limit them."""
+
+    def __init__(self, store: Store, failures: FailureLimit | None) -> None:
+        self._store = store
+        self._failures = failures
+
+    def respond(self, error: S3Error, incoming: Incoming, outcome: Handled, api: Api | None) -> S3Response:
+        """Record an error in `outcome` and return its response, in the format of `api` (S3's format if None)."""
+        note_signer(error, outcome)
+        if self._failures is not None:
+            error = self._failures.judge(error, outcome.remote_address)
+        outcome.code = error.code
+        if api is not None:
+            return api.wire.refusal(error, incoming, outcome.request_id)
+        add_context(error, incoming.headers, outcome)
+        region = "" if error.status == 304 else self._region(error, outcome, incoming)
+        return refusal(error, incoming, outcome.request_id, region)
+
+    def _region(self, error: S3Error, outcome: Handled, incoming: Incoming) -> str:
+        """Return the region that clients must sign for if the request's bucket exists, otherwise an empty string.
+
+        A client that is configured for the wrong region learns the right one from any error response.
+        """
+        if not outcome.bucket or isinstance(error, NoSuchBucket) or outcome.method == "OPTIONS":
+            return ""
+        if outcome.has_bucket and self._store.region:
+            return self._store.region
+        if error.status >= 500:
+            return ""  # skip the lookup, because the store itself may have failed
+        try:
+            bucket = lookup.bucket(self._store, outcome.bucket)
+        except S3Error:
+            return ""  # the client gets the original error
+        if documents.ACCESS_LOG in bucket.documents and not outcome.has_bucket:
+            # The request was rejected before the bucket lookup, but it still belongs in the bucket's access log.
+            from bleepstore.s3 import access_logs
+
+            outcome.access_log = access_logs.describe(
+                bucket, incoming.raw_target, incoming.headers, self._store, None, incoming.protocols
+            )
+        return self._store.region or bucket.region
 
 
 def error_of(error: S3Error, incoming: Incoming) -> S3Error:

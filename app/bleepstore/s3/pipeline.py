@@ -18,28 +18,25 @@ from bleepstore.auth import payload_mode
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.parsed_signature import Authenticated, Proof, SignedAlike
 from bleepstore.auth.payload_mode import PayloadHashMissing
-from bleepstore.core import bodies, lookup
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
     AccessDenied,
     InternalError,
-    InvalidArgument,
     MethodNotAllowed,
-    NoSuchBucket,
     S3Error,
 )
-from bleepstore.domain.names import HOST_ID, bucket_of_host, check_key, is_version_id, new_request_id
+from bleepstore.domain.names import bucket_of_host, check_key, new_request_id
 from bleepstore.domain.principals import Principal
-from bleepstore.domain.types import Bucket, FileSpan, Lookup
+from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
-from bleepstore.s3.access.authorize import authorise
-from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, add_context, error_of, note_signer, refusal
+from bleepstore.s3.access.authorize import authorise, look_up_target
+from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, ErrorResponder, error_of
 from bleepstore.s3.outcome import Counts, Ending, Handled, Outcome, Recorder, Repeat
 from bleepstore.s3.parsing.body import RequestPayload
-from bleepstore.s3.parsing.headers import ENCRYPTED_AT_REST, refuse_unbuilt
+from bleepstore.s3.parsing.headers import refuse_unbuilt
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
-from bleepstore.s3.response import describe
+from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, add_encrypted_at_rest, describe, finalise
 from bleepstore.s3.routing.routed import OF_TAGS, Api, Incoming, Routed, RoutedAlike, form_of
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Needs, Rule
@@ -60,21 +57,6 @@ else:
 _CONTROL = Api(
     lambda incoming: is_control(incoming.raw_target, incoming.headers),
     Later("bleepstore.s3.routing.control"),
-)
-
-# The operations whose answers say how the object's bytes are encrypted.
-_OF_OBJECT_BYTES = frozenset(
-    {
-        "PutObject",
-        "PostObject",
-        "GetObject",
-        "HeadObject",
-        "CopyObject",
-        "CreateMultipartUpload",
-        "UploadPart",
-        "UploadPartCopy",
-        "CompleteMultipartUpload",
-    }
 )
 
 _log = logging.getLogger("bleepstore.s3")
@@ -139,6 +121,7 @@ class Pipeline:
         self._authenticator = authenticator
         self._limits = limits
         self._failures = failures
+        self._errors = ErrorResponder(store, failures)
         self._authenticate_form = authenticator.authenticate_form
         if limits is not None:
             self._authenticate_form = partial(limits.of_forms, authenticator.authenticate_form)
@@ -279,16 +262,18 @@ class Pipeline:
                 response = self._answer_unhashed(incoming, outcome, routed, page, api)
             except S3Error as error:
                 # No name for the error: its traceback holds this frame, which would keep the body until the collector runs.
-                response = self._refusal(error_of(error, incoming) if api is None else error, incoming, outcome, api)
+                response = self._errors.respond(
+                    error_of(error, incoming) if api is None else error, incoming, outcome, api
+                )
             if page is not None and response.status < 500:  # else the store may be what has failed
                 page.find_bucket(self._store, outcome.bucket)
         except Exception:
             _log.exception("request.failed", extra={"request_id": outcome.request_id})
-            response = self._refusal(InternalError(), incoming, outcome, api)
+            response = self._errors.respond(InternalError(), incoming, outcome, api)
         if page is not None:
             page.allow(response)
         outcome.status = response.status
-        _complete(response, incoming.method, outcome.request_id)
+        finalise(response, incoming.method, outcome.request_id)
         return response, ending
 
     def _answer(
@@ -341,7 +326,7 @@ class Pipeline:
             authenticate_form=self._authenticate_form,
             protocols=incoming.protocols,
         )
-        found = request.looked_up = _look_up(request)
+        found = request.looked_up = look_up_target(request)
         if found is not None:
             self._note_bucket(outcome, found.bucket, incoming, page, request)
         authorise(request)
@@ -355,8 +340,8 @@ class Pipeline:
             outcome.operation = request.operation or outcome.operation
             if request.posted is not None:
                 outcome.principal, outcome.key = request.posted
-        if self._store.encrypted_at_rest and rule.operation in _OF_OBJECT_BYTES:
-            _say_encrypted(response)
+        if self._store.encrypted_at_rest and rule.operation in OBJECT_DATA_OPERATIONS:
+            add_encrypted_at_rest(response)
         _say_varies(response, found, self._origins)
         response.headers += request.answer_headers
         self._keep_description(request, None if routed is None else routed.form, response, outcome)
@@ -381,7 +366,7 @@ class Pipeline:
                 hashed = incoming._replace(headers=headers, wire=wire)
                 return self._answer(hashed, outcome, routed, page)
         except S3Error as error:
-            return self._refusal(error, incoming, outcome, api)
+            return self._errors.respond(error, incoming, outcome, api)
 
     def _note_bucket(
         self,
@@ -393,14 +378,11 @@ class Pipeline:
     ) -> None:
         outcome.has_bucket = True
         if documents.ACCESS_LOG in bucket.documents:
-            self._log_access(outcome, bucket, incoming, request)
+            outcome.access_log = access_logs.describe(
+                bucket, incoming.raw_target, incoming.headers, self._store, request, incoming.protocols
+            )
         if page is not None:
             page.enter(bucket)
-
-    def _log_access(self, outcome: Handled, bucket: Bucket, incoming: Incoming, request: S3Request | None) -> None:
-        outcome.access_log = access_logs.describe(
-            bucket, incoming.raw_target, incoming.headers, self._store, request, incoming.protocols
-        )
 
     def _is_secure(self, incoming: Incoming) -> bool:
         if self._proxies is None:
@@ -449,73 +431,8 @@ class Pipeline:
         except S3Error as error:
             return None, error
 
-    def _refusal(self, error: S3Error, incoming: Incoming, outcome: Handled, api: Api | None) -> S3Response:
-        note_signer(error, outcome)
-        if self._failures is not None:
-            error = self._failures.judge(error, outcome.remote_address)
-        outcome.code = error.code
-        if api is not None:
-            return api.wire.refusal(error, incoming, outcome.request_id)
-        add_context(error, incoming.headers, outcome)
-        region = "" if error.status == 304 else self._region(error, outcome, incoming)
-        return refusal(error, incoming, outcome.request_id, region)
-
-    def _region(self, error: S3Error, outcome: Handled, incoming: Incoming) -> str:
-        """Return the region to sign for where the request's bucket exists, else an empty string.
-
-        Clients that are set to another region learn the right one from a refusal, whatever its reason.
-        """
-        if not outcome.bucket or isinstance(error, NoSuchBucket) or outcome.method == "OPTIONS":
-            return ""
-        if outcome.has_bucket and self._store.region:
-            return self._store.region
-        if error.status >= 500:
-            return ""  # the store may be what has failed
-        try:
-            bucket = lookup.bucket(self._store, outcome.bucket)
-        except S3Error:
-            return ""  # the first error is the answer
-        if documents.ACCESS_LOG in bucket.documents and not outcome.has_bucket:
-            self._log_access(outcome, bucket, incoming, None)  # refused before its bucket was looked up
-        return self._store.region or bucket.region
-
-
-def _say_encrypted(response: S3Response) -> None:
-    """Add that the storage below encrypts, unless the server encrypts the object itself."""
-    if not any(name.startswith(ENCRYPTED_AT_REST[0]) for name, _ in response.headers):
-        response.headers.append(ENCRYPTED_AT_REST)
-
 
 def _say_varies(response: S3Response, found: Lookup | None, origins: tuple[str, ...]) -> None:
     """Add that the answer depends on the request's origin if the server or the bucket has CORS rules."""
     if origins or (found is not None and documents.CORS in found.bucket.documents):
         response.headers.append(cors_headers.VARY)
-
-
-def _look_up(request: S3Request) -> Lookup | None:
-    needs, target = request.rule.needs, request.target
-    version_id = request.version_id
-    if target.key is not None and version_id is not None and not is_version_id(version_id):
-        raise InvalidArgument("Invalid version id specified", ArgumentName="versionId", ArgumentValue=version_id)
-    if needs is Needs.NOTHING or target.bucket is None:
-        return None
-    if needs is Needs.BUCKET or target.key is None:
-        return Lookup(lookup.bucket(request.store, target.bucket), None)
-    with_bytes = needs is Needs.CONTENT
-    return lookup.version(request.store, target.bucket, target.key, version_id, with_bytes=with_bytes)
-
-
-def _complete(response: S3Response, method: str, request_id: str) -> None:
-    """Add the ids and the length that every answer has. For HEAD, drop the body but keep its length if it is known."""
-    response.headers.append(("x-amz-request-id", request_id))
-    response.headers.append(("x-amz-id-2", HOST_ID))
-    body = response.body
-    # For HEAD, Content-Length is the length of GET's body. Unless it is known, 0 would be wrong (RFC 9110 section 8.6).
-    if response.content_length is None and not (method == "HEAD" and body == b""):
-        if isinstance(body, bytes):
-            response.content_length = len(body)
-        elif isinstance(body, FileSpan):
-            response.content_length = body.length
-    if method == "HEAD":
-        bodies.close(response.body)
-        response.body = b""

@@ -9,9 +9,24 @@ from bleepstore.core import bodies
 from bleepstore.core.objects import read as content
 from bleepstore.domain.names import HOST_ID
 from bleepstore.domain.types import Described, FileSpan
+from bleepstore.s3.parsing.headers import ENCRYPTED_AT_REST
 from bleepstore.s3.request import S3Response
 
 DOCUMENT_MAX_BYTES = 512  # of a kept document: the tags of most objects
+# The operations whose answers say how the object's bytes are encrypted.
+OBJECT_DATA_OPERATIONS = frozenset(
+    {
+        "PutObject",
+        "PostObject",
+        "GetObject",
+        "HeadObject",
+        "CopyObject",
+        "CreateMultipartUpload",
+        "UploadPart",
+        "UploadPartCopy",
+        "CompleteMultipartUpload",
+    }
+)
 _STATUS_LINES = {status.value: f"{status.value} {status.phrase}" for status in HTTPStatus}
 
 
@@ -63,6 +78,28 @@ class SentBody:
 
 def _nobody_counts(whole_bytes: int | None) -> None:
     """The default of `begin`: do nothing."""
+
+
+def add_encrypted_at_rest(response: S3Response) -> None:
+    """Add that the storage below encrypts, unless the server encrypts the object itself."""
+    if not any(name.startswith(ENCRYPTED_AT_REST[0]) for name, _ in response.headers):
+        response.headers.append(ENCRYPTED_AT_REST)
+
+
+def finalise(response: S3Response, method: str, request_id: str) -> None:
+    """Add the ids and the length that every answer has. For HEAD, drop the body but keep its length if it is known."""
+    response.headers.append(("x-amz-request-id", request_id))
+    response.headers.append(("x-amz-id-2", HOST_ID))
+    body = response.body
+    # For HEAD, Content-Length is the length of GET's body. Unless it is known, 0 would be wrong (RFC 9110 section 8.6).
+    if response.content_length is None and not (method == "HEAD" and body == b""):
+        if isinstance(body, bytes):
+            response.content_length = len(body)
+        elif isinstance(body, FileSpan):
+            response.content_length = body.length
+    if method == "HEAD":
+        bodies.close(response.body)
+        response.body = b""
 
 
 def describe(answer: S3Response, place: int, *, has_document: bool = False) -> Described | None:

@@ -7,8 +7,16 @@ from typing import TYPE_CHECKING
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
-from bleepstore.domain.errors import AccessDenied, InvalidRequest, MethodNotAllowed, NoSuchKey, NoSuchVersion, S3Error
-from bleepstore.domain.names import ACCOUNT_ID
+from bleepstore.domain.errors import (
+    AccessDenied,
+    InvalidArgument,
+    InvalidRequest,
+    MethodNotAllowed,
+    NoSuchKey,
+    NoSuchVersion,
+    S3Error,
+)
+from bleepstore.domain.names import ACCOUNT_ID, is_version_id
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.parsing.headers import is_form
@@ -56,6 +64,20 @@ class About:
 
     def bucket_name(self) -> str:
         return self._request.target.bucket or ""
+
+
+def look_up_target(request: S3Request) -> Lookup | None:
+    """Look up the bucket and version that the request's rule needs. Raises: InvalidArgument, NoSuchBucket."""
+    needs, target = request.rule.needs, request.target
+    version_id = request.version_id
+    if target.key is not None and version_id is not None and not is_version_id(version_id):
+        raise InvalidArgument("Invalid version id specified", ArgumentName="versionId", ArgumentValue=version_id)
+    if needs is Needs.NOTHING or target.bucket is None:
+        return None
+    if needs is Needs.BUCKET or target.key is None:
+        return Lookup(lookup.bucket(request.store, target.bucket), None)
+    with_bytes = needs is Needs.CONTENT
+    return lookup.version(request.store, target.bucket, target.key, version_id, with_bytes=with_bytes)
 
 
 def authorise(request: S3Request) -> None:
