@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, NamedTuple, Self
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError, NoSuchKey
 from bleepstore.domain.object_lock import Lock
-from bleepstore.domain.payload import Payload
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Body, Bucket, Lookup, Tags, Version
 from bleepstore.s3.outcome import PLAIN, Protocols
 
 if TYPE_CHECKING:
+    from bleepstore.s3.parsing.body import RequestPayload
     from bleepstore.s3.routing.rule import Rule
 
 
@@ -228,7 +228,7 @@ class S3Request:
     target: Target
     query: Query
     headers: Headers
-    make_payload: Callable[[], Payload]  # called when `payload` is first read, because most requests have no body
+    make_payload: Callable[[], RequestPayload]  # called when `payload` is first read, because most requests have no body
     principal: Principal
     request_id: str
     rule: Rule
@@ -248,10 +248,10 @@ class S3Request:
     object_bytes: int | None = None  # size of the object that the view has written
     operation: str = ""  # set by views that read in the body what is to be done
     answer_headers: tuple[tuple[str, str], ...] = ()  # for the answer if the request succeeds, besides the view's
-    _payload: Payload | None = None
+    _payload: RequestPayload | None = None
 
     @property
-    def payload(self) -> Payload:
+    def payload(self) -> RequestPayload:
         if self._payload is None:
             self._payload = self.make_payload()
         return self._payload
@@ -264,7 +264,7 @@ class S3Request:
     @property
     def received_bytes(self) -> int:
         """The number of bytes of the body that were received so far, framing included."""
-        return 0 if self._payload is None else getattr(self._payload, "received_bytes", 0)
+        return 0 if self._payload is None else self._payload.received_bytes
 
     @property
     def bucket(self) -> Bucket:

@@ -133,10 +133,6 @@ class FilePayload:
         self._take_events()
 
     @property
-    def received_bytes(self) -> int:
-        return getattr(self._payload, "received_bytes", 0)
-
-    @property
     def is_ended(self) -> bool:
         return self._payload.is_ended and not self._ready
 
