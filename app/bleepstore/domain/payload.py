@@ -1,4 +1,4 @@
-"""A request's body as the core sees it, and what the client declared about it."""
+"""The interface through which `core` reads a request body, and verification of the digests declared for it."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from bleepstore.domain.types import Checksum
 
 
 class Expected(NamedTuple):
-    """The digests that the client declared for the body. None: not declared.
+    """The digests that the client declared for the body. A field is None if the client did not declare it.
 
-    `checksum_algorithm` is S3's name. If it is set and `checksum_value` is not, the value comes in a trailer.
+    `checksum_algorithm` is S3's name for the algorithm. If it is set without `checksum_value`, the value arrives in a
+    trailer.
     """
 
     content_md5: bytes | None = None
@@ -24,11 +25,14 @@ class Expected(NamedTuple):
 
 
 class Payload(Protocol):
-    """A body that can be received in two ways. Change to the other way only when everything received has been decoded.
+    """A request body, with one read interface for small bodies and one for large bodies.
 
-    Small bodies: `receive` waits for the network and returns bytes; `decode` only computes.
-    Large bodies: `wait` waits for the network, on the hub; `read_into` takes what has arrived, in any thread.
-    `size_bytes` is the payload's declared size without any framing, or None if the client declared none.
+    Small bodies: `receive` waits for the network and returns raw bytes, and `decode` removes their framing.
+    Large bodies: `wait` waits for the network on the gevent hub, and `read_into` copies the available bytes in any
+    thread.
+
+    Decode all received bytes before switching from one interface to the other. `size_bytes` is the declared size
+    without framing, or None if the client declared no size.
     """
 
     @property
@@ -38,46 +42,50 @@ class Payload(Protocol):
     def expected(self) -> Expected: ...
 
     def receive(self, max_bytes: int) -> bytes:
-        """Return the next bytes from the wire, or b"" at the end. Raises: RequestTimeout, IncompleteBody."""
+        """Return the next raw bytes, or b"" at the end of the body. Raises: RequestTimeout, IncompleteBody."""
 
     def decode(self, received: bytes) -> bytes:
-        """Return the payload in the bytes received, in order; may be b"". Safe in a thread, one call at a time.
+        """Remove the framing from bytes that `receive` returned. The result may be empty.
 
+        Pass the chunks in the order received. Any thread may call this, but calls must not overlap.
         Raises: SignatureDoesNotMatch, IncompleteBody, InvalidRequest (broken framing), MalformedTrailerError.
         """
 
     def wait(self) -> bool:
-        """Wait for bytes that `read_into` can take. Return False at the end. Raises: RequestTimeout, IncompleteBody."""
+        """Wait until `read_into` has bytes to read. Return False at the end of the body.
+
+        Raises: RequestTimeout, IncompleteBody.
+        """
 
     def read_into(self, room: memoryview) -> int | None:
-        """Put decoded payload that has arrived into `room`, and return its size in bytes.
+        """Decode the bytes that have arrived into `room` and return the number of bytes written.
 
-        The size may be 0, if only framing has arrived. None: nothing has arrived. Waits for milliseconds at most. Safe
-        in a thread, one call at a time. Raises: as `receive` and `decode`.
+        Return 0 if only framing has arrived, and None if nothing has. This blocks for a few milliseconds at most. Any
+        thread may call it, but calls must not overlap. Raises: as `receive` and `decode`.
         """
 
     @property
     def is_held_back(self) -> bool:
-        """Whether the client sends its body only after "100 Continue". The first `receive` or `wait` sends that."""
+        """Whether the client waits for "100 Continue", which the first call of `receive` or `wait` sends."""
 
     @property
     def is_ended(self) -> bool:
-        """Whether `wait` and `read_into` have reached the end."""
+        """Whether `wait` and `read_into` have reached the end of the body."""
 
     @property
     def is_whole(self) -> bool:
-        """Whether `receive` has returned the whole declared body, so that it would return b"" now."""
+        """Whether `receive` has returned the whole declared body, so that the next call would return b""."""
 
     def finish(self) -> Mapping[str, str]:
-        """Return the trailers, with names in lower case. To be called at the end of the body.
+        """Return the trailers, with lower-case names. Call this at the end of the body.
 
-        Raises: IncompleteBody unless everything that was declared has arrived (I10).
+        Raises: IncompleteBody if any declared bytes are missing (I10).
         """
 
 
 @dataclass(slots=True)
 class BytesPayload:
-    """A payload that is already in memory: for copies, jobs and tests."""
+    """A payload that is already in memory, used by copies, background jobs and tests."""
 
     data: bytes
     expected: Expected = Expected()
@@ -117,10 +125,10 @@ class BytesPayload:
 
 
 def verify(expected: Expected, digests: Digests, trailers: Mapping[str, str]) -> Checksum | None:
-    """Compare a complete body with what the client declared. Return the checksum that the client sent, if any.
+    """Check a complete body against the declared digests. Return the checksum that the client sent, if any.
 
-    `digests` must include every digest in `expected`; `trailers` come from `Payload.finish`.
-    Raises: XAmzContentSHA256Mismatch, BadDigest; InvalidRequest for a trailer that is missing or not a checksum.
+    `digests` must include every digest in `expected`. `trailers` is the result of `Payload.finish`.
+    Raises: XAmzContentSHA256Mismatch, BadDigest, InvalidRequest (the trailer is missing or is not a checksum).
     """
     if expected.payload_sha256 is not None and digests.sha256_hex() != expected.payload_sha256:
         raise XAmzContentSHA256Mismatch(

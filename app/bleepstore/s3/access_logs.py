@@ -1,7 +1,8 @@
-"""What the access log of a bucket says about a request.
+"""Builds the records of a bucket's server access log.
 
-The record is kept before the last byte of the answer is sent, so a client that has its answer also has its record, even
-if the server is killed then. Source: "Amazon S3 server access log format", AWS S3 user guide; specs/access-logs.md.
+A record is stored before the last byte of the response is sent. Every response that a client has received therefore has
+a record, even if the server is killed immediately afterwards.
+Source: "Amazon S3 server access log format", AWS S3 user guide; specs/access-logs.md.
 """
 
 from __future__ import annotations
@@ -31,8 +32,8 @@ from bleepstore.s3.xml import Deleted, NotDeleted
 
 WEBSITE_OPERATIONS: Final = ("GetWebsiteObject", "HeadWebsiteObject")
 
-# AWS's names of resources, where they are not the sub-resource in capitals.
-_OF_BUCKET = {
+# The resource names in AWS's logs that are not simply the sub-resource in upper case.
+_BUCKET_RESOURCES = {
     "delete": "MULTI_OBJECT_DELETE",
     "logging": "LOGGING_STATUS",
     "object-lock": "OBJECT_LOCK_CONFIGURATION",
@@ -43,15 +44,15 @@ _OF_BUCKET = {
     "requestPayment": "REQUEST_PAYMENT",
     "versions": "BUCKETVERSIONS",
 }
-_OF_OBJECT = {"tagging": "OBJECT_TAGGING"}
-# Operations whose resource is not in the query.
-_OF_OPERATION = {
+_OBJECT_RESOURCES = {"tagging": "OBJECT_TAGGING"}
+# Operations whose resource name cannot be derived from the query string.
+_OPERATION_RESOURCES = {
     "PostObject": "OBJECT",
     "ListTagsForResource": "TAGGING",
     "TagResource": "TAGGING",
     "UntagResource": "TAGGING",
 }
-# Whoever reads the log must not be able to use a presigned URL.
+# These parameters are masked, so that readers of the log cannot reuse a presigned URL.
 _SECRETS = frozenset({"signature", "x-amz-signature", "x-amz-security-token"})
 
 
@@ -62,23 +63,23 @@ def describe(
     store: Store | None = None,
     request: S3Request | None = None,
     protocols: Protocols = PLAIN[1],
-) -> Logged | None:
-    """Return the access log of a request to a bucket that has one. None: the server cannot keep access logs.
+) -> RequestLog | None:
+    """Return the logger for one request to a bucket with access logging, or None if the server cannot store logs.
 
-    `request` tells more than the headers. It is None if the request was refused before it was understood.
+    `request` supplies details that the headers lack. It is None if the request was rejected before it was fully parsed.
     """
     spool = None if store is None else store.access_logs
-    return None if spool is None else Logged(spool, bucket, raw_target, headers, request, protocols)
+    return None if spool is None else RequestLog(spool, bucket, raw_target, headers, request, protocols)
 
 
-class Logged:
-    """The record of one request."""
+class RequestLog:
+    """Writes the access log record of one request."""
 
     __slots__ = (
         "_bucket",
         "_first_byte_s",
         "_headers",
-        "_is_kept",
+        "_is_stored",
         "_protocols",
         "_raw_target",
         "_request",
@@ -101,7 +102,7 @@ class Logged:
         self._request = request
         self._protocols = protocols
         self._first_byte_s: float | None = None
-        self._is_kept = False
+        self._is_stored = False
 
     def begin(self, outcome: Handled, whole_bytes: int | None) -> None:
         if self._first_byte_s is not None:
@@ -110,14 +111,14 @@ class Logged:
         if whole_bytes is None:
             self._spool.begin(self._waiting(outcome, self._record(outcome, None, None)))
         else:
-            self._keep(outcome, whole_bytes)
+            self._store(outcome, whole_bytes)
 
     def end(self, outcome: Handled) -> None:
-        if not self._is_kept:
-            self._keep(outcome, outcome.bytes_out)
+        if not self._is_stored:
+            self._store(outcome, outcome.bytes_out)
 
-    def _keep(self, outcome: Handled, sent_bytes: int) -> None:
-        self._is_kept = True
+    def _store(self, outcome: Handled, sent_bytes: int) -> None:
+        self._is_stored = True
         record = self._record(outcome, sent_bytes, time.perf_counter() - outcome.started)
         self._spool.add([self._waiting(outcome, record)])
 
@@ -146,15 +147,15 @@ class Logged:
         )
 
     def _turn_around_ms(self, outcome: Handled) -> int | None:
-        """Return the time from the request's last byte to the answer's first one. Unknown if the request has a body."""
+        """Return the time from the end of the request to the first response byte, or None if the request had a body."""
         if self._first_byte_s is None or outcome.bytes_in:
             return None
         return round((self._first_byte_s - outcome.started) * 1_000)
 
 
 def _without_secrets(raw_target: str) -> str:
-    path, mark, query = raw_target.partition("?")
-    if not mark:
+    path, separator, query = raw_target.partition("?")
+    if not separator:
         return raw_target
     shown = [
         f"{name}=XXXXXXXX" if unquote(name).lower() in _SECRETS else f"{name}{equals}{value}"
@@ -164,7 +165,7 @@ def _without_secrets(raw_target: str) -> str:
 
 
 class Client(NamedTuple):
-    """Who sent a request, and what proves it."""
+    """The sender of a request, with the headers and target that carry the signature."""
 
     address: str
     principal: Principal
@@ -195,18 +196,18 @@ def _record(bucket: Bucket, name: str, time_ms: int, client: Client, protocols: 
 
 
 def log_deletions(request: S3Request, outcomes: Iterable[Deleted | NotDeleted]) -> None:
-    """Keep a record of each item of DeleteObjects. Only for buckets that have access logs."""
-    common = _beside(request, request.bucket, "BATCH.DELETE.OBJECT")
+    """Log a record for each key of a DeleteObjects request. Call this only if the bucket has access logging."""
+    common = _additional_record(request, request.bucket, "BATCH.DELETE.OBJECT")
     records = []
     for outcome in outcomes:
         error = outcome.error if isinstance(outcome, NotDeleted) else None
         status, code = (204, None) if error is None else (error.status, error.code)
         records.append(common._replace(key=outcome.key, version_id=outcome.version_id, status=status, error_code=code))
-    _keep(request, request.bucket, records)
+    _store(request, request.bucket, records)
 
 
 def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | None) -> Lookup:
-    """Do as `permission.look_up_source`, and keep a record of the read if the source's bucket has access logs."""
+    """Call `authorize.look_up_source`, and log the read if the source bucket has access logging."""
     try:
         found = authorize.look_up_source(request, bucket, key, version_id)
     except S3Error as error:
@@ -221,31 +222,31 @@ def _log_source(request: S3Request, found: Lookup, key: str, version_id: str | N
     if DOCUMENT not in found.bucket.documents:
         return
     name = "REST.COPY.PART_GET" if request.rule.operation == "UploadPartCopy" else "REST.COPY.OBJECT_GET"
-    record = _beside(request, found.bucket, name)._replace(
+    record = _additional_record(request, found.bucket, name)._replace(
         key=key,
         version_id=version_id,
         status=200 if error is None else error.status,
         error_code=None if error is None else error.code,
         object_size=None if found.version is None else found.version.size_bytes,
     )
-    _keep(request, found.bucket, [record])
+    _store(request, found.bucket, [record])
 
 
-def _beside(request: S3Request, bucket: Bucket, name: str) -> Record:
-    """Return what is common to the records that a request has besides its own."""
+def _additional_record(request: S3Request, bucket: Bucket, name: str) -> Record:
+    """Return the common fields of a request's additional records: a copy's source read, or a batch's deletions."""
     path, query = request.target.raw_path, request.target.raw_query
     client = Client(request.remote_address, request.principal, request.request_id, request.headers, f"{path}?{query}")
     return _record(bucket, name, request.store.now_ms(), client, request.protocols)
 
 
-def _keep(request: S3Request, bucket: Bucket, records: Iterable[Record]) -> None:
+def _store(request: S3Request, bucket: Bucket, records: Iterable[Record]) -> None:
     spool, source = request.store.access_logs, source_of(bucket, bucket.documents[DOCUMENT])
     if spool is not None:
         spool.add([Waiting(source, record.time_ms, record.request_id, record.line()) for record in paced(records)])
 
 
 def operation(outcome: Handled, raw_target: str, headers: Headers) -> str:
-    """Return AWS's name for an operation, such as REST.GET.OBJECT. Known also for requests that were refused early."""
+    """Return the operation's name in AWS's logs, such as REST.GET.OBJECT, even for requests rejected before routing."""
     method = outcome.method
     if outcome.operation in WEBSITE_OPERATIONS:
         return f"WEBSITE.{method}.OBJECT"
@@ -253,32 +254,32 @@ def operation(outcome: Handled, raw_target: str, headers: Headers) -> str:
         return "REST.OPTIONS.PREFLIGHT"
     names = _parameters(raw_target)
     is_copy = method == "PUT" and "x-amz-copy-source" in headers
-    if outcome.operation in _OF_OPERATION:
-        return f"REST.{method}.{_OF_OPERATION[outcome.operation]}"
+    if outcome.operation in _OPERATION_RESOURCES:
+        return f"REST.{method}.{_OPERATION_RESOURCES[outcome.operation]}"
     if not outcome.key:
-        return f"REST.{method}.{_resource(names, _OF_BUCKET) or 'BUCKET'}"
+        return f"REST.{method}.{_resource(names, _BUCKET_RESOURCES) or 'BUCKET'}"
     if "uploadId" in names:
         if method != "PUT":
             return f"REST.{method}.UPLOAD"
         return "REST.COPY.PART" if is_copy else "REST.PUT.PART"
-    resource = _resource(names, _OF_OBJECT)
+    resource = _resource(names, _OBJECT_RESOURCES)
     return f"REST.{method}.{resource}" if resource else f"REST.{'COPY' if is_copy else method}.OBJECT"
 
 
 def _parameters(raw_target: str) -> Collection[str]:
-    """Return the names in the query of a request."""
+    """Return the names of a request's query parameters."""
     query = raw_target.partition("?")[2]
     return {unquote(parameter.partition("=")[0]) for parameter in query.split("&")} if query else ()
 
 
-def _resource(names: Collection[str], of_level: dict[str, str]) -> str:
-    """Return AWS's name of the sub-resource that a request names, or an empty string."""
+def _resource(names: Collection[str], special_names: dict[str, str]) -> str:
+    """Return the name in AWS's logs for the request's sub-resource, or an empty string if it has none."""
     found = next((name for name in names if name in BUCKET_SUBRESOURCES), "")
-    return of_level.get(found) or found.replace("-", "_").upper()
+    return special_names.get(found) or found.replace("-", "_").upper()
 
 
 def _signature(headers: Headers, raw_target: str) -> tuple[str | None, str | None]:
-    """Return the version of a request's signature and where it is."""
+    """Return the log's signature version and authentication type, or (None, None) for an unsigned request."""
     authorization = headers.get("authorization") or ""
     if authorization:
         return "SigV4" if authorization.startswith("AWS4-") else "SigV2", "AuthHeader"
@@ -296,7 +297,7 @@ def _object_size(outcome: Handled, request: S3Request | None) -> int | None:
 
 
 def _needed_acl(request: S3Request) -> bool:
-    """Return whether the caller was let in by an ACL: neither as an owner nor by the bucket's policy."""
+    """Return whether access depended on an ACL, because neither ownership nor the bucket policy allowed it."""
     bucket, version, principal = request.bucket, request.version, request.principal
     owners = (bucket.owner_id, None if version is None else version.owner_id)
     if not request.enforces_access or principal.id in owners or access.is_enforced(bucket):
@@ -308,7 +309,7 @@ def _needed_acl(request: S3Request) -> bool:
 __all__ = [
     "DOCUMENT",
     "PLAIN",
-    "Logged",
+    "RequestLog",
     "Protocols",
     "describe",
     "log_deletions",

@@ -1,4 +1,4 @@
-"""Answers that tell an error."""
+"""Builds the responses for S3 errors."""
 
 from __future__ import annotations
 
@@ -33,13 +33,14 @@ BUCKET_REGION = "x-amz-bucket-region"
 _WRITE_CONDITIONS = ("If-None-Match", "If-Match", "x-amz-if-match-size", "x-amz-if-match-last-modified-time")
 
 
-# MinIO's admin API (bootstrap/api_dispatch.py), which is signed for no region, or objects in a bucket called minio.
+# These paths belong to MinIO's admin API if the request is signed without a region (bootstrap/api_dispatch.py).
+# Otherwise they name objects in a bucket called "minio".
 MINIO_ADMIN_PATHS = ("/minio/admin/", "/minio/kms/")
 NOT_SIGNED_FOR_MINIO_ADMIN = (
-    "MinIO's admin API answers requests that are signed for no region, because a bucket may be called minio. Leave the "
-    "region out, as mc does: MinioAdmin(endpoint=…, credentials=…)."
+    "Requests to MinIO's admin API must be signed for no region, because a bucket can also be called minio. Omit the "
+    "region, as mc does: MinioAdmin(endpoint=…, credentials=…)."
 )
-_REFUSALS_OF_MINIO_ADMIN = (NoSuchBucket, MethodNotAllowed)
+_MISROUTED_ADMIN_ERRORS = (NoSuchBucket, MethodNotAllowed)
 
 
 class ErrorResponder:
@@ -51,7 +52,7 @@ class ErrorResponder:
 
     def respond(self, error: S3Error, incoming: Incoming, outcome: Handled, api: Api | None) -> S3Response:
         """Record an error in `outcome` and return its response, in the format of `api` (S3's format if None)."""
-        note_signer(error, outcome)
+        record_signer(error, outcome)
         if self._failures is not None:
             error = self._failures.judge(error, outcome.remote_address)
         outcome.code = error.code
@@ -59,7 +60,7 @@ class ErrorResponder:
             return api.wire.refusal(error, incoming, outcome.request_id)
         add_context(error, incoming.headers, outcome)
         region = "" if error.status == 304 else self._region(error, outcome, incoming)
-        return refusal(error, incoming, outcome.request_id, region)
+        return render_error(error, incoming, outcome.request_id, region)
 
     def _region(self, error: S3Error, outcome: Handled, incoming: Incoming) -> str:
         """Return the region that clients must sign for if the request's bucket exists, otherwise an empty string.
@@ -86,15 +87,15 @@ class ErrorResponder:
         return self._store.region or bucket.region
 
 
-def error_of(error: S3Error, incoming: Incoming) -> S3Error:
-    """Return the error to answer with: MinIO's tools are told how its admin API is asked."""
-    if isinstance(error, _REFUSALS_OF_MINIO_ADMIN) and _is_of_minio_admin(incoming):
+def with_admin_hint(error: S3Error, incoming: Incoming) -> S3Error:
+    """Return `error`, or a hint on how to sign if the request was probably meant for MinIO's admin API."""
+    if isinstance(error, _MISROUTED_ADMIN_ERRORS) and _targets_minio_admin(incoming):
         return InvalidRequest(NOT_SIGNED_FOR_MINIO_ADMIN)
     return error
 
 
-def refusal(error: S3Error, incoming: Incoming, request_id: str, region: str) -> S3Response:
-    """Render an error. `region` is the one to sign for, or empty."""
+def render_error(error: S3Error, incoming: Incoming, request_id: str, region: str) -> S3Response:
+    """Render an error as a response. `region` is the region that the client must sign for, or an empty string."""
     headers = list(error.headers)
     if error.status == 304:
         return S3Response(304, headers)
@@ -107,21 +108,21 @@ def refusal(error: S3Error, incoming: Incoming, request_id: str, region: str) ->
     return S3Response(error.status, [*headers, ("Content-Type", "application/xml")], document)
 
 
-def _is_of_minio_admin(incoming: Incoming) -> bool:
+def _targets_minio_admin(incoming: Incoming) -> bool:
     return incoming.raw_target.startswith(MINIO_ADMIN_PATHS) and "authorization" in incoming.headers
 
 
-def note_signer(error: S3Error, outcome: Outcome) -> None:
-    """Note for the logs whose access key came with a wrong signature.
+def record_signer(error: S3Error, outcome: Outcome) -> None:
+    """Record the access key of a request with a wrong signature, for the logs.
 
-    An unknown access key is not noted: some people send their secret key there by mistake.
+    Unknown access keys are not recorded, because users sometimes send their secret key in that field by mistake.
     """
     if isinstance(error, SignatureDoesNotMatch) and outcome.principal.is_anonymous:
         outcome.principal = Principal("", access_key=error.fields.get("AWSAccessKeyId", ""))
 
 
 def add_context(error: S3Error, headers: Headers, outcome: Outcome) -> None:
-    """Add the bucket, key or condition that an error is about, if the code that raised it did not know them."""
+    """Add the bucket, key or failed condition to an error's fields, unless they are already set."""
     if isinstance(error, NoSuchBucket) and outcome.bucket:
         error.fields.setdefault("BucketName", outcome.bucket)
     elif isinstance(error, NoSuchKey | NoSuchVersion) and outcome.key:

@@ -1,8 +1,8 @@
-"""The short way for frequent requests: from the server to the pipeline and back, without WSGI and Flask.
+"""The fast path, which passes frequent requests from the server directly to the pipeline, bypassing WSGI and Flask.
 
-Rule, authentication, authorisation, view, metrics and log event are the same as on the long way, because the pipeline
-handles both. The bytes are the same, because the server builds both answers alike. Requests that are not accepted here
-go the long way unchanged.
+Both paths use the same pipeline, so routing, authentication, authorisation, views, metrics and log events are
+identical. The server also serialises their responses identically. Requests that the fast path does not accept take the
+WSGI path unchanged. The setting `server.short_way` enables the fast path.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from bleepstore.s3.response import SentBody, start_line
 from bleepstore.s3.routing.routed import Incoming, Routed, RoutedAlike
 from bleepstore.s3.routing.service_paths import SERVICE_PATHS, SERVICE_PREFIX
 
-# What applications do with their data all day. The configuration of buckets, pages and probes go the long way.
+# The frequent data operations. Bucket configuration, web pages and health probes take the WSGI path.
 HOT_OPERATIONS = frozenset(
     {
         "GetObject", "HeadObject", "PutObject", "DeleteObject", "CopyObject", "DeleteObjects", "GetObjectAttributes",
@@ -31,11 +31,13 @@ Start = Callable[[str, list[tuple[str, str]]], object]  # WSGI's start_response,
 
 
 class ShortWay:
+    """The interface through which the HTTP server calls the pipeline directly."""
+
     def __init__(self, pipeline: Pipeline) -> None:
         self._pipeline = pipeline
 
     def route(self, method: str, raw_target: str, headers: Headers) -> Routed | None:
-        """Return the parsed request, which the other methods take; None if it is wrong or not for S3."""
+        """Parse and route a request for the other methods. Return None if it is invalid or is not an S3 request."""
         if (
             raw_target[:1] != "/"
             or raw_target.startswith(SERVICE_PREFIX)
@@ -45,26 +47,26 @@ class ShortWay:
         return self._pipeline.route(method, raw_target, headers)
 
     def takes(self, routed: Routed) -> bool:
-        """Return whether `answer` may be called for a request. Otherwise it must go the long way."""
+        """Return whether the fast path handles this request. If not, use the WSGI path instead of `answer`."""
         return routed.rule.operation in HOT_OPERATIONS
 
     def prove(self, routed: Routed, headers: Headers) -> Routed | None:
-        """Return `routed` with what the request signed, for reuse when the same bytes come again.
+        """Return `routed` with its parsed signature, so that a byte-identical request can skip parsing.
 
-        Return None if such a request must be parsed again. The signature itself is checked each time.
+        Return None if the parsed request cannot be reused. The signature is still verified for every request.
         """
         return self._pipeline.prove(routed, headers)
 
     def alike(self, routed: Routed, headers: Headers) -> RoutedAlike | None:
-        """Return a router of reads like this one, or None if it has no signature in its header."""
+        """Return a router for reads similar to this one, or None if it is not signed in the Authorization header."""
         return self._pipeline.alike(routed, headers)
 
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> Repeat | None:
-        """Return the whole answer if it is in memory. Otherwise do nothing and return None: call `answer` then."""
+        """Return the complete response if it is cached. Otherwise return None, and the caller must call `answer`."""
         return self._pipeline.repeat(routed, headers, remote_address)
 
     def answer(self, incoming: Incoming, start: Start, routed: Routed) -> SentBody:
-        """Start the answer and return its body."""
-        answer, ending = self._pipeline.handle(incoming, routed)
-        start(*start_line(answer))
-        return SentBody(answer, ending, ending.begin)
+        """Handle the request, pass the status and headers to `start`, and return the response body."""
+        response, tracker = self._pipeline.handle(incoming, routed)
+        start(*start_line(response))
+        return SentBody(response, tracker, tracker.begin)

@@ -1,7 +1,7 @@
-"""The only module where Flask's objects and ours meet.
+"""Connects Flask to the S3 pipeline. No other S3 module uses Flask's objects.
 
-`S3Flask` uses our router instead of Werkzeug's for every path that is not a service path. All S3 endpoints are one
-function: environ -> Incoming -> pipeline -> WSGI body. Service paths are ordinary Flask blueprints.
+`S3Flask` uses our router instead of Werkzeug's for every path except the service paths, which are ordinary Flask
+blueprints. All S3 endpoints share one view function: environ -> Incoming -> pipeline -> WSGI body.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ _S3_RULE.provide_automatic_options = False  # type: ignore[attr-defined]
 
 
 class KeyConverter(BaseConverter):
-    """`<key:key>` stands for any text, slashes included. It only documents routes: our own router does the matching."""
+    """The `<key:key>` converter: any string, including slashes. It only documents routes, which our router matches."""
 
     part_isolating = False
     regex = ".+"
 
 
 class _S3Match:
-    """Takes the place of Flask's bound URL map for S3 requests."""
+    """Replaces Flask's bound URL map for S3 requests."""
 
     def match(self, return_rule: bool = False) -> tuple[FlaskRule, dict[str, Any]]:
         return _S3_RULE, {}
@@ -43,7 +43,7 @@ class _S3Match:
 
 
 class S3Flask(flask.Flask):
-    """Flask with the S3 pipeline behind every path that is not the service's."""
+    """A Flask application that passes every path except the service paths to the S3 pipeline."""
 
     def __init__(self, pipeline: Pipeline, domains: Iterable[str], blueprints: Iterable[S3Blueprint]) -> None:
         super().__init__("app", static_folder=None, template_folder=None)
@@ -67,7 +67,7 @@ class S3Flask(flask.Flask):
         return routes
 
     def full_dispatch_request(self) -> Any:
-        """Call the pipeline without what Flask does around a view: signals, hooks and sessions, which S3 does not use."""
+        """Dispatch S3 requests directly to the pipeline, skipping Flask's signals, hooks and sessions."""
         adapter: Any = flask.globals.request_ctx.url_adapter
         if isinstance(adapter, _S3Match):
             return self._serve_s3()
@@ -82,7 +82,7 @@ class S3Flask(flask.Flask):
 def _view(pipeline: Pipeline) -> Callable[..., Any]:
     def serve_s3(**names: str) -> _WsgiResponse:
         if names:
-            flask.abort(404)  # a path below SERVICE_PREFIX that no service answers; no bucket can have this name
+            flask.abort(404)  # an unknown path below SERVICE_PREFIX, which is never a valid bucket name
         environ = flask.request.environ
         incoming = Incoming(
             method=environ["REQUEST_METHOD"],
@@ -99,12 +99,12 @@ def _view(pipeline: Pipeline) -> Callable[..., Any]:
 
 
 class _WsgiResponse:
-    """An S3 answer as a WSGI application. Werkzeug's response would change headers and HEAD."""
+    """An S3 response as a WSGI application. Werkzeug's `Response` would alter the headers and HEAD responses."""
 
-    def __init__(self, answer: S3Response, ending: Ending) -> None:
-        self._answer = answer
-        self._ending = ending
+    def __init__(self, response: S3Response, tracker: Ending) -> None:
+        self._response = response
+        self._tracker = tracker
 
     def __call__(self, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
-        start_response(*start_line(self._answer))
-        return SentBody(self._answer, self._ending, self._ending.begin)
+        start_response(*start_line(self._response))
+        return SentBody(self._response, self._tracker, self._tracker.begin)

@@ -1,4 +1,4 @@
-"""What metrics and logs need to know about a request that has been answered."""
+"""Collects the outcome of each request for metrics and logs."""
 
 from __future__ import annotations
 
@@ -12,34 +12,34 @@ from bleepstore.domain.types import Described
 
 
 class Protocols(NamedTuple):
-    """The protocols by which a request came. Without TLS the last two are None."""
+    """The HTTP and TLS protocols of a request. Without TLS, `tls_version` and `cipher_suite` are None."""
 
     http: str = "HTTP/1.1"
     tls_version: str | None = None
     cipher_suite: str | None = None
 
 
-PLAIN: Final = (Protocols("HTTP/1.0"), Protocols())  # by the minor version of HTTP
+PLAIN: Final = (Protocols("HTTP/1.0"), Protocols())  # without TLS; indexed by the HTTP minor version
 
 
 def over_tls(version: str | None, cipher: tuple[str, str, int] | None) -> tuple[Protocols, Protocols]:
-    """Return what PLAIN is for a connection over TLS. The arguments are what an `ssl.SSLSocket` tells."""
+    """Return the TLS equivalent of `PLAIN`, given the results of `SSLSocket.version()` and `SSLSocket.cipher()`."""
     suite = None if cipher is None else cipher[0]
     return Protocols("HTTP/1.0", version, suite), Protocols("HTTP/1.1", version, suite)
 
 
 class AccessLog(Protocol):
-    """Keeps the record of one request for the access log of its bucket. See `bleepstore.s3.access_logs`."""
+    """Writes one request's record to its bucket's access log. See `bleepstore.s3.access_logs`."""
 
     def begin(self, outcome: Handled, whole_bytes: int | None) -> None:
-        """Note that the answer begins. `whole_bytes` is the size of its body if all of it is sent at once, else None."""
+        """Record the start of the response. `whole_bytes` is the body's size, or None if the body is streamed."""
 
     def end(self, outcome: Handled) -> None: ...
 
 
 @dataclass(slots=True)
 class Outcome:
-    """What is known of a request at its end. `record` gets it when the last byte was sent or sending has failed."""
+    """The result of a request. It is passed to the `Recorder` after the last byte is sent or sending fails."""
 
     request_id: str
     method: str
@@ -57,15 +57,15 @@ class Outcome:
 
 @dataclass(slots=True)
 class Handled(Outcome):
-    """The outcome of a request that was not answered from memory, with more values for metrics and traces.
+    """The outcome of a request that was not served from the response cache, with extra fields for metrics and traces.
 
     `has_bucket` is true if the bucket was looked up and exists. `object_bytes` is the size of the object written.
     """
 
     has_bucket: bool = False
     object_bytes: int | None = None
-    traceparent: str = ""  # the request's header, if requests are traced
-    access_log: AccessLog | None = None  # if the bucket has one
+    traceparent: str = ""  # the traceparent header, if tracing is enabled
+    access_log: AccessLog | None = None  # set if the bucket has access logging
 
 
 class Recorder(Protocol):
@@ -73,7 +73,7 @@ class Recorder(Protocol):
 
 
 class Counts(Protocol):
-    """Counts requests. See `bleepstore.observe.metrics.requests.RequestCounts` for the meaning of each method."""
+    """Collects request metrics. `bleepstore.observe.metrics.requests.RequestCounts` documents each method."""
 
     values: memoryview[float]
 
@@ -87,10 +87,10 @@ class Counts(Protocol):
 
 
 class Ending:
-    """Counts and records the end of a request.
+    """Updates metrics and logs when a response starts and when it ends.
 
-    Call `begin` before the answer's first byte is sent, and the object itself when sending has ended. So a request is
-    counted before its client can know that it has ended. Without `counts` nothing is counted.
+    Call `begin` before sending the first byte, and call the instance itself when sending has ended. A request is then
+    always counted before its client can see it complete. If `counts` is None, no metrics are collected.
     """
 
     __slots__ = ("_counts", "_is_begun", "_place", "_record", "outcome")
@@ -100,14 +100,14 @@ class Ending:
         self._counts = counts
         self._record = record
         self._is_begun = False
-        self._place = 0  # where an answer that is sent in pieces is counted
+        self._place = 0  # index of the metric record for a streamed response
         if counts is not None:
             counts.begun()
 
     def begin(self, whole_bytes: int | None) -> None:
-        """Count the answer. Call this just before its first byte is sent.
+        """Count the response. Call this just before sending its first byte.
 
-        `whole_bytes` is the number of bytes of the body if all of it is sent at once, else None.
+        `whole_bytes` is the size of the body if it is sent at once, or None if it is streamed.
         """
         if self.outcome.access_log is not None:
             self.outcome.access_log.begin(self.outcome, whole_bytes)
@@ -122,7 +122,7 @@ class Ending:
             counts.whole(self.outcome, seconds, whole_bytes)
 
     def __call__(self, sent_bytes: int) -> None:
-        """Record the end of the answer, complete or not. `sent_bytes` counts the bytes of its body."""
+        """Record the end of the response, complete or not. `sent_bytes` is the number of body bytes sent."""
         outcome = self.outcome
         outcome.bytes_out = sent_bytes
         seconds = time.perf_counter() - outcome.started
@@ -136,25 +136,26 @@ class Ending:
         if self._place:
             counts.last(self._place, seconds, sent_bytes)
         elif not self._is_begun:
-            # The answer could not be sent, so the server sends InternalError instead.
+            # The response could not be sent, so the server sends InternalError instead.
             self.outcome.status, self.outcome.code = InternalError.status, InternalError.code
             counts.whole(self.outcome, seconds, 0)
         counts.over()
 
 
 class Repeat(NamedTuple):
-    """A complete 200 answer from memory, which has already been counted. Call `finish` when it has been sent."""
+    """A complete 200 response from the cache, already counted in the metrics. Call `finish` after sending it."""
 
     described: Described
     body: bytes
     outcome: Outcome
     record: Recorder
-    seconds: float  # from the beginning of the request until this answer was ready
+    seconds: float  # from the start of the request until the response was ready
 
     def finish(self, sent_bytes: int, *, has_waited: bool = False) -> None:
-        """Record the end of the answer. `sent_bytes` counts the bytes of its body.
+        """Record the end of the response. `sent_bytes` is the number of body bytes sent.
 
-        `has_waited` is true if the kernel did not take the whole answer at once. The duration then includes the wait.
+        `has_waited` is true if the kernel did not accept the whole response at once. The recorded duration then
+        includes the wait.
         """
         outcome = self.outcome
         outcome.bytes_out = sent_bytes

@@ -1,8 +1,10 @@
-"""The steps that every S3 request takes, whichever server code received it.
+"""The request pipeline, which handles every S3 request on both the fast path and the WSGI path.
 
-parse -> rule -> authenticate -> look up -> authorise -> view. An S3 error at any step becomes the answer. The body is
-not read, and no 100 Continue is sent, before the caller is authorised. The exception is a small body whose hash the
-client has signed but not sent (s3/parsing/unhashed_body.py).
+The steps are: parse, route, authenticate, look up the bucket and version, authorise, and call the view. An S3 error at
+any step becomes the response.
+
+The pipeline does not read the body or send "100 Continue" until the caller is authorised. The exception is a small body
+whose hash the client signed but did not send (s3/parsing/unhashed_body.py).
 """
 
 from __future__ import annotations
@@ -31,13 +33,13 @@ from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
 from bleepstore.s3.access.authorize import authorise, look_up_target
-from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, ErrorResponder, error_of
+from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, ErrorResponder, with_admin_hint
 from bleepstore.s3.outcome import Counts, Ending, Handled, Outcome, Recorder, Repeat
 from bleepstore.s3.parsing.body import RequestPayload
 from bleepstore.s3.parsing.headers import refuse_unbuilt
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, add_encrypted_at_rest, describe, finalise
-from bleepstore.s3.routing.routed import OF_TAGS, Api, Incoming, Routed, RoutedAlike, form_of
+from bleepstore.s3.routing.routed import TAGS_FORM, Api, Incoming, Routed, RoutedAlike, form_of
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Needs, Rule
 from bleepstore.s3.routing.target import ACCOUNT_ID, is_control, parse_target
@@ -63,7 +65,7 @@ _log = logging.getLogger("bleepstore.s3")
 
 
 class Authenticates(Protocol):
-    """Implemented by `bleepstore.auth.sigv4.Authenticator`, and by `Unchecked` for servers without authentication."""
+    """The authenticator interface: `auth.sigv4.Authenticator`, or `Unchecked` if authentication is disabled."""
 
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated: ...
 
@@ -82,11 +84,14 @@ class Authenticates(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """`domains` are the base domains for virtual-host style. Without `enforces_access` everybody may do everything.
+    """The server settings that the pipeline uses.
 
-    `proxies` are trusted to say who a client is. With `traces`, the traceparent header of each request is read. This
-    takes time, because `Pipeline.repeat` can then answer none. Hosts below `website_domains` are websites, not S3.
-    Pages of `cors_origins` may use everything but buckets with CORS rules of their own.
+    * `domains`: the base domains for virtual-hosted-style requests.
+    * `enforces_access`: if false, every caller may do everything.
+    * `proxies`: the proxies that are trusted to report a client's address and protocol.
+    * `traces`: read the traceparent header of each request. This is slower, because it disables cached responses.
+    * `website_domains`: hosts below these domains serve websites instead of the S3 API.
+    * `cors_origins`: the origins allowed to send cross-origin requests, except to buckets with their own CORS rules.
     """
 
     domains: Sequence[str] = ()
@@ -98,7 +103,9 @@ class Settings:
 
 
 class Pipeline:
-    _values: memoryview[float]  # counters of answers from memory; set with the first kept description
+    """Handles S3 requests: `handle` serves any request, and `repeat` serves cached responses to plain reads."""
+
+    _values: memoryview[float]  # the metric values; set when the first response is cached
 
     def __init__(
         self,
@@ -112,9 +119,10 @@ class Pipeline:
         limits: RequestLimits | None = None,
         failures: FailureLimit | None = None,
     ) -> None:
-        """`counts` counts requests; None if metrics are off. `record` is called with the outcome of each request.
+        """Create a pipeline that serves S3 and the additional `apis`.
 
-        `apis` are answered besides S3. `limits` is None if users and addresses may send any number of requests.
+        `record` is called with the outcome of each request. `counts` collects request metrics and is None if metrics
+        are disabled. `limits` is None if request rates are unlimited.
         """
         self._apis = (_CONTROL, *apis)
         self.router = router
@@ -124,7 +132,7 @@ class Pipeline:
         self._errors = ErrorResponder(store, failures)
         self._authenticate_form = authenticator.authenticate_form
         if limits is not None:
-            self._authenticate_form = partial(limits.of_forms, authenticator.authenticate_form)
+            self._authenticate_form = partial(limits.authenticate_and_count, authenticator.authenticate_form)
         self._store = store
         self._settings = settings
         self._proxies = settings.proxies
@@ -142,9 +150,9 @@ class Pipeline:
         return self._failures
 
     def route(self, method: str, raw_target: str, headers: Headers) -> Routed | None:
-        """Parse a request for a bucket or an object and find its rule. Return None if it has no rule or an error.
+        """Parse and route a bucket or object request, without authenticating or authorising it.
 
-        This neither authenticates nor authorises the request.
+        Return None if the request is invalid or matches no rule.
         """
         settings = self._settings
         if ACCOUNT_ID in headers.values:
@@ -161,13 +169,13 @@ class Pipeline:
                 check_key(target.key)
         except S3Error:
             return None
-        # `repeat` does not read the traceparent header, so it cannot answer traced requests.
+        # Traced requests cannot use cached responses, because `repeat` does not read the traceparent header.
         return Routed(target, query, rule, None if self._settings.traces else form_of(rule, query, headers))
 
     def prove(self, routed: Routed, headers: Headers) -> Routed | None:
-        """Return `routed` with what the request signed, for reuse when the same bytes come again.
+        """Return `routed` with its parsed signature, so that a byte-identical request can skip parsing.
 
-        Return None if such a request must be parsed again.
+        Return None if the parsed request cannot be reused.
         """
         if not routed.query.is_plain:
             return None
@@ -179,7 +187,7 @@ class Pipeline:
         return routed._replace(proof=proof)
 
     def alike(self, routed: Routed, headers: Headers) -> RoutedAlike | None:
-        """Return a router of reads like this one, or None if it has no signature in its header."""
+        """Return a router for reads similar to this one, or None if it is not signed in the Authorization header."""
         method = routed.rule.method
         try:
             proof = self._authenticator.proof(method, routed.target.raw_path, "", headers.values)
@@ -192,10 +200,10 @@ class Pipeline:
         return RoutedAlike(signed, partial(self.route, method, headers=headers), read_target)
 
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> Repeat | None:
-        """Return the answer to a plain read if the same was read before and is still in memory, else None. Never waits.
+        """Return the cached response to a plain read (see `Routed.form`), or None. Never blocks.
 
-        The caller is authenticated and authorised as in `handle`. If this returns None, call `handle`: it answers all
-        requests, and gives the reason of a refusal.
+        The caller is authenticated and authorised as in `handle`. If the result is None, call `handle`, which serves
+        any request and produces the error response for a rejected one.
         """
         target, _, rule, form, proof, _ = routed
         if form is None:
@@ -206,7 +214,7 @@ class Pipeline:
         if looked_up is None or looked_up.described is None or looked_up.version is None:
             return None
         if headers.get("origin") and (self._origins or documents.CORS in looked_up.bucket.documents):
-            return None  # the answer has headers for this origin
+            return None  # the response needs CORS headers for this origin
         described = looked_up.described.get(form)
         if described is None:
             return None
@@ -231,15 +239,16 @@ class Pipeline:
         seconds = time.perf_counter() - started
         place = described.place
         if place > 0 and seconds <= QUICK_S:
-            self._values[place] += 1.0 + seconds * PACKED_PER_S  # inline, because a call would double the cost
+            self._values[place] += 1.0 + seconds * PACKED_PER_S  # inlined: a call would double the cost
         elif place and self._counts is not None:
             self._counts.again(place, seconds, len(body))
         return Repeat(described, body, outcome, self._record, seconds)
 
     def handle(self, incoming: Incoming, routed: Routed | None = None) -> tuple[S3Response, Ending]:
-        """Return the answer and its `Ending`, which must be told when sending begins and ends.
+        """Handle a request and return the response with its `RequestTracker`.
 
-        `routed` is the result of `route` or `prove` for this request, if one of them was called.
+        The caller must notify the tracker when sending begins and ends. `routed` is the result of `route` or `prove`
+        for this request, if either was called.
         """
         remote_address = incoming.remote_address
         if self._proxies is not None:
@@ -247,25 +256,26 @@ class Pipeline:
         outcome = Handled(new_request_id(), incoming.method, remote_address=remote_address)
         if self._settings.traces:
             outcome.traceparent = incoming.headers.get("traceparent") or ""
-        ending = Ending(outcome, self._counts, self._record)
-        api = None if routed is not None else next((each for each in self._apis if each.is_for(incoming)), None)
-        is_of_page = incoming.headers.get("origin") and incoming.method != "OPTIONS"
-        page = cors_headers.Page(incoming.method, incoming.headers, self._origins) if is_of_page else None
+        tracker = Ending(outcome, self._counts, self._record)
+        api = None if routed is not None else next((each for each in self._apis if each.matches(incoming)), None)
+        is_cross_origin = incoming.headers.get("origin") and incoming.method != "OPTIONS"
+        page = cors_headers.Page(incoming.method, incoming.headers, self._origins) if is_cross_origin else None
         try:
             try:
                 if self._limits is not None:
                     self._limits.check_address(remote_address)
                 if api is not None:
                     routed = api.wire.route(incoming)
-                response = self._answer(incoming, outcome, routed, page)
+                response = self._dispatch(incoming, outcome, routed, page)
             except PayloadHashMissing:
-                response = self._answer_unhashed(incoming, outcome, routed, page, api)
+                response = self._dispatch_unhashed(incoming, outcome, routed, page, api)
             except S3Error as error:
-                # No name for the error: its traceback holds this frame, which would keep the body until the collector runs.
+                # Do not store the error in another variable. Its traceback refers to this frame, and the reference
+                # cycle would keep the body in memory until the garbage collector runs.
                 response = self._errors.respond(
-                    error_of(error, incoming) if api is None else error, incoming, outcome, api
+                    with_admin_hint(error, incoming) if api is None else error, incoming, outcome, api
                 )
-            if page is not None and response.status < 500:  # else the store may be what has failed
+            if page is not None and response.status < 500:  # after a 5xx error, the store itself may be down
                 page.find_bucket(self._store, outcome.bucket)
         except Exception:
             _log.exception("request.failed", extra={"request_id": outcome.request_id})
@@ -274,14 +284,14 @@ class Pipeline:
             page.allow(response)
         outcome.status = response.status
         finalise(response, incoming.method, outcome.request_id)
-        return response, ending
+        return response, tracker
 
-    def _answer(
+    def _dispatch(
         self, incoming: Incoming, outcome: Handled, routed: Routed | None, page: cors_headers.Page | None
     ) -> S3Response:
         headers = incoming.headers
         rule: Rule | None
-        no_rule: S3Error | None = None
+        routing_error: S3Error | None = None
         if routed is not None:
             target, query, rule, _, proof, services = routed
             outcome.bucket, outcome.key = target.bucket or "", target.key or ""
@@ -291,21 +301,21 @@ class Pipeline:
             outcome.bucket, outcome.key = target.bucket or "", target.key or ""
             if incoming.method == "OPTIONS":
                 outcome.operation = preflight.OPERATION
-                note_bucket = partial(self._note_bucket, outcome, incoming=incoming, page=None)
-                return preflight.answer(self._store, target, headers, note_bucket, self._origins)
-            # Authenticate even if there is no rule, so that unauthenticated callers learn only that they are refused.
-            rule, no_rule = self._match(incoming.method, target, query, headers)
+                on_bucket = partial(self._on_bucket, outcome, incoming=incoming, page=None)
+                return preflight.respond(self._store, target, headers, on_bucket, self._origins)
+            # Authenticate before reporting a routing error, so that unauthenticated callers get no details.
+            rule, routing_error = self._match(incoming.method, target, query, headers)
         authenticated = self._authenticate(incoming.method, target, headers, proof, services)
         outcome.principal = authenticated.principal
         if self._limits is not None:
             self._limits.check_user(authenticated.principal)
-        headers = headers.without_unset()  # only now, because the signature covers them
+        headers = headers.without_unset()  # after authentication, because the signature covers empty headers too
         if authenticated.is_presigned and query.in_headers:
             headers = headers.added(query.in_headers).without_unset()
             if "x-amz-copy-source" in headers:
-                rule, no_rule = self._match(incoming.method, target, query, headers)
-        if no_rule is not None or rule is None:
-            raise AccessDenied if authenticated.principal.is_anonymous else no_rule or MethodNotAllowed()
+                rule, routing_error = self._match(incoming.method, target, query, headers)
+        if routing_error is not None or rule is None:
+            raise AccessDenied if authenticated.principal.is_anonymous else routing_error or MethodNotAllowed()
         outcome.operation = rule.operation
         if target.key is not None:
             check_key(target.key)
@@ -328,7 +338,7 @@ class Pipeline:
         )
         found = request.looked_up = look_up_target(request)
         if found is not None:
-            self._note_bucket(outcome, found.bucket, incoming, page, request)
+            self._on_bucket(outcome, found.bucket, incoming, page, request)
         authorise(request)
         if target.key is not None and rule.operation != "PutObject":
             refuse_unbuilt(headers)
@@ -342,12 +352,12 @@ class Pipeline:
                 outcome.principal, outcome.key = request.posted
         if self._store.encrypted_at_rest and rule.operation in OBJECT_DATA_OPERATIONS:
             add_encrypted_at_rest(response)
-        _say_varies(response, found, self._origins)
+        _add_vary(response, found, self._origins)
         response.headers += request.answer_headers
-        self._keep_description(request, None if routed is None else routed.form, response, outcome)
+        self._cache_response(request, None if routed is None else routed.form, response, outcome)
         return response
 
-    def _answer_unhashed(
+    def _dispatch_unhashed(
         self,
         incoming: Incoming,
         outcome: Handled,
@@ -355,20 +365,20 @@ class Pipeline:
         page: cors_headers.Page | None,
         api: Api | None,
     ) -> S3Response:
-        """Answer a request that is signed but does not tell the hash of its body."""
+        """Handle a signed request without x-amz-content-sha256, by receiving and hashing its body first."""
         if self._unhashed is None:
-            from bleepstore.s3.parsing.unhashed_body import UnhashedBodies  # few clients sign like this
+            from bleepstore.s3.parsing.unhashed_body import UnhashedBodies  # imported lazily: few clients need it
 
             self._unhashed = UnhashedBodies(self._store.monotonic)
         try:
             with self._unhashed.received(incoming.wire) as (wire, sha256):
                 headers = incoming.headers.added([(payload_mode.HEADER, sha256)])
                 hashed = incoming._replace(headers=headers, wire=wire)
-                return self._answer(hashed, outcome, routed, page)
+                return self._dispatch(hashed, outcome, routed, page)
         except S3Error as error:
             return self._errors.respond(error, incoming, outcome, api)
 
-    def _note_bucket(
+    def _on_bucket(
         self,
         outcome: Handled,
         bucket: Bucket,
@@ -389,18 +399,18 @@ class Pipeline:
             return incoming.is_secure
         return self._proxies.is_secure(incoming.headers, incoming.remote_address, is_secure=incoming.is_secure)
 
-    def _keep_description(self, request: S3Request, form: str | None, response: S3Response, outcome: Handled) -> None:
-        """Keep the headers of an answer for `repeat`, if the metadata engine caches the look-up it was made from."""
+    def _cache_response(self, request: S3Request, form: str | None, response: S3Response, outcome: Handled) -> None:
+        """Cache a response's headers for `repeat`, if the metadata engine has cached the underlying lookup."""
         found = request.looked_up
         if form is None or found is None or (found.described is not None and form in found.described):
             return
-        if documents.ACCESS_LOG in found.bucket.documents:  # each request is logged with its headers
+        if documents.ACCESS_LOG in found.bucket.documents:  # access logging needs the full pipeline
             return
         known = self._store.metadata.known(found.bucket.name, request.key, inline=request.rule.needs is Needs.CONTENT)
         version = found.version
-        # Who asks decides what is told of a lock, and encrypted bytes are not kept as they are sent.
-        is_own = version is not None and (version.lock is not None or version.encryption is not None)
-        if known is not found or response.status != 200 or is_own:
+        # Lock headers depend on the caller's permissions, and encrypted bytes must be decrypted for each response.
+        is_uncacheable = version is not None and (version.lock is not None or version.encryption is not None)
+        if known is not found or response.status != 200 or is_uncacheable:
             return
         outcome.status = 200
         body_bytes = 0 if request.method == "HEAD" else response.content_length or 0
@@ -408,14 +418,14 @@ class Pipeline:
         if self._counts is not None:
             place = self._counts.repeat_place(outcome, body_bytes)
             self._values = self._counts.values
-        described = describe(response, place, has_document=form == OF_TAGS)
+        described = describe(response, place, has_document=form == TAGS_FORM)
         if described is not None:
             found.described = {**(found.described or {}), form: described}
 
     def _authenticate(
         self, method: str, target: Target, headers: Headers, proof: Proof | None, services: Collection[str] = ()
     ) -> Authenticated:
-        """Authenticate the caller. If `proof` does not hold, the full check raises the error that gives the reason."""
+        """Authenticate the caller. If `proof` fails verification, run the full check to raise the specific error."""
         authenticated = None if proof is None else self._authenticator.verify(proof)
         if authenticated is not None:
             return authenticated
@@ -432,7 +442,7 @@ class Pipeline:
             return None, error
 
 
-def _say_varies(response: S3Response, found: Lookup | None, origins: tuple[str, ...]) -> None:
-    """Add that the answer depends on the request's origin if the server or the bucket has CORS rules."""
+def _add_vary(response: S3Response, found: Lookup | None, origins: tuple[str, ...]) -> None:
+    """Add the Vary header if the server or the bucket has CORS rules."""
     if origins or (found is not None and documents.CORS in found.bucket.documents):
         response.headers.append(cors_headers.VARY)

@@ -1,4 +1,4 @@
-"""What a view takes and returns: plain objects, so that views run in Flask, in tests and on the short way."""
+"""The request and response objects of views. They are plain objects, so views also run without Flask or a server."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from bleepstore.s3.routing.rule import Rule
 
 
-# The parameters of Signature Version 4, in lower case. They are accepted with every method.
+# The query parameters of Signature Version 4, in lower case. Every method accepts them.
 SIGNATURE_PARAMETERS = frozenset(
     {
         "x-amz-algorithm",
@@ -33,25 +33,27 @@ SIGNATURE_PARAMETERS = frozenset(
 )
 
 
-# Headers that may make a read return something other than the whole object.
-_OF_PART_READS = frozenset({"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "range"})
-# Headers that say where the request ends, or what happens to the connection before and after it.
-_OF_FRAMING = frozenset({"connection", "content-length", "expect", "transfer-encoding"})
-# How the headers begin that give a new object properties which a policy can test.
-DESCRIBING = (
+# Headers that make a read conditional or partial.
+_CONDITION_AND_RANGE_HEADERS = frozenset(
+    {"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "range"}
+)
+# Headers that affect message framing or connection handling.
+_FRAMING_HEADERS = frozenset({"connection", "content-length", "expect", "transfer-encoding"})
+# Prefixes of the headers that set a new object's properties and that a policy can test.
+OBJECT_PROPERTY_PREFIXES = (
     "x-amz-acl", "x-amz-grant-", "x-amz-object-lock-", "x-amz-server-side-encryption", "x-amz-storage-class",
     "x-amz-tagging", "x-amz-website-redirect-location",
 )  # fmt: skip
 
-# With an empty value these set nothing, and neither do the x-amz-grant-* headers.
+# These headers, like x-amz-grant-*, count as absent if their value is empty.
 _OPTIONAL = frozenset({"x-amz-acl", "x-amz-storage-class", "x-amz-tagging"})
 
 
 class Names(NamedTuple):
-    """What the names of a request's headers tell, in lower case and in the order received.
+    """A request's header names, in lower case and in the order received, with facts derived from them.
 
-    Clients send the same names again and again with other values, so this is found out once for many requests.
-    `by_beginning` is filled by `Headers.beginning_with`.
+    Clients send the same names repeatedly with different values, so many requests share one instance. `by_beginning`
+    caches the results of `Headers.beginning_with`.
     """
 
     names: tuple[str, ...]
@@ -66,7 +68,10 @@ class Names(NamedTuple):
         lower = tuple([name.lower() for name in names])
         unique = dict.fromkeys(lower)
         amz_names = tuple([name for name in unique if name.startswith("x-amz-")])
-        asks_for_all, may_frame = _OF_PART_READS.isdisjoint(unique), not _OF_FRAMING.isdisjoint(unique)
+        asks_for_all, may_frame = (
+            _CONDITION_AND_RANGE_HEADERS.isdisjoint(unique),
+            not _FRAMING_HEADERS.isdisjoint(unique),
+        )
         return cls(lower, len(unique) == len(lower), amz_names, asks_for_all, may_frame, {})
 
 
@@ -85,7 +90,7 @@ class Headers:
 
     @classmethod
     def of(cls, names: Names, values: Sequence[str]) -> Headers:
-        """Return the headers with these names, each with the value at the same place. Values are stripped."""
+        """Build headers from `names` and a parallel sequence of values, which must already be stripped."""
         headers = cls.__new__(cls)
         headers._set(names, values)
         return headers
@@ -102,12 +107,12 @@ class Headers:
 
     @property
     def amz_names(self) -> tuple[str, ...]:
-        """The names that begin with "x-amz-", each once."""
+        """The distinct header names that begin with "x-amz-"."""
         return self._names.amz_names
 
     @property
     def asks_for_all(self) -> bool:
-        """Whether no header makes a read conditional or partial."""
+        """Whether the request has no Range header and no conditional headers."""
         return self._names.asks_for_all
 
     def get_all(self, name: str) -> list[str]:
@@ -122,24 +127,24 @@ class Headers:
     def __iter__(self) -> Iterator[tuple[str, str]]:
         return zip(self._names.names, self._given, strict=True)
 
-    def beginning_with(self, beginnings: str | tuple[str, ...]) -> tuple[str, ...]:
-        """Return the names that begin with one of these constants, each once."""
-        found = self._names.by_beginning.get(beginnings)
+    def beginning_with(self, prefixes: str | tuple[str, ...]) -> tuple[str, ...]:
+        """Return the distinct names that begin with any of these prefixes. Pass only constants: results are cached."""
+        found = self._names.by_beginning.get(prefixes)
         if found is None:
-            found = tuple([name for name in self.values if name.startswith(beginnings)])
-            self._names.by_beginning[beginnings] = found
+            found = tuple([name for name in self.values if name.startswith(prefixes)])
+            self._names.by_beginning[prefixes] = found
         return found
 
     def with_prefix(self, prefix: str) -> list[tuple[str, str]]:
-        """Return (name without the prefix, value) for each name that begins with this constant, in order."""
+        """Return (name without the prefix, value) for each matching header, in order. `prefix` must be a constant."""
         return [(name[len(prefix) :], self.values[name]) for name in self.beginning_with(prefix)]
 
     def with_values(self, values: Sequence[str]) -> Headers:
-        """Return headers with the same names and other values, which must be stripped."""
+        """Return headers with the same names and new values, which must already be stripped."""
         return Headers.of(self._names, values)
 
     def added(self, items: Iterable[tuple[str, str]]) -> Headers:
-        """Return a copy that also has those `items` whose names are missing here."""
+        """Return a copy with `items` appended, skipping any name that is already present."""
         return Headers([*self, *((name, value) for name, value in items if name.lower() not in self.values)])
 
     def without_unset(self) -> Headers:
@@ -152,10 +157,10 @@ class Headers:
 
 
 class Query:
-    """Query parameters, decoded once. A parameter without "=" has the value "". If one is repeated, the first counts.
+    """Decoded query parameters. A parameter without "=" has the value "". A repeated one keeps its first value.
 
-    `is_plain` is true if there are no parameters except those of a signature. `in_headers` are the parameters of a
-    presigned URL that stand for x-amz-* headers, as (name, value).
+    `is_plain` is true if the query has only signature parameters, or none. `in_headers` holds the (name, value) pairs
+    that replace x-amz-* headers in a presigned URL.
     """
 
     __slots__ = ("_values", "get", "in_headers", "is_plain")
@@ -171,7 +176,7 @@ class Query:
 
     @classmethod
     def of_signature(cls, algorithm: str, credential: str, date: str, expires: str, signed_headers: str) -> Self:
-        """Return the query of a presigned URL without other parameters. Skips the constructor's checks of each name."""
+        """Build the query of a presigned URL that has only signature parameters, skipping the constructor's checks."""
         query = cls.__new__(cls)
         query._values = {
             "X-Amz-Algorithm": algorithm,
@@ -192,9 +197,9 @@ class Query:
 
 
 def _headers_in(values: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield the x-amz-* parameters that stand for headers, with names in lower case.
+    """Yield the x-amz-* parameters that replace headers in a presigned URL, with lower-case names.
 
-    Checksums are left out, because the JavaScript SDK v3 presigns URLs with the CRC of an empty body.
+    Checksums are skipped, because the JavaScript SDK v3 presigns URLs with the CRC of an empty body.
     """
     for name, value in values.items():
         lower = name.lower()
@@ -203,15 +208,15 @@ def _headers_in(values: Mapping[str, str]) -> Iterator[tuple[str, str]]:
             and lower not in SIGNATURE_PARAMETERS
             and not lower.startswith(("x-amz-checksum-", "x-amz-sdk-checksum-"))
         ):
-            # Headers are decoded as latin-1, one character per byte; the parameter was decoded as UTF-8.
+            # Convert the UTF-8 parameter to the form of a header value: latin-1, one character per byte.
             yield lower, value.encode().decode("latin-1")
 
 
 class Target(NamedTuple):
-    """The request target, parsed once. Signature, access checks and views all read this.
+    """The parsed request target, shared by signature verification, access checks and views.
 
-    `raw_path` and `raw_query` are as received, without the host of an absolute form. `bucket` and `key` are decoded,
-    and None if the request names none.
+    `raw_path` and `raw_query` are as received, except that the host of an absolute URL is removed. `bucket` and `key`
+    are decoded, or None if the request does not name them.
     """
 
     raw_path: str
@@ -222,13 +227,13 @@ class Target(NamedTuple):
 
 @dataclass(slots=True)
 class S3Request:
-    """One authenticated and authorised request. `looked_up` is what the rule needs, or None if it needs nothing."""
+    """An authenticated and authorised request. `looked_up` holds the bucket and version that `rule.needs` asks for."""
 
     method: str
     target: Target
     query: Query
     headers: Headers
-    make_payload: Callable[[], RequestPayload]  # called when `payload` is first read, because most requests have no body
+    make_payload: Callable[[], RequestPayload]  # called on first use of `payload`: most requests have no body
     principal: Principal
     request_id: str
     rule: Rule
@@ -240,14 +245,14 @@ class S3Request:
     enforces_access: bool = True
     authenticate_form: Callable[[Mapping[str, str]], Principal] | None = None
     protocols: Protocols = PLAIN[1]
-    posted: tuple[Principal, str] | None = None  # who signed a form, and the key in it
-    late_tags: Tags | None = None  # the object's new tags, set by views that read them from the body or a copy's source
-    late_lock: Lock | None = None  # the object's new retention or legal hold, from the body
-    described: Headers | None = None  # what policies see instead of `headers`; see `stored_headers`
-    tag_changes: Mapping[str, str | None] | None = None  # to the bucket's tags; None as a value removes the tag
+    posted: tuple[Principal, str] | None = None  # for PostObject: the form's signer and its object key
+    late_tags: Tags | None = None  # the object's new tags, once a view has read them from the body or copy source
+    late_lock: Lock | None = None  # the object's new retention or legal hold, once read from the body
+    described: Headers | None = None  # if set, policies test these instead of `headers` (see `stored_headers`)
+    tag_changes: Mapping[str, str | None] | None = None  # changes to the bucket's tags; a value of None removes a tag
     object_bytes: int | None = None  # size of the object that the view has written
-    operation: str = ""  # set by views that read in the body what is to be done
-    answer_headers: tuple[tuple[str, str], ...] = ()  # for the answer if the request succeeds, besides the view's
+    operation: str = ""  # set by views that learn the operation from the body
+    answer_headers: tuple[tuple[str, str], ...] = ()  # extra headers for a successful response
     _payload: RequestPayload | None = None
 
     @property
@@ -257,13 +262,13 @@ class S3Request:
         return self._payload
 
     @property
-    def judged_headers(self) -> Headers:
-        """The headers that policies see."""
+    def policy_headers(self) -> Headers:
+        """The headers that policy conditions are evaluated against."""
         return self.described or self.headers
 
     @property
     def received_bytes(self) -> int:
-        """The number of bytes of the body that were received so far, framing included."""
+        """The number of body bytes received so far, including framing."""
         return 0 if self._payload is None else self._payload.received_bytes
 
     @property
@@ -281,7 +286,7 @@ class S3Request:
 
     @property
     def version(self) -> Version | None:
-        """The version that the key and `versionId` name, which may be a delete marker. Only for rules that need one."""
+        """The version that the key and `versionId` select, possibly a delete marker. Set only if the rule needs it."""
         return None if self.looked_up is None else self.looked_up.version
 
     @property
@@ -291,10 +296,10 @@ class S3Request:
 
 @dataclass(slots=True)
 class S3Response:
-    """The answer of a view. `headers` are (name, value) in sending order, with values that latin-1 can encode.
+    """A view's response. `headers` are (name, value) pairs in sending order, and values must be encodable as latin-1.
 
-    Set `content_length` if the body is an iterator, and for HEAD if the length of GET's body is known. Otherwise it
-    follows from the body.
+    Set `content_length` if the body is an iterator, and for HEAD if the length of the GET response is known. Otherwise
+    it is derived from the body.
     """
 
     status: int = 200

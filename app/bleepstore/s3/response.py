@@ -1,4 +1,4 @@
-"""Answers in the form that the server sends, whether they come from the short way or from Flask."""
+"""Completes responses and converts them to the form that the server sends, on the fast path and the WSGI path."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from bleepstore.domain.types import Described, FileSpan
 from bleepstore.s3.parsing.headers import ENCRYPTED_AT_REST
 from bleepstore.s3.request import S3Response
 
-DOCUMENT_MAX_BYTES = 512  # of a kept document: the tags of most objects
-# The operations whose answers say how the object's bytes are encrypted.
+DOCUMENT_MAX_BYTES = 512  # the largest XML body that is cached; the tags of most objects fit
+# The operations whose responses report how the object is encrypted.
 OBJECT_DATA_OPERATIONS = frozenset(
     {
         "PutObject",
@@ -31,31 +31,33 @@ _STATUS_LINES = {status.value: f"{status.value} {status.phrase}" for status in H
 
 
 class SentBody:
-    """Iterates over a body and reports its end once.
+    """A response body as a WSGI iterable. It calls `finish` exactly once, when it is closed.
 
-    `length` is the length that the head states. For HEAD this is the length of a body that is not sent. Instead of
-    iterating, a server may send the file of `span` itself, or all bytes of `whole` at once. It must then set `sent`,
-    and call `begin` before the first byte goes out: with the number of bytes if all go out at once, else with None.
+    `length` is the response's Content-Length, which for HEAD describes a body that is not sent.
+
+    Instead of iterating, a server may send the file range `span` itself, or the bytes in `whole` at once. It must then
+    set `sent` and call `begin` before sending the first byte. The argument of `begin` is the body's size if it is sent
+    at once, otherwise None.
     """
 
     __slots__ = ("_body", "_finish", "begin", "length", "sent", "span", "whole")
 
     def __init__(
-        self, answer: S3Response, finish: Callable[[int], None], begin: Callable[[int | None], None] | None = None
+        self, response: S3Response, finish: Callable[[int], None], begin: Callable[[int | None], None] | None = None
     ) -> None:
-        self.begin = begin or _nobody_counts
-        self._body = body = answer.body
+        self.begin = begin or _do_nothing
+        self._body = body = response.body
         self._finish: Callable[[int], None] | None = finish
         self.whole = body if isinstance(body, bytes) else None
         self.span = body if isinstance(body, FileSpan) else None
         self.sent = 0
-        self.length = answer.content_length
+        self.length = response.content_length
 
     def __iter__(self) -> Iterator[bytes]:
         body = self._body
         if not isinstance(body, bytes):
-            # `Chunks` closes the body when it has read it. It replaces the body here, so that `close` does not close a
-            # file descriptor for the second time: by then it may belong to another request.
+            # `Chunks` closes the original body after reading it. Replace `_body` so that `close` does not close the
+            # file descriptor a second time, when it may already belong to another request.
             body = self._body = content.chunks(body)
         for chunk in (body,) if isinstance(body, bytes) else body:
             if chunk:
@@ -76,22 +78,23 @@ class SentBody:
             finish(self.sent)
 
 
-def _nobody_counts(whole_bytes: int | None) -> None:
-    """The default of `begin`: do nothing."""
+def _do_nothing(whole_bytes: int | None) -> None:
+    """Do nothing. This is the default for `SentBody.begin`."""
 
 
 def add_encrypted_at_rest(response: S3Response) -> None:
-    """Add that the storage below encrypts, unless the server encrypts the object itself."""
+    """Add the header that reports encrypted storage, unless the response already has an encryption header."""
     if not any(name.startswith(ENCRYPTED_AT_REST[0]) for name, _ in response.headers):
         response.headers.append(ENCRYPTED_AT_REST)
 
 
 def finalise(response: S3Response, method: str, request_id: str) -> None:
-    """Add the ids and the length that every answer has. For HEAD, drop the body but keep its length if it is known."""
+    """Add the request id and host id, and set the content length. For HEAD, drop the body but keep its length."""
     response.headers.append(("x-amz-request-id", request_id))
     response.headers.append(("x-amz-id-2", HOST_ID))
     body = response.body
-    # For HEAD, Content-Length is the length of GET's body. Unless it is known, 0 would be wrong (RFC 9110 section 8.6).
+    # For HEAD, Content-Length is the length that GET would return. If that is unknown, omit the header rather than send
+    # 0 (RFC 9110 section 8.6).
     if response.content_length is None and not (method == "HEAD" and body == b""):
         if isinstance(body, bytes):
             response.content_length = len(body)
@@ -102,31 +105,31 @@ def finalise(response: S3Response, method: str, request_id: str) -> None:
         response.body = b""
 
 
-def describe(answer: S3Response, place: int, *, has_document: bool = False) -> Described | None:
-    """Return the headers of a 200 answer as bytes, with `place`, where such answers are counted.
+def describe(response: S3Response, place: int, *, has_document: bool = False) -> Described | None:
+    """Serialise the headers of a 200 response for caching. With `has_document`, include its XML body.
 
-    With `has_document` the body is kept too. Return None for other answers, if a header holds characters that cannot be
-    sent, and for long documents.
+    `place` is the index of the metric value that counts these responses. Return None if the status is not 200, the
+    length is unknown, a header has characters that cannot be sent, or the XML body is too long.
     """
-    document = answer.body if has_document else None
+    document = response.body if has_document else None
     if document is not None and not (isinstance(document, bytes) and len(document) <= DOCUMENT_MAX_BYTES):
         return None
-    if answer.status != 200 or answer.content_length is None:
+    if response.status != 200 or response.content_length is None:
         return None
-    before = "".join([f"{name}: {value}\r\n" for name, value in answer.headers])
-    if before.count("\n") != len(answer.headers) or before.count("\r") != len(answer.headers) or "\0" in before:
+    before = "".join([f"{name}: {value}\r\n" for name, value in response.headers])
+    if before.count("\n") != len(response.headers) or before.count("\r") != len(response.headers) or "\0" in before:
         return None
-    behind = f"\r\nx-amz-id-2: {HOST_ID}\r\nContent-Length: {answer.content_length}\r\n\r\n"
+    after = f"\r\nx-amz-id-2: {HOST_ID}\r\nContent-Length: {response.content_length}\r\n\r\n"
     try:
-        head = f"\r\n{before}x-amz-request-id: ".encode("latin-1"), behind.encode("latin-1")
+        head = f"\r\n{before}x-amz-request-id: ".encode("latin-1"), after.encode("latin-1")
     except UnicodeEncodeError:
         return None
     return Described(*head, place, document)
 
 
-def start_line(answer: S3Response) -> tuple[str, list[tuple[str, str]]]:
-    """Return the status line and headers as WSGI takes them, with Content-Length unless the status forbids it."""
-    headers = answer.headers
-    if answer.content_length is not None and answer.status not in (204, 304):
-        headers.append(("Content-Length", str(answer.content_length)))
-    return _STATUS_LINES[answer.status], headers
+def start_line(response: S3Response) -> tuple[str, list[tuple[str, str]]]:
+    """Return the status and headers for WSGI's start_response. Add Content-Length unless the status forbids it."""
+    headers = response.headers
+    if response.content_length is not None and response.status not in (204, 304):
+        headers.append(("Content-Length", str(response.content_length)))
+    return _STATUS_LINES[response.status], headers

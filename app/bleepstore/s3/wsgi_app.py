@@ -1,8 +1,8 @@
-"""The server as a WSGI application that loads Flask only when a request needs it.
+"""The server's WSGI application, which loads Flask only when a request needs it.
 
-Flask and its dependencies take a fifth of an idle server's memory. Frequent requests go the short way and probes are
-answered here, so a lone worker may never need Flask. If there are several workers, the master calls `load`, because
-they share its memory.
+Flask and its dependencies account for a fifth of an idle server's memory. Frequent requests take the fast path and this
+module serves health probes itself, so a single worker may never load Flask. With several workers, the master calls
+`load` so that they share that memory.
 """
 
 from __future__ import annotations
@@ -34,34 +34,35 @@ if TYPE_CHECKING:
 
 Environ = dict[str, Any]
 StartResponse = Callable[..., object]
-CountService = Callable[[str, str, int, float, int], None]  # method, path's template, status, seconds, bytes sent
+CountService = Callable[[str, str, int, float, int], None]  # method, path template, status, seconds, bytes sent
 
 
-class Once:
-    """A Flask application that is made when it is first needed."""
+class _LazyApp:
+    """Creates a Flask application on first use."""
 
     def __init__(self, make: Callable[[], S3Flask]) -> None:
         self._make = make
-        self._made: S3Flask | None = None
-        self._making = Lock()
+        self._app: S3Flask | None = None
+        self._lock = Lock()
 
     def get(self) -> S3Flask:
-        """Return the application. Concurrent callers wait until it is made."""
-        # Loading runs Python code for a tenth of a second. In a thread, other requests can run meanwhile (I8).
-        return self._made or runtime.offload_scan(self._make_once)
+        """Return the application. Concurrent callers wait until it has been created."""
+        # Loading takes about 0.1 s of Python execution. Run it in a thread so that other requests proceed (I8).
+        return self._app or runtime.offload_scan(self._create_once)
 
-    def _make_once(self) -> S3Flask:
-        """Only for threads, because waiting for the lock would block the hub."""
-        with self._making:
-            if self._made is None:
-                self._made = self._make()
-            return self._made
+    def _create_once(self) -> S3Flask:
+        """Create the application if necessary. Call this only in a thread: the lock would block the gevent hub."""
+        with self._lock:
+            if self._app is None:
+                self._app = self._make()
+            return self._app
 
 
 class Front:
-    """The WSGI application. The worker uses `lifecycle`: see `bleepstore.Lifecycle`.
+    """The WSGI application. It dispatches to websites, health probes, the admin API and the Flask application.
 
-    `health` is None if probes are switched off. `elsewhere` are the service paths that only another listener answers.
+    The worker uses `lifecycle` (see `bleepstore.Lifecycle`). `health` is None if probes are disabled. `elsewhere` lists
+    the service paths that are served by another listener and not on the S3 port.
     """
 
     def __init__(
@@ -77,15 +78,17 @@ class Front:
         websites: Websites | None = None,
         make_administration: Callable[[], S3Flask] | None = None,
     ) -> None:
-        """`count` counts requests for service paths; the pipeline counts S3 requests.
+        """Create the application without loading Flask.
 
-        With `greets_browsers`, a browser that opens "/" is redirected to the start page. `websites` is None if the server
-        has no domain and no port for them. The administration API is an application of its own, because its code takes
-        megabytes and few servers need it.
+        `count` counts requests for service paths, whereas the pipeline counts S3 requests. With `greets_browsers`, a
+        browser that opens "/" is redirected to the start page. `websites` is None if no website domain or port is
+        configured.
+
+        The admin API is a separate application, because its code takes megabytes of memory and few servers need it.
         """
         self.lifecycle = lifecycle
-        self._flask = Once(make_flask)
-        self._administration = None if make_administration is None else Once(make_administration)
+        self._flask = _LazyApp(make_flask)
+        self._administration = None if make_administration is None else _LazyApp(make_administration)
         self._health = health
         self._domains = domains
         self._elsewhere = elsewhere
@@ -94,7 +97,7 @@ class Front:
         self._websites = websites
 
     def load(self) -> S3Flask:
-        """Return the Flask application with all routes of S3 and of the service."""
+        """Return the Flask application with all S3 and service routes."""
         return self._flask.get()
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
@@ -106,7 +109,7 @@ class Front:
             None if self._count is None else "/" if self._greets(environ) else template_of(environ, self._domains)
         )
         if template is None or self._count is None:
-            return self._answer(environ, start_response)
+            return self._dispatch(environ, start_response)
         began_s = perf_counter()
         started: list[tuple[str, list[tuple[str, str]]]] = []
 
@@ -114,14 +117,14 @@ class Front:
             started.append((status, headers))
             return start_response(status, headers, *rest)
 
-        body = self._answer(environ, start)
+        body = self._dispatch(environ, start)
         if started:
             status, headers = started[-1]
             length = 0 if environ["REQUEST_METHOD"] == "HEAD" else _length(headers)
             self._count(environ["REQUEST_METHOD"], template, int(status[:3]), perf_counter() - began_s, length)
         return body
 
-    def _answer(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+    def _dispatch(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         path = path_of(environ)
         probe = PROBES.get(path)
         if not is_served_by_listener(environ) or (path in self._elsewhere and self._is_hidden(environ)):
@@ -146,7 +149,7 @@ class Front:
         return self._greets_browsers and is_browser_at_root(environ, self._domains)
 
     def _is_hidden(self, environ: Environ) -> bool:
-        """Return whether a request for a path in `elsewhere` came to S3's port and means the service, not a bucket."""
+        """Return whether a request for a path in `elsewhere` arrived on the S3 port and is not meant for a bucket."""
         return not environ.get(LISTENER) and asks_service(environ, self._domains)
 
 

@@ -1,4 +1,4 @@
-"""What CopyObject and RenameObject do with the annotations of their source."""
+"""Permission checks for carrying an object's annotations over in CopyObject and RenameObject."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ DIRECTIVE: Final = "x-amz-object-annotation-directive"
 def with_annotations(
     request: S3Request, bucket: Bucket, source: Version, new: NewObject, source_key: bytes | None
 ) -> NewObject:
-    """Return `new` with the annotations of a copy's source, unless the request excludes them.
+    """Return `new` with the annotations of the copy source, unless the request excludes them.
 
-    `bucket` is that of the source, and `source_key` its data key. Raises: InvalidArgument (another directive),
-    InvalidRequest (the copy could not have them), AccessDenied.
+    `bucket` is the source's bucket and `source_key` is the source's data key.
+    Raises: InvalidArgument (unknown directive), InvalidRequest (an SSE-C copy cannot have annotations), AccessDenied.
     """
     directive = request.headers.get(DIRECTIVE, "COPY")
     if directive.upper() not in ("COPY", "EXCLUDE"):
@@ -35,31 +35,33 @@ def with_annotations(
     data_key = new.data_key
     if data_key is not None and data_key.encryption.kind == SSE_C:
         raise InvalidRequest(
-            "The copy source has annotations, and an object that is encrypted with a key of the customer cannot have any. "
+            "The copy source has annotations, and an object encrypted with a customer-provided key cannot have any. "
             f"Send {DIRECTIVE}: EXCLUDE to copy the object without them."
         )
     if request.enforces_access and not _may_copy(request, bucket, source, copy_source.read(request.headers).version_id):
-        raise AccessDenied(f"Copying annotations needs permissions of its own. Or send {DIRECTIVE}: EXCLUDE.")
+        raise AccessDenied(
+            f"Copying annotations requires additional permissions. To skip them, send {DIRECTIVE}: EXCLUDE."
+        )
     new_key = None if data_key is None else data_key.key
     return new._replace(annotated=core.source_for_copy(request.store, source, source_key, new_key))
 
 
 def require_movable(request: S3Request, source: Version) -> None:
-    """Check that the caller may take the annotations of an object to the request's key. Raises: AccessDenied."""
+    """Check that the caller may move an object's annotations to the request's key. Raises: AccessDenied."""
     if (
         request.enforces_access
         and not _may_copy(request, request.bucket, source, None)
         and core.has_any(request.store, source)
     ):
-        raise AccessDenied("The object has annotations. Moving them needs permissions of its own.")
+        raise AccessDenied("The object has annotations. Moving them requires additional permissions.")
 
 
 def _may_copy(request: S3Request, bucket: Bucket, source: Version, version_id: str | None) -> bool:
-    """Return whether the caller may read the source's annotations, and add them to the new object."""
+    """Return whether the caller may both read the source's annotations and add them to the new object."""
     principal, about = request.principal, About(request)
-    of_source = access.With(about, {"s3:versionid": None if version_id is None else (version_id,)})
+    source_context = access.With(about, {"s3:versionid": None if version_id is None else (version_id,)})
     return access.permits(
-        principal, "s3:GetObjectAnnotation", bucket, source, source.key, of_source
+        principal, "s3:GetObjectAnnotation", bucket, source, source.key, source_context
     ) and access.permits_beside(principal, "s3:PutObjectAnnotation", "s3:PutObject", request.bucket, request.key, about)
 
 

@@ -1,4 +1,4 @@
-"""Decide whether a request is permitted, after the bucket and the version that it names have been looked up."""
+"""Looks up the bucket and version that a request names, and decides whether the request is permitted."""
 
 from __future__ import annotations
 
@@ -26,26 +26,26 @@ from bleepstore.s3.routing.rule import Needs
 if TYPE_CHECKING:
     from bleepstore.domain.policy.patterns import Values
 
-# Operations whose headers may give the object an ACL and tags.
+# Operations whose headers can set the object's ACL and tags.
 _WRITES = frozenset({"PutObject", "PostObject", "CopyObject", "CreateMultipartUpload", "RenameObject"})
-# AWS refuses these to anonymous callers, whatever a policy or an ACL allows.
+# AWS rejects anonymous requests for these operations, even if a policy or an ACL allows them.
 SIGNED_ONLY = frozenset({"CreateMultipartUpload", "CopyObject", "UploadPartCopy", "SelectObjectContent"})
-# The caller who began an upload may do these without any other permission. The view finds out who began it.
-_OF_INITIATOR = frozenset({"AbortMultipartUpload", "ListParts"})
-# The headers that lock a new object, by the action that they need besides.
+# The initiator of an upload needs no other permission for these operations. The view identifies the initiator.
+_INITIATOR_OPERATIONS = frozenset({"AbortMultipartUpload", "ListParts"})
+# The additional action that each group of Object Lock headers requires.
 _LOCKING = (
     ("s3:PutObjectRetention", ("x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date")),
     ("s3:PutObjectLegalHold", ("x-amz-object-lock-legal-hold",)),
 )
 _CHARGED = (("x-amz-request-charged", "requester"),)
-_OF_OWNERS = (None, "private", "bucket-owner-read", "bucket-owner-full-control")
+_OWNER_ONLY_ACLS = (None, "private", "bucket-owner-read", "bucket-owner-full-control")
 _NEEDS_VERSION = frozenset({Needs.VERSION, Needs.CONTENT})
 _CONDITIONAL = frozenset({"PutObject", "CopyObject", "CompleteMultipartUpload", "DeleteObject"})
-_ABOUT_STATE = ("if-match", "x-amz-if-match-size", "x-amz-if-match-last-modified-time")
+_STATE_CONDITIONS = ("if-match", "x-amz-if-match-size", "x-amz-if-match-last-modified-time")
 
 
 class About:
-    """The values of a request that a policy's conditions can test. `circumstances` is imported when one first asks."""
+    """Provides a request's values for policy conditions. It imports `policy_context` only when a policy needs one."""
 
     __slots__ = ("_request",)
 
@@ -81,10 +81,10 @@ def look_up_target(request: S3Request) -> Lookup | None:
 
 
 def authorise(request: S3Request) -> None:
-    """Check that the caller may do what the request asks for.
+    """Check that the caller is permitted to perform the request.
 
-    Raises: AccessDenied; NoSuchKey or NoSuchVersion if the object is absent and the caller may know that;
-    MethodNotAllowed if a policy allows the caller what only the bucket's owner may do.
+    Raises: AccessDenied. NoSuchKey or NoSuchVersion if the object does not exist and the caller may know that.
+    MethodNotAllowed if a policy grants the caller an action that is reserved for the bucket owner.
     """
     if request.rule.judges:
         return
@@ -97,53 +97,53 @@ def authorise(request: S3Request) -> None:
         return
     operation = request.rule.operation
     if operation == "PostObject" and request.target.key is None and is_form(request.headers.get("content-type")):
-        return  # the signer and the key are in the form: the view authorises the request when it has read them
+        return  # the signer and key are form fields, so the view authorises the request after reading them
     if bucket is not None and access.REQUEST_PAYMENT_DOCUMENT in bucket.documents:
         _require_payment(request, bucket)
     if operation in SIGNED_ONLY and request.principal.is_anonymous:
         raise AccessDenied("Anonymous callers cannot do this. Sign the request.")
     version = request.version
     if version is not None and version.is_delete_marker and bucket is not None:
-        # Callers who may list the bucket may know that the object is deleted. The view raises the error for markers.
+        # Callers who may list the bucket may learn that the object is deleted. The view raises that error.
         if access.may_list(request.principal, bucket, request.key, About(request)):
             return
         raise AccessDenied
     action = request.rule.action_for(request.query)
     if access.permits(request.principal, action, bucket, version, request.target.key, About(request)):
-        _refuse_beside(request, bucket)
+        _check_extra_permissions(request, bucket)
         if version is not None or request.rule.needs not in _NEEDS_VERSION:
             return
     elif _is_left_to_view(request, action, bucket):
         return
-    raise _refusal(request, action, bucket)
+    raise _denial(request, action, bucket)
 
 
 def _is_owner(expected: str, bucket: Bucket) -> bool:
-    """Return whether a client names the bucket's owner: by canonical id, or by the account id that STS tells everybody."""
+    """Return whether `expected` is the bucket owner's canonical id, or the account id that STS reports to all users."""
     return expected in (bucket.owner_id, ACCOUNT_ID)
 
 
 def _require_payment(request: S3Request, bucket: Bucket) -> None:
-    """Let the answer say that the caller pays, unless they own the bucket. Requesters pay for it.
+    """Enforce Requester Pays, and add x-amz-request-charged to the response. The bucket owner is exempt.
 
-    Raises: AccessDenied if the caller has not agreed to that.
+    Raises: AccessDenied if the caller has not agreed to pay.
     """
     if request.principal.id == bucket.owner_id:
         return
     if not access.agrees_to_pay(request.principal, About(request)):
         raise AccessDenied(
-            "Requesters pay for this bucket. Sign the request, and send the header x-amz-request-payer: requester."
+            "This is a Requester Pays bucket. Sign the request, and send the header x-amz-request-payer: requester."
         )
     request.answer_headers = _CHARGED
 
 
-def _refusal(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
-    """Return the error for a caller who may not do `action`."""
+def _denial(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
+    """Return the error for a caller who is not permitted to perform `action`."""
     if bucket is None:
         return AccessDenied()
     if request.target.key is None:
-        # Only the bucket's owner may read or change its policy, whatever the policy says. Callers to whom the policy
-        # allows it get another error, as at AWS.
+        # Only the bucket owner may read or change the bucket policy. If the policy grants this to another caller, that
+        # caller gets MethodNotAllowed, as on AWS.
         if action in access.OWNER_ONLY and access.allows(request.principal, action, bucket, None, About(request)):
             return MethodNotAllowed(Method=request.method, ResourceType="BUCKETPOLICY")
         return AccessDenied()
@@ -154,31 +154,39 @@ def _refusal(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
 
 
 def _is_left_to_view(request: S3Request, action: str, bucket: Bucket | None) -> bool:
-    """Return whether the view must decide, because only it learns which keys the body names or who began the upload."""
+    """Return whether to defer authorisation to the view, which knows the keys in the body or an upload's initiator."""
     if bucket is None:
         return request.rule.operation == "ListBuckets" and request.principal.member is not None
     if request.rule.operation == "DeleteObjects":
         return any(access.might_permit(request.principal, each, bucket) for each in (action, f"{action}Version"))
     if request.rule.operation == "DownloadListedObjects":
-        # Each key is checked when the body is read. Nobody is asked for it who may neither list nor read by policy.
+        # The view checks each key after reading the body. Do not read it for callers who can neither list the bucket
+        # nor read any object by policy.
         return any(access.might_permit(request.principal, each, bucket) for each in (action, "s3:ListBucket"))
-    if request.rule.operation in _OF_INITIATOR and not request.principal.is_anonymous:
+    if request.rule.operation in _INITIATOR_OPERATIONS and not request.principal.is_anonymous:
         return access.initiator_may(request.principal, action, bucket, request.key, About(request))
     return False
 
 
-def _refuse_beside(request: S3Request, bucket: Bucket | None) -> None:
-    """Check what a permitted request does besides: set tags or an ACL, or compare the object. Raises: AccessDenied."""
+def _check_extra_permissions(request: S3Request, bucket: Bucket | None) -> None:
+    """Check the extra permissions needed to set tags, an ACL or a lock, or to test a precondition.
+
+    Raises: AccessDenied.
+    """
     if bucket is not None and access.is_judged(request.principal, bucket):
-        _refuse_headers(request, bucket)
+        _check_object_headers(request, bucket)
     elif request.rule.operation == "CreateBucket" and request.principal.member is not None:
-        _refuse_settings(request)
-    if request.rule.operation in _CONDITIONAL and _asks_about_state(request) and not may_compare(request, request.key):
+        _check_bucket_headers(request)
+    if (
+        request.rule.operation in _CONDITIONAL
+        and _has_state_condition(request)
+        and not may_compare(request, request.key)
+    ):
         raise AccessDenied
 
 
-def _refuse_settings(request: S3Request) -> None:
-    """Refuse a new bucket whose headers set more than the caller may set. Raises: AccessDenied.
+def _check_bucket_headers(request: S3Request) -> None:
+    """Check that the caller may apply each setting in the headers of CreateBucket. Raises: AccessDenied.
 
     Source: "Permissions" of CreateBucket, AWS S3 API reference.
     """
@@ -193,9 +201,9 @@ def _refuse_settings(request: S3Request) -> None:
 
 
 def require_for_new_bucket(request: S3Request, action: str) -> None:
-    """Check that the caller may do an action to a bucket that he creates. Its owner's account may do all.
+    """Check that the caller may perform `action` on the bucket that they are creating. Raises: AccessDenied.
 
-    Raises: AccessDenied.
+    Only users and roles are checked. The account itself has every permission on its new bucket.
     """
     principal = request.principal
     if not request.enforces_access or principal.member is None:
@@ -204,20 +212,21 @@ def require_for_new_bucket(request: S3Request, action: str) -> None:
         raise AccessDenied
 
 
-def _asks_about_state(request: S3Request) -> bool:
-    """Return whether a write depends on the object's ETag, size or date.
+def _has_state_condition(request: S3Request) -> bool:
+    """Return whether a write has a precondition on the object's ETag, size or date.
 
-    "*" only asks whether the object exists, which every writer may.
+    "*" does not count, because it only tests whether the object exists, and any writer may do that.
     """
     headers = request.headers
-    named = headers.beginning_with(_ABOUT_STATE)
-    return any(name in _ABOUT_STATE and headers.get(name) != "*" for name in named)
+    named = headers.beginning_with(_STATE_CONDITIONS)
+    return any(name in _STATE_CONDITIONS and headers.get(name) != "*" for name in named)
 
 
 def may_compare(request: S3Request, key: str) -> bool:
     """Return whether the caller may learn the object's ETag, size and date, which conditional writes reveal.
 
-    This needs s3:GetObject. The bucket's owner may unless the policy denies it, because listings show the same values.
+    This requires s3:GetObject. The bucket owner is allowed unless the policy denies it, because listings show the same
+    values.
     Source: "Enforce conditional deletes on Amazon S3 buckets" and "Enforce conditional writes on Amazon S3 buckets",
     AWS S3 user guide.
     """
@@ -235,9 +244,9 @@ def may_compare(request: S3Request, key: str) -> bool:
 
 
 def may_use_any_upload(request: S3Request) -> bool:
-    """Return whether the caller may do the request's action to uploads that others began.
+    """Return whether the caller may perform the request's action on uploads that other users initiated.
 
-    The bucket's owner may, and callers to whom the bucket's policy allows the action. An ACL cannot allow it.
+    This requires bucket ownership or a policy that allows the action. An ACL cannot grant it.
     """
     principal, bucket = request.principal, request.bucket
     return (
@@ -247,15 +256,12 @@ def may_use_any_upload(request: S3Request) -> bool:
     )
 
 
-def _refuse_headers(request: S3Request, bucket: Bucket) -> None:
-    """Refuse a write whose headers set tags, a lock or an ACL if the policy does not permit that.
-
-    Raises: AccessDenied.
-    """
+def _check_object_headers(request: S3Request, bucket: Bucket) -> None:
+    """Check that policies permit the tags, lock and ACL that a write's headers set. Raises: AccessDenied."""
     if request.rule.operation not in _WRITES:
         return
     principal, key, write = request.principal, request.key, request.rule.action
-    headers = request.judged_headers
+    headers = request.policy_headers
     if _sets_tags(request) and not access.permits_beside(
         principal, "s3:PutObjectTagging", write, bucket, key, About(request)
     ):
@@ -268,7 +274,7 @@ def _refuse_headers(request: S3Request, bucket: Bucket) -> None:
     granted = headers.with_prefix("x-amz-grant-")
     if not granted and "x-amz-acl" not in headers:
         return
-    if _is_for_owners(headers.get("x-amz-acl"), granted, bucket.owner_id):
+    if _grants_only_to_owners(headers.get("x-amz-acl"), granted, bucket.owner_id):
         may_set = not access.denies(principal, "s3:PutObjectAcl", bucket, key, About(request))
     else:
         may_set = access.permits_beside(principal, "s3:PutObjectAcl", write, bucket, key, About(request))
@@ -279,16 +285,16 @@ def _refuse_headers(request: S3Request, bucket: Bucket) -> None:
 def _sets_tags(request: S3Request) -> bool:
     if copy_source.copies_tags(request):
         return bool(request.late_tags)
-    return "x-amz-tagging" in request.judged_headers
+    return "x-amz-tagging" in request.policy_headers
 
 
-def _is_for_owners(canned: str | None, granted: list[tuple[str, str]], owner_id: str) -> bool:
-    """Return whether an ACL grants permissions only to the writer and the bucket's owner. That needs only s3:PutObject.
+def _grants_only_to_owners(canned: str | None, granted: list[tuple[str, str]], owner_id: str) -> bool:
+    """Return whether an ACL grants access only to the writer and the bucket owner, which needs only s3:PutObject.
 
     Source: "Policy examples for ACLs", AWS S3 user guide.
     """
     grantees = [text.strip() for _, value in granted for text in value.split(",")]
-    return canned in _OF_OWNERS and all(text in (f"id={owner_id}", f'id="{owner_id}"') for text in grantees)
+    return canned in _OWNER_ONLY_ACLS and all(text in (f"id={owner_id}", f'id="{owner_id}"') for text in grantees)
 
 
 def _require_version(request: S3Request) -> None:
@@ -303,9 +309,9 @@ def _absent(request: S3Request) -> S3Error:
 
 
 def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | None) -> Lookup:
-    """Look up the source of a copy, with its bytes if they are inline, and check that the caller may read it.
+    """Look up the source of a copy, including any inline bytes, and check that the caller may read it.
 
-    Raises: NoSuchBucket, NoSuchKey, NoSuchVersion, AccessDenied, InvalidArgument (a delete marker named by its id).
+    Raises: NoSuchBucket, NoSuchKey, NoSuchVersion, AccessDenied, InvalidRequest (the version id names a delete marker).
     """
     found = lookup.version(request.store, bucket, key, version_id, with_bytes=True)
     expected = request.headers.get("x-amz-source-expected-bucket-owner")
@@ -345,7 +351,7 @@ def require_tags_of_source(request: S3Request, bucket: Bucket, source: Version) 
 
 
 def _may_read(request: S3Request, action: str, bucket: Bucket, source: Version, version_id: str | None) -> bool:
-    """Return whether the caller may do `action` to a copy's source. `version_id` is None if the request names none."""
+    """Return whether the caller may perform `action` on a copy source. `version_id` is the requested one, if any."""
     if version_id is not None:
         action = action.replace("Object", "ObjectVersion")
     about = access.With(About(request), {"s3:versionid": None if version_id is None else (version_id,)})
@@ -353,9 +359,9 @@ def _may_read(request: S3Request, action: str, bucket: Bucket, source: Version, 
 
 
 def may(request: S3Request, action: str, key: str | None = None, version: Version | None = None) -> bool:
-    """Return whether the caller may do an action other than the rule's, on the request's bucket or on `key` in it.
+    """Return whether the caller may perform an additional action on the request's bucket, or on `key` in it.
 
-    Actions on existing objects need the `version`.
+    Pass `version` for actions on an existing object.
     """
     return not request.enforces_access or access.permits(
         request.principal, action, request.bucket, version, key, About(request)
@@ -370,11 +376,11 @@ def may_on_keys(request: S3Request, action: str, late: tuple[str, ...] = ()) -> 
 
 
 def is_judged(request: S3Request) -> bool:
-    """Return whether a policy has a say in a request to a bucket that exists."""
+    """Return whether a bucket policy or an identity policy applies to the request. The bucket must exist."""
     return request.enforces_access and access.is_judged(request.principal, request.bucket)
 
 
 def reauthorise(request: S3Request) -> None:
-    """Authorise the request again when the late values are known that a policy may test. Raises: as `authorise`."""
+    """Authorise the request again once the view knows more values that policies test. Raises: as `authorise`."""
     if is_judged(request):
         authorise(request)

@@ -1,4 +1,4 @@
-"""Change a bucket's tags with the caller's permission. S3 and S3 Control both do it here, so they obey the same rules.
+"""Authorises and applies changes to a bucket's tags. S3 and S3 Control share this code, so the same rules apply.
 
 Source: specs/tagging.md.
 """
@@ -16,7 +16,7 @@ from bleepstore.s3.request import S3Request
 
 
 def replace(request: S3Request, new: Tags) -> None:
-    """Replace all tags. Policies see those that this adds, changes or removes. Raises: as `change`."""
+    """Replace all tags. Policies are evaluated against the added, changed and removed tags. Raises: as `change`."""
 
     def edit(old: Tags) -> Tags:
         removed = dict.fromkeys(dict(old).keys() - dict(new).keys())
@@ -30,7 +30,10 @@ def replace(request: S3Request, new: Tags) -> None:
 
 
 def change(request: S3Request, changes: Mapping[str, str | None]) -> None:
-    """Set these tags, remove those with None, and keep the others. Raises: AccessDenied, and as `buckets.edit_tags`."""
+    """Set the given tags, remove those whose value is None, and keep the rest.
+
+    Raises: AccessDenied, and the errors of `buckets.edit_tags`.
+    """
     _permit(request, changes)
 
     def edit(old: Tags) -> Tags:
@@ -40,7 +43,7 @@ def change(request: S3Request, changes: Mapping[str, str | None]) -> None:
 
 
 def refuse_denied(request: S3Request, action: str) -> None:
-    """Refuse callers to whom a policy denies another action with the same effect. Raises: AccessDenied."""
+    """Raise AccessDenied if a policy explicitly denies `action`, which has the same effect as the requested one."""
     if is_judged(request) and access.denies(request.principal, action, request.bucket, None, About(request)):
         raise AccessDenied
 

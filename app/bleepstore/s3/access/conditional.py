@@ -1,4 +1,4 @@
-"""The conditions of writes and deletes, and whether the caller may learn what their outcome reveals."""
+"""Reads the preconditions of writes and deletes, and checks that the caller may learn the values they reveal."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from bleepstore.s3.request import S3Request
 
 
 def write_condition(request: S3Request) -> Condition | None:
-    """Return the condition on the current object. Raises: AccessDenied, and what `conditions.write_condition` raises."""
+    """Return the write's precondition. Raises: AccessDenied, and the errors of `conditions.write_condition`."""
     condition = conditions.write_condition(request.headers.get)
     _permit(request, condition)
     return condition
 
 
 def delete_condition(request: S3Request) -> Condition | None:
-    """Return the condition on the current object, or on the version that the request names.
+    """Return the delete's precondition, which applies to the requested version or to the current one.
 
-    Raises: AccessDenied, and what `conditions.delete_condition` raises.
+    Raises: AccessDenied, and the errors of `conditions.delete_condition`.
     """
     condition = conditions.delete_condition(request.headers.get)
     if condition is not None and condition.compares and request.version_id is not None:
@@ -33,7 +33,7 @@ def delete_condition(request: S3Request) -> Condition | None:
 
 
 def require_comparable(request: S3Request, condition: Condition | None) -> None:
-    """Check that the caller may learn what a condition on the request's key reveals. Raises: AccessDenied."""
+    """Raise AccessDenied if the precondition would reveal values of the object that the caller may not read."""
     if condition is not None and condition.compares and not may_compare(request, request.key):
         raise AccessDenied
 
@@ -41,7 +41,7 @@ def require_comparable(request: S3Request, condition: Condition | None) -> None:
 def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
     """Return whether the caller may learn the ETag, size and date of a version, which a conditional delete reveals.
 
-    The bucket's owner may unless the policy denies it, because listings show the same values.
+    The bucket owner is allowed unless the policy denies it, because listings show the same values.
     """
     principal, bucket = request.principal, request.bucket
     if not request.enforces_access:
@@ -57,7 +57,10 @@ def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
 
 
 def _permit(request: S3Request, condition: Condition | None) -> None:
-    """Check what the pipeline does not: it knows If-Match, and the size and date of a delete. Raises: AccessDenied."""
+    """Authorise If-None-Match with ETags, and If-Unmodified-Since. Raises: AccessDenied.
+
+    The pipeline has already authorised If-Match, and the size and date preconditions of a delete.
+    """
     if condition is None or not (condition.if_none_match or condition.if_unmodified_since_s is not None):
         return
     if not may_compare(request, request.key):

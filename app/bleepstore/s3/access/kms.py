@@ -1,6 +1,7 @@
-"""An explicit Deny of `kms:` actions in the caller's own policies holds for SSE-KMS objects. No Allow is needed.
+"""Enforces explicit denials of `kms:` actions in the caller's identity policies for SSE-KMS objects.
 
-At AWS, S3 asks KMS in the caller's name. Here the server asks in its own, so it evaluates the denials itself.
+No Allow is required. On AWS, S3 calls KMS on behalf of the caller. This server calls KMS with its own identity, so it
+evaluates the denials itself.
 Source: "Using server-side encryption with AWS KMS keys (SSE-KMS)", AWS S3 user guide; specs/encryption.md.
 """
 
@@ -25,13 +26,13 @@ GENERATE: Final = "kms:GenerateDataKey"
 
 
 def require_kms(request: S3Request, stored: Version | Upload, *actions: str) -> None:
-    """Check that no action is denied on the master key of a stored object or upload. Raises: AccessDenied."""
+    """Raise AccessDenied if a policy denies any of `actions` on the master key of a stored object or upload."""
     for action in actions:
         _require(request, action, stored.encryption, stored.bucket, stored.key)
 
 
 def require_kms_for_new(request: S3Request, described: Encryption | None, key: str) -> None:
-    """Check that the caller may write `key` in the request's bucket, encrypted like this. Raises: AccessDenied."""
+    """Raise AccessDenied if a policy denies generating a data key for a new object with this encryption."""
     _require(request, GENERATE, described, request.bucket.name, key)
 
 
@@ -50,14 +51,14 @@ def _require(request: S3Request, action: str, described: Encryption | None, buck
 
 
 def _key_arn(key_id: str, region: str) -> str:
-    """Return the ARN by which policies name a master key. AWS KMS has given one; other keys have only names."""
+    """Return the ARN that identifies a master key in policies. Keys outside AWS KMS get one built from their name."""
     if key_id.startswith("arn:"):
         return key_id
     return f"arn:aws:kms:{region}:{ACCOUNT_ID}:key/{key_id.removeprefix(VAULT_MOUNT)}"
 
 
 def _values(request: S3Request, region: str, context: dict[str, str], object_arn: str) -> Values:
-    """Return the request's condition keys, with those that KMS adds when S3 calls it."""
+    """Return the request's condition keys, plus those that AWS KMS adds to calls from S3."""
     added = {
         "aws:viaawsservice": ("true",),
         "kms:viaservice": (f"s3.{region}.amazonaws.com",),

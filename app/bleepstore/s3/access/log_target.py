@@ -1,4 +1,4 @@
-"""Decide whether a caller may have access logs delivered to a bucket. Source: specs/access-logs.md."""
+"""Decides whether a caller may direct access logs to a target bucket. Source: specs/access-logs.md."""
 
 from __future__ import annotations
 
@@ -22,10 +22,9 @@ _DELIVERY: Final = "logging.s3.amazonaws.com"
 
 
 def permit(request: S3Request, target: Bucket, example: Version) -> None:
-    """Check that the caller could write a log object like `example`, or that `target` invites deliveries as at AWS.
+    """Check that the caller may write a log object like `example`, or that `target` allows AWS-style log delivery.
 
-    An invitation does not cover grants.
-    Raises: AccessDenied.
+    Allowing log delivery is not sufficient if the log objects have an ACL (TargetGrants). Raises: AccessDenied.
     """
     write = replace(
         request,
@@ -40,20 +39,20 @@ def permit(request: S3Request, target: Bucket, example: Version) -> None:
         return  # the caller's account owns both buckets
 
     def check(described: S3Request) -> None:
-        if example.acl is not None or not _is_invited(described, request.bucket):
+        if example.acl is not None or not _allows_log_delivery(described, request.bucket):
             authorise(described)
 
     try:
         stored_headers.require(write, example, check)
     except AccessDenied:
         raise AccessDenied(
-            f"To send access logs to the bucket {target.name}, you need s3:PutObject below the prefix there, and "
+            f"To send access logs to the bucket {target.name}, you need s3:PutObject on the target prefix, and "
             "s3:PutObjectAcl for TargetGrants."
         ) from None
 
 
-def _is_invited(write: S3Request, source: Bucket) -> bool:
-    """Return whether the target lets AWS's log delivery write, and no policy would deny the caller in its place."""
+def _allows_log_delivery(write: S3Request, source: Bucket) -> bool:
+    """Return whether the target lets AWS's log delivery service write, and no policy denies the write to the caller."""
     caller, target, key = write.principal, write.bucket, write.key
     account = Principal(target.owner_id, "account")
     service = replace(account, member=Member(_DELIVERY, account, Rights(()), roles=frozenset({SERVICE + _DELIVERY})))

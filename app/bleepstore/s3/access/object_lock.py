@@ -1,4 +1,4 @@
-"""What a request may do with locks: set one, see one, and bypass governance."""
+"""Object Lock checks for requests: setting a lock, reading it, and bypassing governance mode."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ BYPASS = "x-amz-bypass-governance-retention"
 
 
 def wished_lock(request: S3Request) -> Lock | None:
-    """Return the lock that a write asks for, checked. Raises: InvalidRequest (the bucket has none), InvalidArgument."""
+    """Validate and return the lock that a write requests.
+
+    Raises: InvalidRequest (Object Lock is not enabled on the bucket), InvalidArgument.
+    """
     lock = lock_in_headers(request.headers)
     if lock is not None:
         object_lock.require(request.bucket)
@@ -24,7 +27,7 @@ def wished_lock(request: S3Request) -> Lock | None:
 
 
 def lock_headers(request: S3Request, version: Version) -> list[tuple[str, str]]:
-    """Return what the caller may know of a version's lock."""
+    """Return the response headers for a version's retention and legal hold, omitting any the caller may not read."""
     lock = version.lock
     if lock is None:
         return []
@@ -45,7 +48,7 @@ def asks_to_bypass(request: S3Request) -> bool:
 
 
 def bypasses_governance(request: S3Request) -> bool:
-    """Return whether the request overrides governance mode: it has to say so, and the caller needs the permission."""
+    """Return whether the request asks to bypass governance mode and the caller has permission to do so."""
     return asks_to_bypass(request) and may(request, "s3:BypassGovernanceRetention", request.key)
 
 

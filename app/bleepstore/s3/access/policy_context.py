@@ -1,7 +1,7 @@
-"""The values of a request that the conditions of a bucket policy can test, by the name of the condition key.
+"""Computes the values of policy condition keys for a request.
 
-This module is imported only when a policy asks for a value. Condition keys that are not listed here have no value in
-any request: the server knows no VPCs or TLS versions. Source: specs/policies.md.
+This module is imported only when a policy needs a value. Condition keys that it does not list, such as those for VPCs
+and TLS versions, never have a value. Source: specs/policies.md.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from bleepstore.domain.tags import parse_tagging_header
 from bleepstore.domain.types import Tags, Version
 from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.parsing.lock_headers import lock_in_headers
-from bleepstore.s3.request import DESCRIBING, S3Request
+from bleepstore.s3.request import OBJECT_PROPERTY_PREFIXES, S3Request
 
 ROOT_ARN = f"arn:aws:iam::{ACCOUNT_ID}:root"
 USER_ARN = f"arn:aws:iam::{ACCOUNT_ID}:user/"
@@ -32,11 +32,11 @@ _REQUEST_TAGS = (REQUEST_TAG, "s3:requestobjecttagkeys")
 _HEADER = "s3:x-amz-"
 _PLAIN_HEADERS = {"aws:referer": "referer", "aws:useragent": "user-agent", "s3:if-match": "if-match"}
 
-_OF_OBJECT = (*(f"s3:{name}" for name in DESCRIBING), *_REQUEST_TAGS, _LOCK)
-# The keys that `stored_headers` gives their values, by operation.
-_OF_STORED = {
-    "RenameObject": (*_OF_OBJECT, "s3:x-amz-copy-source"),
-    **dict.fromkeys(("UploadPart", "UploadPartCopy", "CompleteMultipartUpload"), _OF_OBJECT),
+_OBJECT_KEYS = (*(f"s3:{name}" for name in OBJECT_PROPERTY_PREFIXES), *_REQUEST_TAGS, _LOCK)
+# For each operation, the condition keys whose values `stored_headers` derives from the stored object or upload.
+_STORED_KEYS = {
+    "RenameObject": (*_OBJECT_KEYS, "s3:x-amz-copy-source"),
+    **dict.fromkeys(("UploadPart", "UploadPartCopy", "CompleteMultipartUpload"), _OBJECT_KEYS),
 }
 _TAGGING_BUCKETS = frozenset(
     {"CreateBucket", "PutBucketTagging", "DeleteBucketTagging", "TagResource", "UntagResource"}
@@ -44,12 +44,12 @@ _TAGGING_BUCKETS = frozenset(
 
 
 def value(request: S3Request, name: str, version: Version | None) -> tuple[str, ...] | None:
-    """The values of the condition key `name` (lower case, but for a tag's own name); None where it has none."""
-    lower = name.lower()  # the name of a policy variable comes as the policy's author wrote it
+    """Return the values of the condition key `name`, or None. Only a tag name within `name` is case-sensitive."""
+    lower = name.lower()  # policy variables are not normalised to lower case beforehand
     principal = request.principal
-    of_caller = principal.values if principal.member is None else principal.member.values
-    if of_caller is not None and lower in of_caller:
-        return of_caller[lower]
+    caller_values = principal.values if principal.member is None else principal.member.values
+    if caller_values is not None and lower in caller_values:
+        return caller_values[lower]
     if lower.startswith(EXISTING_TAG):
         return None if version is None else _tag(version.tags, name[len(EXISTING_TAG) :])
     if lower.startswith(REQUEST_TAG):
@@ -63,17 +63,17 @@ def value(request: S3Request, name: str, version: Version | None) -> tuple[str, 
     if read is not None:
         return read(request)
     if lower.startswith(_HEADER):
-        return _one(request.judged_headers.get(lower.removeprefix("s3:")))
+        return _one(request.policy_headers.get(lower.removeprefix("s3:")))
     return None
 
 
 def late_keys(request: S3Request) -> tuple[str, ...]:
-    """Return the condition keys whose values are still unknown: they are in the body, or in what is stored.
+    """Return the condition keys whose values are not known yet, because they depend on the body or on stored data.
 
-    The view authorises the request again when it knows them. See `bleepstore.auth.authz.resource.Circumstances`.
+    The view authorises the request again once it has these values. See `bleepstore.auth.authz.resource.RequestContext`.
     """
-    if request.described is None and request.rule.operation in _OF_STORED:
-        return _OF_STORED[request.rule.operation]
+    if request.described is None and request.rule.operation in _STORED_KEYS:
+        return _STORED_KEYS[request.rule.operation]
     if request.tag_changes is None and request.rule.operation in _TAGGING_BUCKETS:
         return (NEW_BUCKET_TAG, "aws:tagkeys")
     if request.late_lock is None and request.rule.operation in ("PutObjectRetention", "PutObjectLegalHold"):
@@ -95,7 +95,7 @@ def _request_tags(request: S3Request) -> Tags:
     late: Tags | None = request.late_tags
     if late is not None:
         return late
-    header = request.judged_headers.get("x-amz-tagging")
+    header = request.policy_headers.get("x-amz-tagging")
     return () if header is None else _tags_of_header(header)
 
 
@@ -104,15 +104,15 @@ def _tags_of_header(header: str) -> Tags:
     try:
         return parse_tagging_header(header)
     except S3Error:
-        return ()  # the view refuses the request
+        return ()  # the view rejects the request
 
 
 def _lock(request: S3Request) -> Lock:
-    """Return the lock that the request gives an object."""
+    """Return the lock that the request sets on an object."""
     try:
-        return request.late_lock or lock_in_headers(request.judged_headers) or Lock()
+        return request.late_lock or lock_in_headers(request.policy_headers) or Lock()
     except S3Error:
-        return Lock()  # the view refuses the request
+        return Lock()  # the view rejects the request
 
 
 def _retained_until(request: S3Request) -> tuple[str, ...] | None:
@@ -121,7 +121,7 @@ def _retained_until(request: S3Request) -> tuple[str, ...] | None:
 
 
 def _remaining_days(request: S3Request) -> tuple[str, ...] | None:
-    """Return the days for which the object will be retained, begun ones included."""
+    """Return the number of days for which the object will be retained, rounded up."""
     until_ms = _lock(request).until_ms
     return None if until_ms is None else (str(-(-(until_ms - request.store.now_ms()) // 86_400_000)),)
 
@@ -187,7 +187,7 @@ def _creates_object(request: S3Request) -> tuple[str, ...]:
 
 
 def _if_none_match(request: S3Request) -> tuple[str, ...] | None:
-    """Return "*" or None. With an ETag a write replaces every other object, so it must not pass for a conditional one."""
+    """Return "*" or None. If-None-Match with an ETag can still overwrite an object, so it counts as absent."""
     return ANY if parse_etags(request.headers.get("if-none-match") or "") == ANY else None
 
 
@@ -202,12 +202,12 @@ def _auth_type(request: S3Request) -> tuple[str, ...] | None:
 def _signature_version(request: S3Request) -> tuple[str, ...] | None:
     if not request.is_signed:
         return None
-    said = request.headers.get("authorization") or request.query.get("X-Amz-Algorithm") or "AWS"
-    return ("AWS" if said.partition(" ")[0] == "AWS" else "AWS4-HMAC-SHA256",)
+    declared = request.headers.get("authorization") or request.query.get("X-Amz-Algorithm") or "AWS"
+    return ("AWS" if declared.partition(" ")[0] == "AWS" else "AWS4-HMAC-SHA256",)
 
 
 def _signature_age(request: S3Request) -> tuple[str, ...] | None:
-    """Return the milliseconds since a presigned URL was signed."""
+    """Return the age of a presigned URL's signature in milliseconds."""
     date = request.query.get("X-Amz-Date")
     moment = None if date is None else read_timestamp(date)
     return None if moment is None else (str(max(0, int((time.time() - moment) * 1000))),)
@@ -218,9 +218,9 @@ def _copy_source(request: S3Request) -> tuple[str, ...] | None:
     if not (request.rule.copies or request.rule.operation == "RenameObject"):
         return None  # other operations ignore the header
     try:
-        source = copy_source.read(request.judged_headers)
+        source = copy_source.read(request.policy_headers)
     except S3Error:
-        return None  # the view refuses the request
+        return None  # the view rejects the request
     return (f"{source.bucket}/{source.key}",)
 
 
@@ -231,14 +231,14 @@ def _metadata_directive(request: S3Request) -> tuple[str, ...] | None:
 
 
 def _master_key(request: S3Request) -> tuple[str, ...] | None:
-    """Return the key that a write names. The view ignores an empty header, so that must not pass for a key."""
-    return _one(request.judged_headers.get("x-amz-server-side-encryption-aws-kms-key-id") or None)
+    """Return the KMS key id in a write's headers. An empty header counts as absent, because the view ignores it."""
+    return _one(request.policy_headers.get("x-amz-server-side-encryption-aws-kms-key-id") or None)
 
 
 def _parameter(*names: str) -> Callable[[S3Request], tuple[str, ...] | None]:
-    """Return a reader of the first of these query parameters that the request has and the operation takes.
+    """Return a function that reads the first of these query parameters that is present and valid for the operation.
 
-    Reads ignore parameters that they do not take, so these must not satisfy a condition either.
+    GET and HEAD ignore parameters that the operation does not define, so those must not satisfy a condition.
     """
 
     def read(request: S3Request) -> tuple[str, ...] | None:

@@ -1,12 +1,12 @@
-"""Count how often users or addresses do something, in memory that all workers share.
+"""A rate limiter for users or addresses, kept in memory that all workers share.
 
-Each name has a slot of two numbers: the hash of the name, and the time until which its requests are accounted for. A
-request moves this time on by the interval that the rate allows it. When the time lies too far ahead of the clock, the
-name has to wait. So a slot needs no timer, and one that was not used for a while is as good as free.
+Each name has a slot with two numbers: the hash of the name and a timestamp. Each request advances the timestamp by the
+interval between requests at the allowed rate. Requests are rejected while the timestamp is too far ahead of the clock.
+Slots therefore need no timers, and an idle slot is effectively free.
 
-There are no locks. If two workers count for one name in the same microsecond, one of the counts may be lost. If more
-names are active than there are slots, the one that has been quiet for longest loses its count. Both only let a few more
-requests through.
+There are no locks. If two workers count the same name in the same microsecond, one count may be lost. If more names are
+active than there are slots, the name that has been idle longest loses its count. In both cases, a few extra requests
+get through.
 """
 
 from __future__ import annotations
@@ -15,26 +15,26 @@ import mmap
 from typing import Final
 
 SLOTS: Final = 16_384
-NEIGHBOURS: Final = 8  # slots that a name may have
+NEIGHBOURS: Final = 8  # the number of consecutive slots that are searched for a name
 _MASK: Final = SLOTS - 1
-_BYTES: Final = 8  # of each number
+_BYTES: Final = 8  # the size of each hash and timestamp
 
 
 class Rate:
-    """Make it before the fork: workers inherit the memory, and the secret with which Python hashes names."""
+    """One rate limit. Create it before forking, so that workers share its memory and Python's hash seed."""
 
     def __init__(self, count: int, per_s: float) -> None:
-        """Allow `count` requests at once, and as many again in each following `per_s` seconds, spread evenly."""
-        memory = memoryview(mmap.mmap(-1, 2 * SLOTS * _BYTES))  # pages that are never used take no memory
+        """Allow a burst of `count` requests, and a sustained rate of `count` requests every `per_s` seconds."""
+        memory = memoryview(mmap.mmap(-1, 2 * SLOTS * _BYTES))  # untouched pages use no memory
         self._hashes = memory[: SLOTS * _BYTES].cast("q")
         self._times = memory[SLOTS * _BYTES :].cast("d")
         self._step_s = per_s / count
-        self._ahead_max_s = per_s - self._step_s / 2  # half a step more than needed, because sums are rounded
+        self._ahead_max_s = per_s - self._step_s / 2  # includes half a step of slack for rounding errors
 
     def take(self, name: str, now_s: float, count_max: int = 1) -> int:
-        """Count up to `count_max` requests, as many as the rate allows, and return their number.
+        """Count as many requests as the rate allows, up to `count_max`, and return the number counted.
 
-        `now_s` is a monotonic time.
+        `now_s` is a reading of a monotonic clock.
         """
         slot = self._find(hash(name))
         until_s = max(self._times[slot], now_s)
@@ -46,11 +46,11 @@ class Rate:
         return taken
 
     def wait_s(self, name: str, now_s: float) -> float:
-        """Return the seconds until `take` will allow the next request, if nobody else takes it before."""
+        """Return the seconds until `take` will allow another request for this name."""
         return max(0.0, self._times[self._find(hash(name))] - now_s - self._ahead_max_s)
 
     def _find(self, hashed: int) -> int:
-        """Return the slot of a name. A new name takes the one of its neighbours that has been quiet for longest."""
+        """Return the slot for a name's hash. A new name takes over the candidate slot that has been idle longest."""
         if self._hashes[hashed & _MASK] == hashed:
             return hashed & _MASK
         slots = [(hashed + step) & _MASK for step in range(NEIGHBOURS)]

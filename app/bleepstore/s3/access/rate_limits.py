@@ -1,6 +1,6 @@
-"""Limits on how much a user or an address may ask: requests in a second, and failed signatures in a minute.
+"""Rate limits: requests per second for each user and address, and failed signatures per minute for each address.
 
-What exceeds a limit is answered with SlowDown and Retry-After, and SDKs repeat it after a pause. Source: specs/limits.md.
+A request over a limit gets SlowDown with Retry-After, and SDKs retry it after a pause. Source: specs/limits.md.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.domain.principals import Principal
 from bleepstore.s3.access.rate_counter import Rate
 
-Note = Callable[[str], object]
+Callback = Callable[[str], object]
 
-NETWORKS_KNOWN_MAX: Final = 1_024
-SHARE: Final = 100  # a worker takes one part in this many of a limit at once
-SHARES_MAX: Final = 4_096  # access keys, and addresses, of which a worker keeps a share
+NETWORKS_CACHED_MAX: Final = 1_024
+SHARE: Final = 100  # a worker reserves 1/SHARE of a limit at a time
+SHARES_MAX: Final = 4_096  # the most access keys, and the most addresses, for which a worker keeps reservations
 
-# Why authentication fails, by S3's error codes.
+# Maps the error codes of failed authentication to the reasons reported in metrics.
 REASONS: Final[Mapping[str, str]] = {
     "InvalidAccessKeyId": "unknown_key",
     "SignatureDoesNotMatch": "wrong_signature",
@@ -37,54 +37,56 @@ _GUESSES: Final = frozenset({"unknown_key", "wrong_signature", "invalid_token"})
 
 
 class RequestLimits:
-    """The numbers of requests that each user and each address may send in a second. 0: any number.
+    """Limits the requests per second of each user and each address. A limit of 0 means unlimited.
 
-    Make it before the fork. `note` is told "user" or "address" when a request is refused.
+    Create it before forking. `on_rejection` is called with "user" or "address" when a request is rejected.
 
-    Answers from memory take a few microseconds, and counting each in shared memory would be felt. So a worker takes a
-    hundredth of a limit at once, and counts this share by itself.
+    A cached response takes only a few microseconds, so counting each one in shared memory would add noticeable
+    overhead. Instead, a worker reserves a hundredth of the limit at a time and counts it down locally.
     """
 
-    def __init__(self, user_per_s: int, address_per_s: int, note: Note) -> None:
+    def __init__(self, user_per_s: int, address_per_s: int, on_rejection: Callback) -> None:
         self._users = Rate(user_per_s, 1.0) if user_per_s else None
         self._addresses = Rate(address_per_s, 1.0) if address_per_s else None
         self._user_share, self._address_share = max(1, user_per_s // SHARE), max(1, address_per_s // SHARE)
-        self._left_of_keys: dict[str, int] = {}  # by access key
-        self._left_of_addresses: dict[str, int] = {}
-        self._note = note
+        self._reserved_by_key: dict[str, int] = {}  # by access key
+        self._reserved_by_address: dict[str, int] = {}
+        self._on_rejection = on_rejection
 
     def admits(self, principal: Principal, address: str, now_s: float) -> bool:
-        """Count a request whose answer is in memory. If this returns False, check it like any other request."""
-        # The user comes first: a request that this refuses is checked again, and must count once for its address.
+        """Count a request that has a cached response. If this returns False, the request must take the full checks."""
+        # Check the user first. A request rejected here is checked again, and must count only once against its address.
         if self._users is not None:
-            left = self._left_of_keys.get(principal.access_key)
+            left = self._reserved_by_key.get(principal.access_key)
             if left:
-                self._left_of_keys[principal.access_key] = left - 1
+                self._reserved_by_key[principal.access_key] = left - 1
             elif principal.id:
                 taken = self._users.take(_name_of(principal), now_s, self._user_share)
-                if not _keep(self._left_of_keys, principal.access_key, taken):
+                if not _store_reservation(self._reserved_by_key, principal.access_key, taken):
                     return False
         if self._addresses is not None and address:
-            left = self._left_of_addresses.get(address)
+            left = self._reserved_by_address.get(address)
             if left:
-                self._left_of_addresses[address] = left - 1
+                self._reserved_by_address[address] = left - 1
             else:
                 taken = self._addresses.take(network_of(address), now_s, self._address_share)
-                return _keep(self._left_of_addresses, address, taken)
+                return _store_reservation(self._reserved_by_address, address, taken)
         return True
 
     def check_address(self, address: str) -> None:
-        """Count a request before anything else is known of it. Raises: SlowDown."""
+        """Count a request against its address, before authentication. Raises: SlowDown."""
         if self._addresses is not None and address:
             self._take(self._addresses, network_of(address), "address")
 
     def check_user(self, principal: Principal) -> None:
-        """Count a request of a user. Anonymous callers are no user. Raises: SlowDown."""
+        """Count a request against its user. Anonymous requests are not counted. Raises: SlowDown."""
         if self._users is not None and principal.id:
             self._take(self._users, _name_of(principal), "user")
 
-    def of_forms(self, authenticate: Callable[[Mapping[str, str]], Principal], fields: Mapping[str, str]) -> Principal:
-        """Return who signed a form, as `authenticate` does, and count a request of his. Raises: SlowDown."""
+    def authenticate_and_count(
+        self, authenticate: Callable[[Mapping[str, str]], Principal], fields: Mapping[str, str]
+    ) -> Principal:
+        """Authenticate a form, count the request against the signer, and return the signer. Raises: SlowDown."""
         principal = authenticate(fields)
         self.check_user(principal)
         return principal
@@ -92,47 +94,48 @@ class RequestLimits:
     def _take(self, rate: Rate, name: str, limit: str) -> None:
         now_s = time.perf_counter()
         if not rate.take(name, now_s):
-            self._note(limit)
+            self._on_rejection(limit)
             raise _slow_down(
                 f"This {limit} sends too many requests. Please reduce your request rate.", rate, name, now_s
             )
 
 
 class FailureLimit:
-    """Answers failed signatures with SlowDown when too many came from their address.
+    """Returns SlowDown for failed signatures once an address has sent too many of them.
 
-    Requests with a valid signature are never refused for the failures of others: a whole company may share an address.
+    Requests with a valid signature are never rejected by this limit, because a whole company may share one address.
     """
 
-    def __init__(self, per_min: int, note_failure: Note, note_refusal: Note) -> None:
-        """Make it before the fork. `per_min` is 0 for any number.
+    def __init__(self, per_min: int, on_failure: Callback, on_rejection: Callback) -> None:
+        """Create the limit, which must happen before forking. A `per_min` of 0 means unlimited.
 
-        `note_failure` is told the reason of each failure, `note_refusal` "failures" when one is answered with SlowDown.
+        `on_failure` is called with the reason for each failure. `on_rejection` is called with "failures" whenever a
+        failure is turned into SlowDown.
         """
         self._failures = Rate(per_min, 60.0) if per_min else None
-        self._note_failure = note_failure
-        self._note_refusal = note_refusal
+        self._on_failure = on_failure
+        self._on_rejection = on_rejection
 
     def judge(self, error: S3Error, address: str) -> S3Error:
-        """Return the error to answer with: `error`, or SlowDown."""
+        """Count `error` if it is an authentication failure. Return it, or SlowDown if the address is over its limit."""
         reason = REASONS.get(error.code)
         if reason is None:
             return error
-        self._note_failure(reason)
+        self._on_failure(reason)
         if self._failures is None or reason not in _GUESSES or not address:
             return error
         name, now_s = network_of(address), time.perf_counter()
         if self._failures.take(name, now_s):
             return error
-        self._note_refusal("failures")
+        self._on_rejection("failures")
         message = (
             f"Too many requests from this address could not be authenticated. The reason for this one: {error.code}"
         )
         return _slow_down(message, self._failures, name, now_s)
 
 
-def _keep(shares: dict[str, int], holder: str, taken: int) -> bool:
-    """Keep what is left of a share after one request. Return False if there was no share."""
+def _store_reservation(shares: dict[str, int], holder: str, taken: int) -> bool:
+    """Store the rest of a new reservation after using one request. Return False if nothing was reserved."""
     if taken > 1:
         if len(shares) >= SHARES_MAX:
             shares.clear()
@@ -146,16 +149,16 @@ def _slow_down(message: str, rate: Rate, name: str, now_s: float) -> SlowDown:
 
 
 def _name_of(principal: Principal) -> str:
-    """Return what identifies a user. All sessions of a role share a limit, or else a new session would evade it."""
+    """Return the name to count a caller under. A role's sessions share one, so a new session cannot evade the limit."""
     member = principal.member
     if member is None or member.user:
         return principal.name
     return member.arn.rpartition("/")[0] if member.roles else member.arn
 
 
-@lru_cache(maxsize=NETWORKS_KNOWN_MAX)
+@lru_cache(maxsize=NETWORKS_CACHED_MAX)
 def network_of(address: str) -> str:
-    """Return what counts as one address: an IPv4 address, or the /64 of an IPv6 address, which one host may have whole."""
+    """Return the name to count an address under: an IPv4 address, or an IPv6 /64, which a single host may own."""
     if ":" not in address:
         return address
     try:

@@ -1,9 +1,9 @@
-"""Authorise writes whose headers do not describe their object: renames, appends, and the parts of an upload.
+"""Authorises writes that take the object's properties from stored data: renames, appends and multipart upload parts.
 
-Policies test the headers of a write, for example to enforce encryption. These writes take such properties from what is
-stored. So they are judged by the headers with which PutObject would create the same object. Several sets of headers may
-do that, because a default can be named or left out. It is enough that one of them is permitted.
-Source: specs/policies.md.
+Policies test the headers of a write, for example to enforce encryption, but these writes do not send such headers. They
+are therefore authorised against the headers with which PutObject would create the same object. A default can be stated
+or omitted, so several sets of headers may be equivalent. The write is allowed if any one set is permitted. Source:
+specs/policies.md.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from bleepstore.domain.object_lock import Lock, of_new_object
 from bleepstore.domain.types import Upload, Version
 from bleepstore.s3.parsing.encryption import KEY_ID, PREFIX, encryption_headers
 from bleepstore.s3.parsing.lock_headers import HOLD, MODE, UNTIL
-from bleepstore.s3.request import DESCRIBING, Headers, S3Request
+from bleepstore.s3.request import OBJECT_PROPERTY_PREFIXES, Headers, S3Request
 
 Items = list[tuple[str, str]]
 
@@ -39,18 +39,19 @@ _CANNED: Final = (
 def require(
     request: S3Request, stored: Version | Upload, check: Callable[[S3Request], None], *, or_none: bool = False
 ) -> None:
-    """Set `request.described` to headers that describe `stored` and pass `check`, which raises AccessDenied otherwise.
+    """Find headers that describe `stored` and pass `check`, and leave them in `request.described`.
 
-    `or_none`: it may also pass without a description, because the caller was judged by the original headers before.
-    Raises: AccessDenied.
+    `check` must raise AccessDenied to reject a set of headers. With `or_none`, the request may also pass without any
+    describing headers, because the caller was already authorised against the original ones.
+    Raises: AccessDenied if no set passes.
     """
-    others = [item for item in request.judged_headers if not item[0].startswith(DESCRIBING)]
+    others = [item for item in request.policy_headers if not item[0].startswith(OBJECT_PROPERTY_PREFIXES)]
     for items in chain([[]] if or_none else [], _descriptions(request, stored)):
         request.described = Headers([*others, *items])
         with suppress(AccessDenied):
             return check(request)
     names = ", ".join(sorted({name for name, _ in next(_descriptions(request, stored))})) or "no further headers"
-    raise AccessDenied(f"Access Denied. This write is judged like a PutObject of the same object, with {names}.")
+    raise AccessDenied(f"Access Denied. This write is authorised as a PutObject of the same object, with {names}.")
 
 
 def _descriptions(request: S3Request, stored: Version | Upload) -> Iterator[Items]:
@@ -70,7 +71,7 @@ def _descriptions(request: S3Request, stored: Version | Upload) -> Iterator[Item
 
 
 def _acls(request: S3Request, stored: Version | Upload) -> list[Items]:
-    """Where the bucket has ACLs switched off, every object is the owner's and private."""
+    """Return the equivalent sets of ACL headers. With ACLs disabled, every object is private to the bucket owner."""
     bucket = request.bucket
     is_enforced = access.is_enforced(bucket)
     owner_id = bucket.owner_id if is_enforced else stored.owner_id
@@ -91,8 +92,8 @@ def _grant_header(grant: acl.Grant) -> tuple[str, str]:
 def _encryptions(request: S3Request, stored: Version | Upload) -> list[Items]:
     store, described = request.store, stored.encryption
     if described is None:
-        is_below = store.encrypted_at_rest and not store.keys.has(SSE_S3)
-        return [[], [(PREFIX, SSE_S3)]] if is_below else [[]]
+        is_encrypted_by_storage = store.encrypted_at_rest and not store.keys.has(SSE_S3)
+        return [[], [(PREFIX, SSE_S3)]] if is_encrypted_by_storage else [[]]
     named = encryption_headers(request, described)
     default = encryption.wish_for(store, request.bucket, None)
     is_default = (
@@ -108,7 +109,10 @@ def _encryptions(request: S3Request, stored: Version | Upload) -> list[Items]:
 
 
 def _retentions(request: S3Request, stored: Version | Upload) -> list[Items]:
-    """A retention that has ended, or that the bucket's default includes, need not be named."""
+    """Return the equivalent sets of retention headers. They are optional if the bucket's default covers the lock.
+
+    An expired retention period needs no headers.
+    """
     lock, now_ms = stored.lock or Lock(), request.store.now_ms()
     if lock.mode is None or lock.until_ms is None or not lock.retains(now_ms):
         return [[]]

@@ -1,4 +1,4 @@
-"""A request's body: the length and digests that its headers declare, and its bytes without any framing.
+"""Reads a request body: parses the declared length and digests, and removes the aws-chunked framing.
 
 Source: "Checking object integrity", AWS S3 user guide; "PutObject", AWS S3 API reference.
 """
@@ -32,17 +32,17 @@ TRAILER = "x-amz-trailer"
 
 LENGTH_DIGITS_MAX = 18
 HASHED_IN_PLACE_BYTES = 65_536
-_PIECE_MAX_BYTES = 1 << 20
-DECODED_MAX_BYTES = 1 << 18  # decoded at a time: the bytes should still be in the processor's cache for the next copy
+_CHUNK_MAX_BYTES = 1 << 20
+DECODED_MAX_BYTES = 1 << 18  # per decoding step, so that the bytes are still in the CPU cache when they are copied
 
 _CHECKSUM_PREFIX = "x-amz-checksum-"
-_ABOUT_CHECKSUMS = (_CHECKSUM_PREFIX, ANNOUNCED_ALGORITHM, TRAILER)
-# Endings of header names that have this prefix and hold no checksum, but say something about one.
-_NO_CHECKSUMS = frozenset({"algorithm", "mode", "type"})
+_CHECKSUM_HEADERS = (_CHECKSUM_PREFIX, ANNOUNCED_ALGORITHM, TRAILER)
+# Suffixes of x-amz-checksum-* headers that carry an option rather than a checksum.
+_CHECKSUM_OPTIONS = frozenset({"algorithm", "mode", "type"})
 
 
 class Wire(Protocol):
-    """The body as the server receives it. The first read sends "100 Continue" to a client that waits for it."""
+    """The raw body as the server receives it. The first read sends "100 Continue" if the client is waiting for it."""
 
     @property
     def length(self) -> int | None:
@@ -50,18 +50,18 @@ class Wire(Protocol):
 
     @property
     def is_chunked(self) -> bool:
-        """Whether the body came with Transfer-Encoding: chunked. The server removes that framing."""
+        """Whether the body uses Transfer-Encoding: chunked. The server removes that framing."""
 
     def receive(self, max_bytes: int) -> bytes:
-        """Return the next bytes, b"" at the end. Raises: RequestTimeout, IncompleteBody."""
+        """Return the next bytes, or b"" at the end of the body. Raises: RequestTimeout, IncompleteBody."""
 
     def wait(self) -> bool:
-        """Wait on the hub until bytes have arrived. Return False at the end of the body. Raises: as `receive`."""
+        """Wait on the gevent hub until bytes arrive. Return False at the end of the body. Raises: as `receive`."""
 
     def read_into(self, room: memoryview) -> int | None:
-        """Copy bytes that have arrived into `room` and return their number, or None if there are none.
+        """Copy the available bytes into `room` and return their number, or None if no bytes are available.
 
-        Works in any thread. Raises: as `receive`.
+        Any thread may call this. Raises: as `receive`.
         """
 
     def read(self, max_bytes: int) -> bytes:
@@ -77,7 +77,7 @@ class Wire(Protocol):
 
     @property
     def is_abandoned(self) -> bool:
-        """Whether the client has closed the connection, or its sending half. Costs a system call."""
+        """Whether the client has closed or half-closed the connection. Checking costs a system call."""
 
 
 class RequestPayload:
@@ -113,15 +113,15 @@ class RequestPayload:
 
     @property
     def size_bytes(self) -> int | None:
-        """The declared size of the payload without framing; None if the client declares none.
+        """The declared size of the payload without framing, or None if the client declared no size.
 
-        Raises: MissingContentLength, InvalidArgument (a decoded length that is not a number).
+        Raises: MissingContentLength, InvalidArgument (the decoded length is not a number).
         """
         if not self._mode.is_streaming:
             return self._wire.length
         text = self._headers.get(DECODED_LENGTH)
         if text is None:
-            # pyarrow and the C++ SDK declare no length. The chunked transfer coding then tells where the body ends.
+            # pyarrow and the C++ SDK declare no length. The chunked transfer coding marks the end of the body instead.
             if self._wire.is_chunked:
                 return None
             raise MissingContentLength
@@ -143,14 +143,14 @@ class RequestPayload:
 
     @property
     def expected_of_message(self) -> Expected:
-        """`expected` without the checksum headers, for requests where these describe an object and not the body.
+        """Like `expected`, but without the checksum headers, for requests where those describe the object.
 
         Raises: InvalidDigest.
         """
         return Expected(_content_md5(self._headers), self._mode.sha256)
 
     def receive(self, max_bytes: int) -> bytes:
-        """Raises: MissingContentLength if the body is absent, and what the wire raises."""
+        """Return the next raw bytes. Raises: MissingContentLength (no body), and the errors of `Wire.receive`."""
         if self.is_absent:
             raise MissingContentLength
         received = self._wire.receive(max_bytes)
@@ -175,7 +175,7 @@ class RequestPayload:
         return self.received_bytes == self._wire.length
 
     def wait(self) -> bool:
-        """Raises: as `receive`."""
+        """Wait for more bytes. Return False at the end of the body. Raises: as `receive`."""
         if self.is_absent:
             raise MissingContentLength
         self._is_ended = not self._wire.wait()
@@ -202,7 +202,7 @@ class RequestPayload:
         return payload
 
     def finish(self) -> Mapping[str, str]:
-        """Check that all declared bytes came, independently of the wire's own checks (I10), and return the trailers."""
+        """Check that all declared bytes arrived, without relying on the server (I10), and return the trailers."""
         if self.is_absent:
             raise MissingContentLength
         length = self._wire.length
@@ -218,16 +218,16 @@ class RequestPayload:
         if not received:
             return None
         self.received_bytes += len(received)
-        piece = self.decode(received)
-        room[: len(piece)] = piece  # it fits, because decoding only removes bytes
-        return len(piece)
+        chunk = self.decode(received)
+        room[: len(chunk)] = chunk  # it fits, because decoding only removes bytes
+        return len(chunk)
 
     def _chunks(self) -> ChunkedDecoder:
         if self._decoder is None:
             mode = self._mode
             expected_trailers = frozenset(_trailer_names(self._headers)) if mode.has_trailer else frozenset()
             if (self._seed is not None) != mode.has_signatures:
-                # Without a seed the chunks' signatures cannot be verified, and any bytes would be accepted.
+                # Without a seed signature, chunk signatures cannot be verified and any bytes would be accepted.
                 raise InternalError
             is_trailer_signed = mode.has_signatures and mode.has_trailer
             self._decoder = ChunkedDecoder(self._seed, is_trailer_signed, expected_trailers, self.size_bytes)
@@ -240,11 +240,11 @@ def expected_in(headers: Headers) -> Expected:
 
 
 def read_all(payload: Payload, max_bytes: int, *, has_checksum: bool = True) -> bytes:
-    """Read a small body, such as an XML document, and verify it. An absent body counts as empty.
+    """Read and verify a small body, such as an XML document. An absent body counts as empty.
 
     `has_checksum` is false for CompleteMultipartUpload, whose x-amz-checksum-* headers describe the object.
-    Raises: MaxMessageLengthExceeded, before anything is read if the declared size is too large; IncompleteBody,
-    BadDigest, XAmzContentSHA256Mismatch and what the payload raises.
+    Raises: MaxMessageLengthExceeded (before reading, if the declared size is too large), IncompleteBody, BadDigest,
+    XAmzContentSHA256Mismatch, and the errors of the payload.
     """
     is_message = isinstance(payload, RequestPayload) and not has_checksum
     expected = payload.expected_of_message if is_message and isinstance(payload, RequestPayload) else payload.expected
@@ -256,31 +256,31 @@ def read_all(payload: Payload, max_bytes: int, *, has_checksum: bool = True) -> 
     declared = payload.size_bytes
     if declared is not None and declared > max_bytes:
         raise _too_long(max_bytes)
-    pieces = []
+    chunks = []
     pace = runtime.Pace()
-    while received := payload.receive(_PIECE_MAX_BYTES):
+    while received := payload.receive(_CHUNK_MAX_BYTES):
         if len(received) > HASHED_IN_PLACE_BYTES:
-            piece = runtime.offload(_decode, payload, received, digests)
+            chunk = runtime.offload(_decode, payload, received, digests)
         else:
-            piece = _decode(payload, received, digests)
+            chunk = _decode(payload, received, digests)
         if digests.size_bytes > max_bytes:
             raise _too_long(max_bytes)
-        pieces.append(piece)
+        chunks.append(chunk)
         pace.pause()
     verify(expected, digests, payload.finish())
-    return b"".join(pieces)
+    return b"".join(chunks)
 
 
 def require_client(payload: Payload) -> None:
-    """End long work that nobody waits for. Call it once the body has been read. Raises: IncompleteBody."""
+    """Raise IncompleteBody if the client has disconnected, to stop long work early. Call it after reading the body."""
     if isinstance(payload, RequestPayload) and payload.is_abandoned:
         raise IncompleteBody("The client closed the connection before the request was finished.")
 
 
 def _decode(payload: Payload, received: bytes, digests: Digests) -> bytes:
-    piece = payload.decode(received)
-    digests.update(piece)
-    return piece
+    chunk = payload.decode(received)
+    digests.update(chunk)
+    return chunk
 
 
 def _too_long(max_bytes: int) -> MaxMessageLengthExceeded:
@@ -303,13 +303,13 @@ def _content_md5(headers: Headers) -> bytes | None:
 
 
 def _read_checksum(headers: Headers, mode: PayloadMode) -> tuple[str | None, str | None]:
-    """Return (algorithm, value) of the checksum that the client declares. A value in the trailer is None here."""
-    if not headers.beginning_with(_ABOUT_CHECKSUMS):
+    """Return (algorithm, value) for the declared checksum. The value is None if it will arrive in a trailer."""
+    if not headers.beginning_with(_CHECKSUM_HEADERS):
         return None, None
     given = [
         (_algorithm(_CHECKSUM_PREFIX + name), value)
         for name, value in headers.with_prefix(_CHECKSUM_PREFIX)
-        if name not in _NO_CHECKSUMS
+        if name not in _CHECKSUM_OPTIONS
     ]
     trailers = [_algorithm(name) for name in _trailer_names(headers)]
     if trailers and not mode.has_trailer:
@@ -343,7 +343,7 @@ def _trailer_names(headers: Headers) -> list[str]:
 
 
 def _algorithm(name: str) -> str:
-    """Return S3's name of the algorithm in the name of a checksum header or trailer. Raises: InvalidRequest."""
+    """Return the S3 algorithm that a checksum header or trailer name refers to. Raises: InvalidRequest."""
     prefix, algorithm = name[: len(_CHECKSUM_PREFIX)], name[len(_CHECKSUM_PREFIX) :].upper()
     if prefix != _CHECKSUM_PREFIX or not is_supported(algorithm):
         raise InvalidRequest(f"{name[:128]} is not a supported checksum.")

@@ -19,20 +19,20 @@ class CopySource(NamedTuple):
 
 
 def copies_tags(request: S3Request) -> bool:
-    """Return whether the new object gets the source's tags, and those in the request's headers are ignored."""
+    """Return whether the new object gets the source's tags instead of those in the request's headers."""
     directive = request.headers.get("x-amz-tagging-directive") or ""
     return request.rule.operation == "CopyObject" and directive.upper() != "REPLACE"
 
 
 def read(headers: Headers) -> CopySource:
-    """Return the object and version that the header names.
+    """Return the object and version that the x-amz-copy-source header names. Raises: InvalidArgument.
 
-    It is split at its last "?versionId=" first, then decoded once, then split at the first "/": a key may hold any of
-    these characters. Raises: InvalidArgument.
+    The header is split at its last "?versionId=", decoded once, and then split at the first "/". The order matters,
+    because a key can contain any of these characters.
     """
     raw = headers.get(HEADER) or ""
-    path, mark, version_id = raw.rpartition("?versionId=")
-    if not mark:
+    path, separator, version_id = raw.rpartition("?versionId=")
+    if not separator:
         path, version_id = raw, ""
     try:
         # The name must be UTF-8 after decoding, even if only some bytes of a character are percent-encoded.
@@ -42,9 +42,9 @@ def read(headers: Headers) -> CopySource:
     bucket, slash, key = name.removeprefix("/").partition("/")
     if not (bucket and slash and key):
         raise _bad_source(raw)
-    if mark and not is_version_id(version_id):
+    if separator and not is_version_id(version_id):
         raise InvalidArgument("Invalid version id specified", ArgumentName=HEADER, ArgumentValue=version_id)
-    return CopySource(bucket, key, version_id if mark else None)
+    return CopySource(bucket, key, version_id if separator else None)
 
 
 def _bad_source(raw: str) -> InvalidArgument:

@@ -1,4 +1,4 @@
-"""Encryption in requests and answers: what a write asks for, and the keys that customers send."""
+"""Parses the server-side encryption headers of requests, including SSE-C keys, and builds those of responses."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ SOURCE_CUSTOMER: Final = "x-amz-copy-source-server-side-encryption-customer-"
 
 
 def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey | None:
-    """Return the data key of the object or upload that a write makes, or None if its bytes are not encrypted.
+    """Return the data key for a new object or upload, or None if it will not be encrypted.
 
-    A copy of an encrypted object gets the data key of its source.
-    Raises: InvalidArgument, InvalidRequest, AccessDenied, S3NotImplemented, and what `Keys.make` raises.
+    A copy of an encrypted object reuses the data key of its source, `source_key`.
+    Raises: InvalidArgument, InvalidRequest, AccessDenied, S3NotImplemented, and the errors of `Keys.make`.
     """
     store, bucket = request.store, request.bucket
     is_asked = request.headers.beginning_with(PREFIX)
@@ -48,12 +48,12 @@ def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey
     if wish is None:
         return None
     made = store.keys.make(wish) if source_key is None else store.keys.wrap(source_key, wish)
-    require_kms_for_new(request, made.encryption, request.key)  # only now is it known which key an alias or default is
+    require_kms_for_new(request, made.encryption, request.key)  # checked last, once an alias or default key is resolved
     return made
 
 
 def with_bucket_key(request: S3Request, new: NewObject) -> NewObject:
-    """Mark a new SSE-KMS object as having a bucket key if its request says so, or else its bucket."""
+    """Flag a new SSE-KMS object as using a bucket key, according to the request header or the bucket's default."""
     if new.data_key is None or new.data_key.encryption.kind != SSE_KMS:
         return new
     asked, default = request.headers.get(BUCKET_KEY), encryption.configuration(request.bucket)
@@ -66,9 +66,9 @@ def with_bucket_key(request: S3Request, new: NewObject) -> NewObject:
 def key_of(request: S3Request, stored: Version | Upload, prefix: str = CUSTOMER) -> bytes | None:
     """Return the data key of a stored object or upload, or None if it is not encrypted.
 
-    `prefix` is how the headers begin that have the customer's key.
-    Raises: InvalidRequest (a key is missing, or there is no use for it), AccessDenied (it is another one, or a policy
-    denies the use of the master key), and what `Keys.unwrap` raises.
+    `prefix` selects the headers that carry the SSE-C key.
+    Raises: InvalidRequest (the SSE-C key is missing or not applicable), AccessDenied (the SSE-C key is wrong, or a
+    policy denies use of the master key), and the errors of `Keys.unwrap`.
     """
     described = stored.encryption
     if described is None and f"{prefix}algorithm" not in request.headers:
@@ -92,13 +92,13 @@ def key_of(request: S3Request, stored: Version | Upload, prefix: str = CUSTOMER)
 
 
 def check_customer_key(request: S3Request, stored: Version | Upload) -> None:
-    """Check the customer's key for an answer that has no bytes of the object. Raises: as `key_of`."""
+    """Verify the SSE-C key of a request whose response contains no object data. Raises: as `key_of`."""
     if (stored.encryption is not None and stored.encryption.kind == SSE_C) or f"{CUSTOMER}algorithm" in request.headers:
         key_of(request, stored)
 
 
 def encryption_headers(request: S3Request, described: Encryption | None) -> list[tuple[str, str]]:
-    """Return how an answer describes the encryption of an object."""
+    """Return the response headers that describe an object's encryption."""
     if described is None:
         return []
     if described.kind == SSE_C:
@@ -111,18 +111,18 @@ def encryption_headers(request: S3Request, described: Encryption | None) -> list
 
 
 def written_headers(request: S3Request, stored: Version | Upload) -> list[tuple[str, str]]:
-    """Return how the answer to a write describes the encryption of the object or upload that it has added to."""
+    """Return the encryption headers for the response to a write that adds to an existing object or upload."""
     return [*encryption_headers(request, stored.encryption), *bucket_key_in(stored.attributes.headers)]
 
 
 def created_headers(request: S3Request, new: NewObject, described: Encryption) -> list[tuple[str, str]]:
-    """Return how the answer to a write describes the encryption of the object or upload that it has created."""
+    """Return the encryption headers for the response to a write that creates an object or upload."""
     context = [(CONTEXT, described.context)] if described.context else []
     return [*encryption_headers(request, described), *context, *bucket_key_in(new.attributes.headers)]
 
 
 def _asked(request: S3Request) -> Wish | None:
-    """Return what the headers of a write ask for, or None."""
+    """Return the encryption that a write's headers request, or None."""
     headers = request.headers
     kind, customer_key = headers.get(PREFIX), _customer_key(request, CUSTOMER)
     if customer_key is not None:
@@ -158,7 +158,7 @@ def _sse_s3(request: S3Request) -> Wish:
 
 
 def _customer_key(request: S3Request, prefix: str) -> bytes | None:
-    """Return the key that a customer sends, checked, or None. Raises: InvalidArgument, InvalidRequest."""
+    """Validate and return the request's SSE-C key, or None if it has none. Raises: InvalidArgument, InvalidRequest."""
     headers = request.headers
     algorithm, key = headers.get(f"{prefix}algorithm"), headers.get(f"{prefix}key")
     if algorithm is None and key is None:
@@ -184,7 +184,7 @@ def _customer_key(request: S3Request, prefix: str) -> bytes | None:
 
 
 def _is_local(address: str) -> bool:
-    """Return whether a client is on this machine, where nobody listens on the way."""
+    """Return whether the client has a loopback address, so that its traffic cannot be intercepted on a network."""
     try:
         return ipaddress.ip_address(address).is_loopback
     except ValueError:

@@ -1,7 +1,7 @@
-"""A browser's form (multipart/form-data): its fields, and its file as a `Payload` that streams.
+"""Parses a browser upload form (multipart/form-data) into its fields and a streaming `Payload` for its file.
 
-A part is a field or the file by its name alone, because clients send either with or without a filename. Anything after
-the file is ignored.
+The file is identified by the part name "file" alone, because clients send both fields and files with or without a
+filename. Anything after the file is ignored.
 Source: "POST Object", AWS S3 API reference.
 """
 
@@ -26,13 +26,13 @@ from bleepstore.domain.names import shown
 from bleepstore.domain.payload import Expected, Payload
 from bleepstore.s3.parsing.headers import FORM_TYPE, is_form
 
-FIELDS_MAX_BYTES = 20 * 1024  # of everything before the file; AWS has the same limit
+FIELDS_MAX_BYTES = 20 * 1024  # for everything before the file; AWS has the same limit
 BOUNDARY_MAX_CHARS = 200
-PIECE_MAX_BYTES = 1 << 18
+CHUNK_MAX_BYTES = 1 << 18
 
 
 class Form(NamedTuple):
-    """`fields` has lower-case names. The file has not been read yet."""
+    """A parsed form. The names in `fields` are in lower case, and `file` has not been read yet."""
 
     fields: dict[str, str]
     filename: str
@@ -42,8 +42,8 @@ class Form(NamedTuple):
 def read_form(payload: Payload, content_type: str | None) -> Form:
     """Read the fields of a form, up to the beginning of the file.
 
-    Raises: PreconditionFailed (another content type), MalformedPOSTRequest, MaxPostPreDataLengthExceeded,
-    InvalidArgument (no file), and what the payload raises.
+    Raises: PreconditionFailed (wrong content type), MalformedPOSTRequest, MaxPostPreDataLengthExceeded, InvalidArgument
+    (no file), and the errors of the payload.
     """
     if not is_form(content_type):
         raise PreconditionFailed(
@@ -81,7 +81,7 @@ class _Reader:
                 elif isinstance(event, multipart.Data):
                     self._value += event.data
                     if not event.more_data:
-                        self._keep()
+                        self._store_field()
         except ValueError:
             raise MalformedPOSTRequest from None
 
@@ -92,12 +92,12 @@ class _Reader:
                 "POST requires exactly one file upload per request.", ArgumentName="file", ArgumentValue="0"
             )
         self._received_bytes += len(received)
-        # The last piece may hold the beginning of the file, so allow one piece more. `_keep` applies the exact limit.
+        # The last chunk may include the start of the file, so allow one extra. `_store_field` applies the exact limit.
         if self._received_bytes > 2 * FIELDS_MAX_BYTES:
             raise MaxPostPreDataLengthExceeded
         self._decoder.receive_data(self._payload.decode(received))
 
-    def _keep(self) -> None:
+    def _store_field(self) -> None:
         name, self._name = self._name, None
         try:
             value = self._value.decode()
@@ -115,7 +115,7 @@ class _Reader:
 
 
 class FilePayload:
-    """The form's file. Its size is not known before its end, so `size_bytes` is None."""
+    """The file in a form. Its size is unknown until it has been read completely, so `size_bytes` is None."""
 
     is_held_back = False  # the client has already sent the fields, so it is not waiting for "100 Continue"
     size_bytes: int | None = None
@@ -157,17 +157,17 @@ class FilePayload:
     def read_into(self, room: memoryview) -> int | None:
         if not self._ready:
             if self._scratch is None:
-                self._scratch = memoryview(bytearray(PIECE_MAX_BYTES))
+                self._scratch = memoryview(bytearray(CHUNK_MAX_BYTES))
             count = self._payload.read_into(self._scratch)
             if count is None:
                 return None
             self._feed(bytes(self._scratch[:count]))
-        piece = self._take(len(room))
-        room[: len(piece)] = piece
-        return len(piece)
+        chunk = self._take(len(room))
+        room[: len(chunk)] = chunk
+        return len(chunk)
 
     def finish(self) -> Mapping[str, str]:
-        """Raises: IncompleteBody if the end of the form is missing, EntityTooSmall."""
+        """Check the end of the file. Raises: IncompleteBody (the form is truncated), EntityTooSmall."""
         self._payload.finish()
         if not self._has_ended:
             raise IncompleteBody
@@ -176,7 +176,7 @@ class FilePayload:
         return {}
 
     def limit(self, min_bytes: int, max_bytes: int | None) -> None:
-        """Set the bounds of the file's size. Raises: EntityTooLarge if more has been received already."""
+        """Set the file's minimum and maximum size. Raises: EntityTooLarge if it already exceeds the maximum."""
         self.min_bytes, self.max_bytes = min_bytes, max_bytes
         self._check_size()
 
@@ -201,9 +201,9 @@ class FilePayload:
             raise MalformedPOSTRequest from None
 
     def _take(self, max_bytes: int) -> bytes:
-        piece = bytes(self._ready[:max_bytes])
+        chunk = bytes(self._ready[:max_bytes])
         del self._ready[:max_bytes]
-        return piece
+        return chunk
 
     def _check_size(self) -> None:
         if self.max_bytes is not None and self._decoded_bytes > self.max_bytes:

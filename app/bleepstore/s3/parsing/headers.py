@@ -1,6 +1,6 @@
-"""S3's headers: what requests say about an object and its ACL, and how answers describe an object.
+"""Parses the request headers that set an object's attributes and ACL, and builds an object's response headers.
 
-Header values are stored as received and sent back later, so values that could not be sent are refused.
+Header values are stored as received and returned later, so values that are invalid in a response header are rejected.
 Source: PutObject and GetObject, AWS S3 API reference; specs/decisions/0003-sse-s3-header.md.
 """
 
@@ -32,7 +32,8 @@ USER_METADATA_MAX_BYTES = 2048  # names and values together
 WEBSITE_REDIRECT_MAX = 2048
 DEFAULT_CONTENT_TYPE = "binary/octet-stream"
 DEFAULT_STORAGE_CLASS = "STANDARD"
-# These storage classes are only labels, unless a back end has one. Those that only other kinds of bucket have at AWS are not accepted.
+# A storage class is only a label unless a backend is configured for it. Classes that AWS offers only for other bucket
+# types are not accepted.
 STORAGE_CLASSES = frozenset(
     {
         DEFAULT_STORAGE_CLASS,
@@ -45,13 +46,13 @@ STORAGE_CLASSES = frozenset(
         "DEEP_ARCHIVE",
     }
 )
-# Sent with every answer about an object, as AWS does, if the operator declares that the storage is encrypted.
+# Sent with responses about an object, as AWS does, if the operator declares that the storage is encrypted.
 ENCRYPTED_AT_REST = ("x-amz-server-side-encryption", "AES256")
 
 _STORED = tuple(
     (name.lower(), name) for name in ("Cache-Control", "Content-Disposition", "Content-Language", "Expires")
 )
-# How the names of all headers begin that `read_attributes` reads.
+# Prefixes that cover every header that `read_attributes` reads.
 _DESCRIBING = (
     "cache-control",
     "content-disposition",
@@ -75,12 +76,12 @@ _UNSENDABLE = re.compile("[\x00-\x08\x0a-\x1f\x7f]|[^\x00-\xff]")
 
 
 def read_attributes(headers: Headers, own_classes: Collection[str] = ()) -> Attributes:
-    """Return what the headers of a write say about the object. `own_classes` are storage classes besides S3's.
+    """Return the object attributes in a write's headers. `own_classes` are storage classes in addition to S3's.
 
-    Raises: InvalidArgument (a value that cannot be sent back in a header), MetadataTooLarge, InvalidStorageClass.
+    Raises: InvalidArgument (a value is not valid in a response header), MetadataTooLarge, InvalidStorageClass.
     """
     if not headers.beginning_with(_DESCRIBING):
-        return _UNDESCRIBED
+        return _DEFAULT_ATTRIBUTES
     stored = [("Content-Type", _sendable(headers, "content-type") or DEFAULT_CONTENT_TYPE)]
     encoding = _without_framing(_sendable(headers, "content-encoding"))
     if encoding:
@@ -95,7 +96,7 @@ def read_attributes(headers: Headers, own_classes: Collection[str] = ()) -> Attr
     return Attributes(tuple(stored), _user_metadata(headers), storage_class, _website_redirect(headers))
 
 
-_UNDESCRIBED = Attributes((("Content-Type", DEFAULT_CONTENT_TYPE),))
+_DEFAULT_ATTRIBUTES = Attributes((("Content-Type", DEFAULT_CONTENT_TYPE),))
 
 
 def _without_framing(encoding: str | None) -> str | None:
@@ -113,7 +114,7 @@ def _user_metadata(headers: Headers) -> tuple[tuple[str, str], ...]:
         if not name:
             raise _invalid("x-amz-meta-", value, "User metadata needs a name.")
         _require_sendable("x-amz-meta-" + name, value)
-        # Headers are latin-1 decoded: one character is one byte of what the client sent.
+        # Headers are decoded as latin-1, so the length in characters equals the length in bytes.
         size_bytes += len(name) + len(value)
     if size_bytes > USER_METADATA_MAX_BYTES:
         raise MetadataTooLarge(Size=str(size_bytes), MaxSizeAllowed=str(USER_METADATA_MAX_BYTES))
@@ -147,31 +148,31 @@ def _invalid(name: str, value: str, message: str) -> InvalidArgument:
 
 
 def is_form(content_type: str | None) -> bool:
-    """Return whether a body is a browser's form with a file."""
+    """Return whether the content type is multipart/form-data, as in a browser upload."""
     return (content_type or "").partition(";")[0].strip().lower() == FORM_TYPE
 
 
 def is_to_unpack(headers: Headers) -> bool:
-    """Return whether PutObject gets an archive whose files are to become objects."""
+    """Return whether a PutObject request asks the server to extract its body, an archive, into objects."""
     value = headers.get(UNPACK)
     return value is not None and value.lower() == "true"
 
 
 def refuse_unbuilt(headers: Headers) -> None:
-    """Refuse an append in a request that cannot append, as only PutObject can. Raises: S3NotImplemented."""
+    """Reject the append header on an operation other than PutObject. Raises: S3NotImplemented."""
     if WRITE_OFFSET in headers:
         raise S3NotImplemented(
             "A header you provided implies functionality that is not implemented", Header=WRITE_OFFSET
         )
 
 
-_CHECKSUM_WORDS = frozenset({"algorithm", "type", "mode"})  # what may follow "x-amz-checksum-" besides an algorithm
+_CHECKSUM_OPTIONS = frozenset({"algorithm", "type", "mode"})  # x-amz-checksum-* suffixes that are not algorithms
 
 
 def checksum_algorithm(headers: Headers) -> str | None:
     """Return the algorithm that CopyObject or CreateMultipartUpload asks for, or None. Raises: InvalidRequest."""
     for name, _ in headers.with_prefix("x-amz-checksum-"):
-        if name not in _CHECKSUM_WORDS and not is_supported(name.upper()):
+        if name not in _CHECKSUM_OPTIONS and not is_supported(name.upper()):
             raise InvalidRequest(f"The header x-amz-checksum-{name} names no checksum algorithm.")
     value = headers.get("x-amz-checksum-algorithm")
     if value is None:
@@ -197,9 +198,9 @@ _GRANT_HEADERS = {
 
 
 def acl_from_headers(headers: Headers, owner_id: str, bucket_owner_id: str, users: KnownUsers) -> Acl | None:
-    """Return the ACL of x-amz-acl or of the x-amz-grant-* headers; None if there are neither.
+    """Return the ACL from x-amz-acl or the x-amz-grant-* headers, or None if the request has neither.
 
-    With x-amz-grant-* the ACL has only the grants named there: the owner gets none by default.
+    With x-amz-grant-*, the ACL contains only the listed grants, and the owner gets no implicit grant.
     Raises: InvalidRequest (both kinds of header, or too many grants), InvalidArgument (an unknown name, group or user),
     UnresolvableGrantByEmailAddress.
     """
@@ -243,9 +244,9 @@ def _grantee(text: str, header: str, users: KnownUsers) -> tuple[GranteeType, st
 
 
 def response_overrides(query: Query, *, is_signed: bool) -> list[tuple[str, str]]:
-    """Return the headers that the response-* parameters set in the answer, for `object_headers`.
+    """Return the response headers that the response-* query parameters override, for `object_headers`.
 
-    Raises: InvalidRequest for an anonymous caller, InvalidArgument for a value that no header can hold.
+    Raises: InvalidRequest (anonymous caller), InvalidArgument (a value is not valid in a header).
     """
     overrides: list[tuple[str, str]] = []
     if query.is_plain:
@@ -264,10 +265,10 @@ def response_overrides(query: Query, *, is_signed: bool) -> list[tuple[str, str]
 def object_headers(
     version: Version, versioning: Versioning, overrides: Sequence[tuple[str, str]] = ()
 ) -> list[tuple[str, str]]:
-    """Return the headers with which GET and HEAD describe a version, except length, range and checksum.
+    """Return a version's response headers for GET and HEAD, except those for length, range and checksum.
 
-    An override replaces the stored header, so that each name is sent once. `versioning` is the bucket's: if it was
-    never configured, the version id is left out.
+    An override replaces the stored header, so that each name is sent once. `versioning` is the bucket's state. The
+    version id is omitted if versioning was never configured.
     """
     attributes = version.attributes
     headers = [
@@ -297,9 +298,10 @@ def _restore_state(restored: Restored) -> str:
 
 
 def _in_ascii(value: str) -> str:
-    """Return a value of user metadata as AWS sends it: encoded by RFC 2047 if it is not ASCII.
+    """Return a user metadata value as AWS sends it: RFC 2047-encoded if it is not ASCII.
 
-    `value` has one character for each byte that the client sent. The bytes are read as UTF-8, or else as latin-1.
+    `value` has one character for each byte that the client sent. The bytes are decoded as UTF-8, falling back to
+    latin-1.
     """
     if value.isascii():
         return value
@@ -309,7 +311,7 @@ def _in_ascii(value: str) -> str:
         text = value.encode("latin-1").decode("utf-8")
     except UnicodeDecodeError:
         text = value
-    return Header(text, "utf-8").encode(linesep="").replace("=?utf-8?", "=?UTF-8?")  # in the case that AWS uses
+    return Header(text, "utf-8").encode(linesep="").replace("=?utf-8?", "=?UTF-8?")  # upper case, as on AWS
 
 
 def _replaced(stored: Iterable[tuple[str, str]], overrides: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:

@@ -1,4 +1,4 @@
-"""The headers by which a write locks its object."""
+"""Parses the Object Lock headers of a write."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ def lock_in_headers(headers: Headers) -> Lock | None:
     names = headers.beginning_with(PREFIX)
     if not names:
         return None
-    unbuilt = next((name for name in names if name.startswith(EVENT_HOLD)), None)
-    if unbuilt is not None:
-        raise S3NotImplemented("Event holds are not implemented.", Header=unbuilt)
+    unsupported = next((name for name in names if name.startswith(EVENT_HOLD)), None)
+    if unsupported is not None:
+        raise S3NotImplemented("Event holds are not implemented.", Header=unsupported)
     mode, until, hold = headers.get(MODE), headers.get(UNTIL), headers.get(HOLD)
     if (mode is None) != (until is None):
         raise _invalid(MODE if mode is None else UNTIL, "", f"{UNTIL} and {MODE} must both be supplied")
@@ -33,7 +33,7 @@ def lock_in_headers(headers: Headers) -> Lock | None:
 
 
 def until_ms(text: str) -> int:
-    """Return the end of the second that a date names. Raises: InvalidArgument."""
+    """Parse a retain-until date and return the last millisecond of that second. Raises: InvalidArgument."""
     moment_s = parse_date(text)
     if moment_s is None:
         raise _invalid(UNTIL, text, "The retain until date must be provided in ISO 8601 format")

@@ -1,4 +1,4 @@
-"""Tell from the headers of trusted proxies who a client is and whether it uses TLS."""
+"""Determines a client's address and whether it uses TLS from the X-Forwarded-* headers of trusted proxies."""
 
 from __future__ import annotations
 
@@ -10,29 +10,29 @@ from bleepstore.s3.request import Headers
 
 HEADER = "x-forwarded-for"
 PROTOCOL_HEADER = "x-forwarded-proto"
-REMEMBERED_MAX = 1_024  # pairs of a header and a peer
+CACHED_MAX = 1_024  # cached (header, peer) pairs
 
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
 class TrustedProxies:
-    """`networks` are the proxies' addresses or networks, such as "10.0.0.0/8". Headers from other peers are ignored."""
+    """The addresses or networks of trusted proxies, such as "10.0.0.0/8". Headers from other peers are ignored."""
 
     def __init__(self, networks: Sequence[str]) -> None:
         self._networks = [ipaddress.ip_network(each, strict=False) for each in networks]
-        self._known = lru_cache(maxsize=REMEMBERED_MAX)(self._find)
+        self._find_cached = lru_cache(maxsize=CACHED_MAX)(self._find)
 
     def client(self, headers: Headers, peer: str) -> str:
-        """Return the address nearest to this server that is not a trusted proxy's, or `peer` without the header."""
+        """Return the address of the nearest hop that is not a trusted proxy, or `peer` without X-Forwarded-For."""
         forwarded = headers.get(HEADER)
-        return peer if forwarded is None else self._known(forwarded, peer)
+        return peer if forwarded is None else self._find_cached(forwarded, peer)
 
     def is_secure(self, headers: Headers, peer: str, *, is_secure: bool) -> bool:
-        """Return whether the client's own connection uses TLS. `is_secure`: whether the connection from `peer` does."""
+        """Return whether the client's own connection uses TLS. `is_secure` describes the connection from `peer`."""
         forwarded = headers.get(PROTOCOL_HEADER)
         if not forwarded or not self._is_trusted(peer):
             return is_secure
-        # Some proxies append their own protocol to the header that they received, so all of them must be https.
+        # Some proxies append their own protocol to the header they received, so every entry must be https.
         return all(text.strip().lower() == "https" for text in forwarded.split(","))
 
     def _find(self, forwarded: str, peer: str) -> str:
@@ -42,7 +42,7 @@ class TrustedProxies:
                 break
             address = _address(text)
             if address is None:
-                break  # "unknown" or a name, which does not identify a client
+                break  # "unknown" or a host name does not identify a client
             found = str(address)
         return found
 
@@ -52,9 +52,9 @@ class TrustedProxies:
 
 
 def _address(text: str) -> Address | None:
-    """Parse an address that a proxy wrote, with or without a port, and for IPv6 with or without brackets.
+    """Parse an address from a proxy header, with an optional port and, for IPv6, optional brackets.
 
-    An IPv4 address mapped to IPv6 gives the IPv4 address. Return None if the text is no address.
+    An IPv4-mapped IPv6 address is returned as IPv4. Return None if the string is not an address.
     """
     text = text.strip()
     if text.startswith("["):

@@ -1,7 +1,8 @@
-"""Bodies of signed requests that do not tell the hash of their body in x-amz-content-sha256.
+"""Receives and hashes the bodies of signed requests that omit x-amz-content-sha256.
 
-The hash is part of the signature, so such a body has to be received before the request can be authenticated. Its size,
-the time it may take and the memory for all of them are limited, because anybody who knows an access key can send one.
+The hash is part of the signature, so the body must be received before the request can be authenticated. Anyone who
+knows an access key can send such a request. The size of each body, the time to receive it and the total memory are
+therefore limited.
 """
 
 from __future__ import annotations
@@ -16,13 +17,13 @@ from bleepstore.domain.errors import RequestTimeout, SlowDown
 from bleepstore.s3.parsing.body import HASHED_IN_PLACE_BYTES, Wire
 
 BODY_MAX_BYTES = 1 << 20
-BODIES_MAX_BYTES = 32 << 20  # of all requests of a worker at the same time
-TIME_MAX_S = 20.0  # until the last byte; a client that pauses ends after the server's limit for that
-PIECE_MAX_BYTES = 1 << 16
+BODIES_MAX_BYTES = 32 << 20  # the total for a worker's concurrent requests
+TIME_MAX_S = 20.0  # for the whole body; a client that stops sending hits the server's own timeout instead
+CHUNK_MAX_BYTES = 1 << 16
 
 
 class UnhashedBodies:
-    """Receives bodies before their requests are authenticated. One object for each worker."""
+    """Receives bodies before their requests are authenticated. Each worker has one instance."""
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
@@ -30,28 +31,28 @@ class UnhashedBodies:
 
     @contextmanager
     def received(self, wire: Wire) -> Iterator[tuple[Wire, str]]:
-        """Receive a body. Give a wire that returns it again, and its SHA-256 as hexadecimal digits.
+        """Receive a body, and yield a `Wire` that replays it together with its SHA-256 in hexadecimal.
 
-        Raises: PayloadHashMissing (the body is too large), SlowDown (too many such bodies), RequestTimeout, and what the
-        wire raises.
+        Raises: PayloadHashMissing (the body is too large), SlowDown (too many such bodies), RequestTimeout, and the
+        errors of `Wire.receive`.
         """
         if (wire.length or 0) > BODY_MAX_BYTES:
             raise _too_large()
-        pieces: list[bytes] = []
+        chunks: list[bytes] = []
         size_bytes, until_s = 0, self._monotonic() + TIME_MAX_S
         try:
-            while piece := wire.receive(PIECE_MAX_BYTES):
-                pieces.append(piece)
-                size_bytes += len(piece)
-                self._held_bytes += len(piece)
+            while chunk := wire.receive(CHUNK_MAX_BYTES):
+                chunks.append(chunk)
+                size_bytes += len(chunk)
+                self._held_bytes += len(chunk)
                 if size_bytes > BODY_MAX_BYTES:
                     raise _too_large()
                 if self._held_bytes > BODIES_MAX_BYTES:
                     raise SlowDown
                 if self._monotonic() > until_s:
                     raise RequestTimeout
-            body = b"".join(pieces)
-            pieces.clear()
+            body = b"".join(chunks)
+            chunks.clear()
             is_short = size_bytes <= HASHED_IN_PLACE_BYTES
             yield ReceivedBody(wire, body), _sha256(body) if is_short else runtime.offload(_sha256, body)
         finally:
@@ -97,4 +98,6 @@ def _sha256(body: bytes) -> str:
 
 
 def _too_large() -> PayloadHashMissing:
-    return PayloadHashMissing(f"{PayloadHashMissing.default}. Without it a body has at most {BODY_MAX_BYTES} bytes.")
+    return PayloadHashMissing(
+        f"{PayloadHashMissing.default}. Without it, the body is limited to {BODY_MAX_BYTES} bytes."
+    )

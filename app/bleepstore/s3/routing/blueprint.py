@@ -5,8 +5,8 @@
     @bp.put("/<bucket>/<key:key>", subresource="tagging", action="s3:PutObjectTagging")
     def put_object_tagging(request: S3Request) -> S3Response: ...
 
-The view's name is the operation's in snake_case. Views take an `S3Request` that is authenticated and authorised.
-app/bleepstore/s3/flask_adapter.py makes a Flask blueprint of each `S3Blueprint`.
+A view is named after its operation, in snake_case, and receives an authenticated and authorised `S3Request`.
+s3/flask_adapter.py creates a Flask blueprint from each `S3Blueprint`.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class S3Blueprint:
         listing: tuple[str, str] | None = None,
         name: str = "",
     ) -> Callable[[View], View]:
-        """Register a view. `needs` defaults to the bucket, or to nothing for operations on the service itself."""
+        """Register a view. `needs` defaults to `Needs.BUCKET`, or to `Needs.NOTHING` for service-level operations."""
         level = Level.OBJECT if "<key:" in path else Level.BUCKET if "<bucket>" in path else Level.SERVICE
 
         def register(view: View) -> View:

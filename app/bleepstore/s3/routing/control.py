@@ -1,8 +1,8 @@
-"""Route requests for S3 Control, the API that manages S3's resources. Here it has the tags of buckets only.
+"""Routes requests for S3 Control, AWS's API for managing S3 resources. Only bucket tagging is implemented.
 
-AWS serves it at an address of its own; clients of this server send it to S3's. `target.is_control` tells the two apart.
-The operations are views like S3's, with a router of their own, because their paths look like keys of a bucket.
-Source: specs/tagging.md; "Amazon S3 Control", AWS S3 API reference.
+AWS serves S3 Control on a separate endpoint. This server uses the S3 endpoint, and `target.is_control` distinguishes
+the two APIs. The operations are ordinary views, but they have their own router because their paths look like object
+keys. Source: specs/tagging.md; "Amazon S3 Control", AWS S3 API reference.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ _BUCKET_ARN = re.compile(r"arn:[^:]+:s3:::([^:/]+)")
 
 
 def route(incoming: Incoming) -> Routed:
-    """Return the target, whose bucket is the one that the path names by its ARN, the parameters and the rule.
+    """Route an S3 Control request. The target's bucket comes from the ARN in the path. Raises: InvalidURI.
 
-    A request that has no operation gets a rule that refuses it, so that unauthenticated callers do not learn why.
-    Raises: InvalidURI.
+    A request that matches no operation gets a rule whose view raises the error. Unauthenticated callers are therefore
+    rejected before they can see that error.
     """
     method = incoming.method
     raw_path, _, raw_query = incoming.raw_target.partition("?")
@@ -39,7 +39,7 @@ def route(incoming: Incoming) -> Routed:
         target = target._replace(bucket=_bucket_in(path))
         return Routed(target, query, _router().match(method, target, query, incoming.headers))
     except S3Error as error:
-        return Routed(target._replace(bucket=None), query, _refusing(method, error))
+        return Routed(target._replace(bucket=None), query, _rejecting_rule(method, error))
 
 
 def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
@@ -50,15 +50,15 @@ def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
 
 
 def _bucket_in(path: str) -> str:
-    """Return the name of the bucket in a path. Raises: InvalidRequest (no ARN), S3NotImplemented."""
+    """Return the bucket name from the ARN in a path. Raises: InvalidRequest (not an ARN), S3NotImplemented."""
     if not path.startswith(_TAGS):
-        raise S3NotImplemented("Of S3 Control, only the tags of buckets are implemented.")
+        raise S3NotImplemented("Only the bucket tagging operations of S3 Control are implemented.")
     arn = path[len(_TAGS) :]
     bucket = _BUCKET_ARN.fullmatch(arn)
     if bucket is not None:
         return bucket[1]
     if _ARN.fullmatch(arn):
-        raise S3NotImplemented("Of S3's resources, only buckets have tags here. Their ARN is arn:aws:s3:::BUCKET.")
+        raise S3NotImplemented("Only buckets can be tagged through S3 Control. A bucket's ARN is arn:aws:s3:::BUCKET.")
     raise InvalidRequest(f"{shown(arn)} is not the ARN of a bucket, which is arn:aws:s3:::BUCKET.")
 
 
@@ -67,8 +67,8 @@ def _router() -> Router:
     return Router(resource_tags.bp.rules)
 
 
-def _refusing(method: str, error: S3Error) -> Rule:
-    def refuse(_: S3Request) -> S3Response:
+def _rejecting_rule(method: str, error: S3Error) -> Rule:
+    def reject(_: S3Request) -> S3Response:
         raise error
 
-    return Rule("Unknown", method, Level.SERVICE, "s3:ListAllMyBuckets", refuse, needs=Needs.NOTHING)
+    return Rule("Unknown", method, Level.SERVICE, "s3:ListAllMyBuckets", reject, needs=Needs.NOTHING)

@@ -1,4 +1,4 @@
-"""A request before it is answered: as it came, and with the rule that it follows."""
+"""A request before and after routing (`Incoming` and `Routed`), and the interface for other APIs on the S3 port."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from bleepstore.s3.request import Headers, Query, S3Response, Target
 from bleepstore.s3.routing.rule import Rule
 
 _PLAIN_READS = frozenset({"GetObject", "HeadObject"})
-OF_TAGS = "GET tagging"
-_OF_PLAIN_READS = frozenset({"x-amz-date", "x-amz-content-sha256", "x-amz-checksum-mode"})
+TAGS_FORM = "GET tagging"
+_PLAIN_READ_HEADERS = frozenset({"x-amz-date", "x-amz-content-sha256", "x-amz-checksum-mode"})
 
 
 class Incoming(NamedTuple):
@@ -34,10 +34,12 @@ class Incoming(NamedTuple):
 class Routed(NamedTuple):
     """A parsed request and its rule.
 
-    `form` is set for plain reads, which ask for a whole object or its tags and nothing else. It is the method, with
-    " ENABLED" at the end if the client also wants the object's checksum, or " tagging" for the tags.
-    `proof` is what the request signed. It can be set if the same request came before, byte for byte, and spares parsing
-    the signature again. `services` are set for other APIs than S3's: the names that the signature may give to the API.
+    `form` is the cache key of the response variant. It is set only for plain reads, which request a whole object or its
+    tags without any options. Its value is the method, followed by " ENABLED" if the client requests the checksum, or by
+    " tagging" for the tags.
+
+    `proof` is the parsed signature, if it could be derived from an earlier request. `services` is set for APIs other
+    than S3, and lists the service names that the signature may use.
     """
 
     target: Target
@@ -49,7 +51,7 @@ class Routed(NamedTuple):
 
 
 class RoutedAlike:
-    """Routes reads that differ from a known one only in target, x-amz-date, invocation id and signature."""
+    """Routes reads that differ from an earlier one only in target, x-amz-date, invocation id and signature."""
 
     __slots__ = ("_object", "_read_target", "_route", "_signed")
 
@@ -59,16 +61,16 @@ class RoutedAlike:
         route: Callable[[str], Routed | None],
         read_target: Callable[[str], tuple[Target, Query]],
     ) -> None:
-        """`route` is `Pipeline.route` and `read_target` is `parse_target`, both for the method and headers of the known read."""
+        """Take `Pipeline.route` and `parse_target`, both bound to the method and headers of the earlier read."""
         self._signed = signed
         self._route = route
         self._read_target = read_target
-        self._object = route("/bucket/key")  # all plain reads of objects have its rule and form
+        self._object = route("/bucket/key")  # supplies the rule and form for all plain object reads
 
     def route(self, target: str, timestamp: str, invocation_id: str, signature: str) -> Routed | None:
-        """Return the routed request, or None if it has to be parsed fully. The target's path must be canonical.
+        """Return the routed request, or None if it needs a full parse. The target's path must be canonical.
 
-        It has a proof, unless it is one of those whose authentication is timed.
+        The result includes the parsed signature, unless the request was sampled to measure authentication time.
         """
         path, _, raw_query = target.partition("?")
         query = query_signed_in_header(raw_query) if raw_query else ""
@@ -92,14 +94,14 @@ class RoutedAlike:
 
 
 def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
-    """Return the value of `Routed.form`."""
-    is_of_tags = rule.operation == "GetObjectTagging" and tuple(query) == ("tagging",)
-    if not (is_of_tags or (rule.operation in _PLAIN_READS and query.is_plain)) or not headers.asks_for_all:
+    """Return the value for `Routed.form`: the response variant of a plain read, or None for any other request."""
+    is_tag_read = rule.operation == "GetObjectTagging" and tuple(query) == ("tagging",)
+    if not (is_tag_read or (rule.operation in _PLAIN_READS and query.is_plain)) or not headers.asks_for_all:
         return None
-    if not _OF_PLAIN_READS.issuperset(headers.amz_names):
+    if not _PLAIN_READ_HEADERS.issuperset(headers.amz_names):
         return None
-    if is_of_tags:
-        return OF_TAGS
+    if is_tag_read:
+        return TAGS_FORM
     mode = headers.get("x-amz-checksum-mode")
     if mode is not None and mode.upper() != "ENABLED":
         return None
@@ -107,16 +109,16 @@ def form_of(rule: Rule, query: Query, headers: Headers) -> str | None:
 
 
 class OtherApi(Protocol):
-    """The routes and the errors of another API than S3's, which is answered on S3's port."""
+    """The routing and error format of an API other than S3 that is served on the S3 port."""
 
     def route(self, incoming: Incoming) -> Routed:
-        """Raises: S3Error."""
+        """Parse the request and choose its rule. Raises: S3Error."""
 
     def refusal(self, error: S3Error, incoming: Incoming, request_id: str) -> S3Response: ...
 
 
 class Api(NamedTuple):
-    """`is_for` tells its requests from all others. `wire` is usually a module that is loaded for the first of them."""
+    """Another API on the S3 port. `matches` recognises its requests. `wire` is usually a lazily imported module."""
 
-    is_for: Callable[[Incoming], bool]
+    matches: Callable[[Incoming], bool]
     wire: OtherApi

@@ -1,8 +1,10 @@
-"""Choose exactly one rule for a request from its method, target and parameters.
+"""Chooses exactly one rule for a request from its method, target and query parameters.
 
-A sub-resource that AWS knows never runs the base operation: if it has no rule, the answer is MethodNotAllowed. A
-parameter that AWS does not know is ignored on GET and HEAD and refused on other methods. It may be a sub-resource that
-AWS adds in the future, and running the base operation instead could destroy data. Source: specs/routing.md.
+A request with a known AWS sub-resource never falls back to the base operation, such as PutObject. If the sub-resource
+has no rule, the response is MethodNotAllowed.
+
+Unknown parameters are ignored on GET and HEAD and rejected on other methods. Such a parameter could be a sub-resource
+that AWS adds later, and running the base operation instead could destroy data. Source: specs/routing.md.
 """
 
 from __future__ import annotations
@@ -21,19 +23,19 @@ METHODS = ("GET", "HEAD", "PUT", "POST", "DELETE")  # every method that a rule c
 
 
 class Router:
-    """All rules of the server. The constructor raises ValueError if two rules match the same requests."""
+    """The server's routing table. The constructor raises ValueError if two rules match the same requests."""
 
     def __init__(self, rules: Iterable[Rule]) -> None:
         self.rules = tuple(rules)
-        self._by_place: dict[tuple[str, str, str], list[Rule]] = {}
+        self._by_route: dict[tuple[str, str, str], list[Rule]] = {}
         self._base: dict[tuple[str, str], Rule] = {}  # the rules for requests without parameters
         for rule in self.rules:
-            place = self._by_place.setdefault((rule.method, rule.level, rule.subresource), [])
-            if any((other.copies, other.query) == (rule.copies, rule.query) for other in place):
+            candidates = self._by_route.setdefault((rule.method, rule.level, rule.subresource), [])
+            if any((other.copies, other.query) == (rule.copies, rule.query) for other in candidates):
                 raise ValueError(f"two rules for {rule.method} {rule.level} ?{rule.subresource}")
-            place.append(rule)
+            candidates.append(rule)
             # Special cases are tried first, so that the plain operation matches only the remaining requests.
-            place.sort(key=lambda known: (not known.copies, known.query is None))
+            candidates.sort(key=lambda known: (not known.copies, known.query is None))
             if not (rule.subresource or rule.copies or rule.query):
                 self._base[rule.method, rule.level] = rule
 
@@ -45,18 +47,18 @@ class Router:
             if base is not None:
                 return base
         subresource = _subresource(method, level, query)
-        for rule in self._by_place.get((method, level, subresource), ()):
+        for rule in self._by_route.get((method, level, subresource), ()):
             if rule.copies and "x-amz-copy-source" not in headers:
                 continue
             if rule.query is not None and query.get(rule.query[0]) != rule.query[1]:
                 continue
             if method not in ("GET", "HEAD"):
-                _refuse_unknown_parameters(rule, query)
+                _reject_unknown_parameters(rule, query)
             return rule
         raise self._no_rule(method, level, subresource)
 
     def _no_rule(self, method: str, level: Level, subresource: str) -> S3Error:
-        allowed = [each for each in METHODS if (each, level, subresource) in self._by_place]
+        allowed = [each for each in METHODS if (each, level, subresource) in self._by_route]
         resource = subresource.upper() or level.upper()
         return MethodNotAllowed(headers=(("Allow", ", ".join(allowed)),), Method=method, ResourceType=resource)
 
@@ -90,7 +92,7 @@ def _subresource(method: str, level: Level, query: Query) -> str:
 
 
 def _multipart(method: str, query: Query) -> str:
-    """Return "uploadId" for an operation on a multipart upload, else "".
+    """Return "uploadId" for an operation on a multipart upload, otherwise "".
 
     `uploadId` and `partNumber` select an operation as sub-resources do, although AWS's model lists them as parameters.
     """
@@ -101,11 +103,11 @@ def _multipart(method: str, query: Query) -> str:
     return "uploadId" if has_upload else ""
 
 
-# A query with all of these is signed with Signature Version 2. They count as known parameters here, because
-# authentication decides whether Version 2 is accepted.
+# A query with all of these parameters uses Signature Version 2. The router accepts them, and authentication decides
+# whether Version 2 is allowed.
 _SIGNATURE_V2 = frozenset({"AWSAccessKeyId", "Expires", "Signature"})
-# Signers copy an upload's headers into a presigned query. AWS accepts them there and stores only what is sent as a
-# header: github.com/aws/aws-sdk-js, issues 151 (Content-MD5), 542 (Content-Disposition) and 780 (Content-Type).
+# Some SDKs copy an upload's headers into the presigned query. AWS accepts these parameters but stores only the real
+# headers. See github.com/aws/aws-sdk-js, issues 151 (Content-MD5), 542 (Content-Disposition) and 780 (Content-Type).
 _COPIED_BY_SIGNERS = frozenset(
     {
         "cache-control",
@@ -120,7 +122,7 @@ _COPIED_BY_SIGNERS = frozenset(
 )
 
 
-def _refuse_unknown_parameters(rule: Rule, query: Query) -> None:
+def _reject_unknown_parameters(rule: Rule, query: Query) -> None:
     is_v2 = set(query) >= _SIGNATURE_V2
     is_presigned = is_v2 or "X-Amz-Credential" in query
     for name in query:

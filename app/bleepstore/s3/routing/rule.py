@@ -1,4 +1,4 @@
-"""The rules of the router. A rule describes one S3 operation: its requests, its permission and its parameters."""
+"""Routing rules. A rule describes one S3 operation: the requests it matches, its IAM action and its parameters."""
 
 from __future__ import annotations
 
@@ -15,29 +15,31 @@ class Level(enum.StrEnum):
 
 
 class Needs(enum.StrEnum):
-    """What the pipeline looks up before it authorises a request."""
+    """The data that the pipeline looks up before it authorises a request."""
 
     NOTHING = "nothing"
     BUCKET = "bucket"
-    VERSION = "version"  # the bucket, and the version that the key and `versionId` name
-    CONTENT = "content"  # the same, with the bytes of an inline version
+    VERSION = "version"  # the bucket, and the version that the key and `versionId` select
+    CONTENT = "content"  # like VERSION, plus the bytes of an inline version
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One S3 operation. `action` is its IAM action; `version_action` replaces it if the request has a `versionId`.
+    """One S3 operation.
 
-    A rule with `copies` matches only requests with x-amz-copy-source, and takes precedence for them. `query` is a
-    parameter and the value that it must have. `parameters` are the query parameters that the operation takes besides
-    its sub-resource. `listing` is a parameter, and the action of requests without it, which list what it would name.
-    `judges`: the view itself decides who may call it.
+    * `action`: the IAM action. `version_action` replaces it if the request has a `versionId`.
+    * `copies`: the rule matches only requests with x-amz-copy-source, and takes precedence for them.
+    * `query`: a (name, value) parameter that the request must have.
+    * `parameters`: the query parameters that the operation accepts in addition to its sub-resource.
+    * `listing`: (parameter, action). A request without the parameter is a listing, and requires this action instead.
+    * `judges`: the view authorises the request itself.
     """
 
     operation: str
     method: str
     level: Level
     action: str
-    view: Callable[[Any], Any] = field(repr=False)  # `routing.View`
+    view: Callable[[Any], Any] = field(repr=False)  # `router.View`
     subresource: str = ""
     needs: Needs = Needs.BUCKET
     parameters: frozenset[str] = frozenset()

@@ -1,4 +1,4 @@
-"""Tell requests for the service's own paths from S3 requests."""
+"""Distinguishes S3 requests from requests for the service paths: health probes, metrics, docs and the admin API."""
 
 from __future__ import annotations
 
@@ -17,20 +17,20 @@ HEALTH_PATHS = frozenset(
         "/minio/health/live", "/minio/health/ready", "/minio/health/cluster", "/minio/health/cluster/read",
     }
 )  # fmt: skip
-# An unsigned GET or HEAD of exactly one of these paths is for the service. Signed requests and other methods mean a
-# bucket of that name.
+# An unsigned GET or HEAD of exactly one of these paths is a service request. A signed request, or any other method,
+# addresses a bucket of that name.
 SERVICE_PATHS = METRICS_PATHS | HEALTH_PATHS | {"/openapi.json", "/docs"}
 SERVICE_PREFIX = "/.bleepstore/"  # no bucket can have this name
 
-LISTENER = "bleepstore.listener"  # key of the listener's name in the WSGI environ; S3's listener has the name ""
+LISTENER = "bleepstore.listener"  # WSGI environ key for the listener's name, which is "" for S3
 WEBSITE = "website"  # name of the listener that serves only websites (s3/web/website.py)
 ADMIN = "admin"  # name of the listener that serves the administration API, below ADMIN_PREFIX
 ADMIN_PREFIX = "/admin/"
 ADMIN_METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
 DOCS_ASSETS = frozenset({"docs.css", "docs.js", "swagger-ui.css", "swagger-ui-bundle.js"})
 START_PAGE = "/docs"  # "/" redirects to this page
-ADMIN_PAGE, ADMIN_DESCRIPTION = "/docs/admin", "/docs/admin.json"  # only on the listener of this API
-# The service's paths that each listener except S3's answers, by its name (server/listeners.py): only GET and HEAD.
+ADMIN_PAGE, ADMIN_DESCRIPTION = "/docs/admin", "/docs/admin.json"  # served only by the admin listener
+# The service paths that each non-S3 listener serves for GET and HEAD, by listener name (server/listeners.py).
 _DOCS_PATHS = frozenset({"/", START_PAGE, "/openapi.json", *(f"{SERVICE_PREFIX}docs/{name}" for name in DOCS_ASSETS)})
 LISTENER_PATHS: Mapping[str, frozenset[str]] = {
     WEBSITE: frozenset(),
@@ -41,9 +41,9 @@ LISTENER_PATHS: Mapping[str, frozenset[str]] = {
 
 
 def is_service(method: str, path: str, *, is_signed: bool, host: str, domains: Sequence[str]) -> bool:
-    """Return whether a request is for the service. `path` is the raw path, `host` the Host header.
+    """Return whether a request is for a service path. `path` is the raw path and `host` is the Host header.
 
-    If the host names a bucket, every path is a key, except below SERVICE_PREFIX.
+    If the host names a bucket, every path outside SERVICE_PREFIX is an object key.
     """
     if path.startswith(SERVICE_PREFIX):
         return True
@@ -53,9 +53,9 @@ def is_service(method: str, path: str, *, is_signed: bool, host: str, domains: S
 
 
 def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
-    """Return whether a WSGI request of our server is for the service.
+    """Return whether a WSGI request is for a service path rather than for S3.
 
-    A bearer token does not count as a signature, because S3 has no such tokens.
+    A bearer token does not count as a signature, because S3 does not use bearer tokens.
     """
     if environ.get(LISTENER):
         return True
@@ -70,7 +70,7 @@ def asks_service(environ: dict[str, Any], domains: Sequence[str]) -> bool:
 
 
 def is_browser_at_root(environ: dict[str, Any], domains: Sequence[str]) -> bool:
-    """Return whether a browser opens the server's address. To S3 this is an anonymous ListBuckets, which is refused."""
+    """Return whether a browser is opening "/", which S3 would reject as an anonymous ListBuckets."""
     return (
         environ["bleepstore.target"] == "/"
         and environ["REQUEST_METHOD"] in ("GET", "HEAD")
@@ -81,7 +81,7 @@ def is_browser_at_root(environ: dict[str, Any], domains: Sequence[str]) -> bool:
 
 
 def template_of(environ: dict[str, Any], domains: Sequence[str]) -> str | None:
-    """Return the service path to count a request under, from a bounded set; None for an S3 request."""
+    """Return the path label for a service request's metrics, from a bounded set, or None for an S3 request."""
     path = path_of(environ)
     if path.startswith(SERVICE_PREFIX):
         return SERVICE_PREFIX
@@ -93,7 +93,7 @@ def template_of(environ: dict[str, Any], domains: Sequence[str]) -> str | None:
 
 
 def is_served_by_listener(environ: dict[str, Any]) -> bool:
-    """Return whether the request's listener answers its method and path. S3's listener answers all."""
+    """Return whether the request's listener serves its method and path. The S3 listener serves everything."""
     name = environ.get(LISTENER)
     if not name:
         return True
@@ -103,7 +103,7 @@ def is_served_by_listener(environ: dict[str, Any]) -> bool:
 
 
 def is_for_admin(environ: dict[str, Any]) -> bool:
-    """Return whether a request is for the administration API. On S3's port, /admin is a bucket."""
+    """Return whether a request is for the administration API. On the S3 port, /admin is a bucket."""
     return environ.get(LISTENER) == ADMIN and path_of(environ).startswith(ADMIN_PREFIX)
 
 

@@ -1,9 +1,9 @@
-"""The sub-resources that AWS knows: query parameters that select another operation than the base one.
+"""AWS's sub-resources: the query parameters that select an operation other than the base one.
 
-A known name never runs the base operation, even if only the other level has such a sub-resource: `PUT key?policy` must
-not overwrite an object. So buckets and objects share one set of names. A test compares it with the service model of
-botocore. `uploadId` and `partNumber`, which are parameters in that model, also select operations: see
-app/bleepstore/s3/routing/router.py.
+Buckets and objects share one set of names, so that a bucket's sub-resource never runs an object's base operation or
+vice versa. For example, `PUT key?policy` must not overwrite the object. A test compares the set with botocore's service
+model. `uploadId` and `partNumber` are ordinary parameters in that model, but they also select operations (see
+s3/routing/router.py).
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ OF_OBJECTS = frozenset(
     }
 )
 
-# Our own. Its name begins with the server's, so that no operation of AWS will ever have it.
+# BleepStore's own sub-resource. The prefix keeps it from colliding with a future AWS name.
 ARCHIVE = "bleepstore-archive"
 
 BUCKET_SUBRESOURCES = OBJECT_SUBRESOURCES = OF_BUCKETS | OF_OBJECTS | {ARCHIVE}

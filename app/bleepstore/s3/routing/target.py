@@ -1,7 +1,7 @@
-"""Parse the raw request target once. Signature, access checks and storage all use this result.
+"""Parses the raw request target once, for signature verification, access checks and storage alike.
 
-Flask's own router is not used for S3: it merges "//", refuses a key that begins with "/" and maps "%FF" and "%EF%BF%BD"
-to the same key. Source: specs/wire.md, RFC 9112 section 3.2, RFC 3986 section 2.
+Flask's router is unsuitable for S3: it merges "//", rejects keys that begin with "/", and maps "%FF" and "%EF%BF%BD" to
+the same key. Source: specs/wire.md, RFC 9112 section 3.2, RFC 3986 section 2.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from bleepstore.domain.names import bucket_of_host
 from bleepstore.s3.request import Headers, Query, Target
 
 ACCOUNT_ID = "x-amz-account-id"
-CONTROL_PREFIX = "/v20180820/"  # before the paths of S3 Control
+CONTROL_PREFIX = "/v20180820/"  # the path prefix of S3 Control
 
 _BROKEN_ESCAPE = re.compile(r"%(?![0-9A-Fa-f]{2})")
 _ESCAPE = re.compile(rb"%([0-9A-Fa-f]{2})")
@@ -44,31 +44,31 @@ def parse_target(raw: str, host: str, domains: Sequence[str]) -> tuple[Target, Q
 def is_control(raw_target: str, headers: Headers) -> bool:
     """Return whether a request is for S3 Control and not for a bucket called v20180820.
 
-    Only clients of S3 Control send an account's id in a header. It must be signed, so nobody can add it to a request or
-    a URL that another has signed.
+    Only S3 Control clients send x-amz-account-id. The header must be signed, so an attacker cannot add it to another
+    user's signed request or presigned URL.
     """
     return ACCOUNT_ID in headers.values and raw_target.startswith(CONTROL_PREFIX)
 
 
 def parse_query(raw: str) -> Query:
-    """Return the query parameters. "+" stands for a blank here, unlike in a path. Raises: InvalidURI.
+    """Parse a query string. Unlike in a path, "+" means a space. Raises: InvalidURI.
 
-    A signature at the end is left out, because it is checked elsewhere, on the raw query. What precedes it is the same
+    A trailing X-Amz-Signature may be dropped, because authentication reads it from the raw query. The rest is identical
     in all URLs that a client presigns within one second, so it is parsed once and cached.
     """
     if not raw:
         return _NO_QUERY
     if len(raw) <= _SHORT_CHARS:
-        return _short(raw)  # most name a sub-resource, or ask for a listing
-    before, mark, signature = raw.rpartition(_SIGNATURE)
-    if mark and len(before) <= _REMEMBERED_CHARS and len(signature) == 64 and signature.isalnum():
-        return _remembered(before)
+        return _cached_short(raw)  # short queries are usually a sub-resource or a listing
+    before, separator, signature = raw.rpartition(_SIGNATURE)
+    if separator and len(before) <= _CACHED_MAX_CHARS and len(signature) == 64 and signature.isalnum():
+        return _cached_presigned(before)
     return _read_query(raw)
 
 
 _NO_QUERY = Query(())
 _SIGNATURE = "&X-Amz-Signature="
-_REMEMBERED_CHARS = 512
+_CACHED_MAX_CHARS = 512
 _SHORT_CHARS = 64
 
 
@@ -81,26 +81,26 @@ def _read_query(raw: str) -> Query:
 
 
 def query_items(raw: str) -> Iterator[tuple[str, str]]:
-    """Yield all parameters of a query, decoded, with those that are repeated. Raises: InvalidURI."""
+    """Yield every decoded parameter of a query, including repeated ones. Raises: InvalidURI."""
     for pair in raw.split("&"):
         if pair:
             name, _, value = pair.partition("=")
             yield decode(name.replace("+", " ")), decode(value.replace("+", " "))
 
 
-# The query that signers write before the signature when there are no other parameters. With many users or signing times
-# the cache rarely helps; this pattern parses such a query in a quarter of the time.
+# Matches the usual query of a presigned URL without other parameters, up to the signature. The cache rarely helps with
+# many users or signing times, and this pattern is four times as fast as the general parser.
 _USUAL_QUERY = re.compile(
     r"X-Amz-Algorithm=([A-Z0-9-]++)&X-Amz-Credential=([A-Za-z0-9._~-]++(?:%2F[A-Za-z0-9._~-]++)*+)&X-Amz-Date=([0-9TZ]++)"
     r"&X-Amz-Expires=([0-9]++)&X-Amz-SignedHeaders=([a-z0-9-]++(?:%3B[a-z0-9-]++)*+)"
 ).fullmatch
 
-_remembered = lru_cache(maxsize=256)(_read_query)
-_short = lru_cache(maxsize=256)(_read_query)
+_cached_presigned = lru_cache(maxsize=256)(_read_query)
+_cached_short = lru_cache(maxsize=256)(_read_query)
 
 
 def _origin_form(raw: str) -> str:
-    """Return the path and query of a target. Of the absolute form ("http://host/path"), the host is ignored."""
+    """Return the path and query of a target. The host of an absolute URL ("http://host/path") is ignored."""
     if raw.startswith("/"):
         return raw
     scheme, separator, rest = raw.partition("://")
@@ -114,7 +114,7 @@ def _origin_form(raw: str) -> str:
 
 
 def decode(raw: str) -> str:
-    """Return a percent-encoded text. Raises: InvalidURI unless it is UTF-8."""
+    """Decode a percent-encoded string. Raises: InvalidURI if the result is not valid UTF-8."""
     if "%" not in raw:
         if raw.isascii():
             return raw

@@ -1,7 +1,7 @@
-"""The headers by which a browser lets a page of another origin read an answer.
+"""Adds the CORS headers that let a page from another origin read a response.
 
-Every answer has them if a rule allows the request: errors too, so that the page learns what went wrong. The rules are
-the bucket's, or the server's (`server.cors_origins`) where there is no bucket with rules.
+If a rule allows the request, error responses get the headers too, so that the page can see what went wrong. The
+bucket's CORS rules apply if it has any. Otherwise `server.cors_origins` applies.
 Source: "Using cross-origin resource sharing (CORS)", AWS S3 user guide; specs/cors.md.
 """
 
@@ -20,19 +20,19 @@ from bleepstore.s3.request import Headers, S3Response
 
 REQUEST_METHOD: Final = "access-control-request-method"
 REQUEST_HEADERS: Final = "access-control-request-headers"
-# Every answer of a bucket with rules has it, even to requests without Origin. Otherwise a cache could give an answer
-# without Access-Control headers to a page that needs them.
+# Sent with every response from a bucket with CORS rules, even if the request has no Origin. Otherwise an HTTP cache
+# could serve a response without Access-Control headers to a page that needs them.
 VARY: Final = ("Vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
 
 
 class Page:
-    """A page of another origin that has sent a request, and what the rules allow it."""
+    """A request with an Origin header, and the CORS headers that its response will get."""
 
     __slots__ = ("_allowed", "_bucket", "_headers", "_method", "_origins")
 
     def __init__(self, method: str, headers: Headers, origins: tuple[str, ...] = ()) -> None:
-        """`headers` include Origin. `origins` are those that the server allows."""
-        # AWS compares the headers of a preflight request here too, although browsers do not send them with others.
+        """`headers` must include Origin. `origins` is the value of `server.cors_origins`."""
+        # AWS also honours the preflight headers on ordinary requests, although browsers send them only in preflights.
         self._method = headers.get(REQUEST_METHOD) or method
         self._headers = headers
         self._origins = origins
@@ -40,15 +40,15 @@ class Page:
         self._allowed: list[tuple[str, str]] = []
 
     def enter(self, bucket: Bucket) -> None:
-        """Apply the rules that the bucket has before the request is carried out, which may change or delete them.
+        """Apply the bucket's CORS rules. Call this before the view runs, because the view may change or delete them.
 
-        Raises: InternalError if they cannot be read.
+        Raises: InternalError if the rules cannot be read.
         """
         self._bucket = bucket
         self._apply(cors.rules(bucket))
 
     def find_bucket(self, store: Store, name: str) -> None:
-        """Apply the rules of a bucket that was not looked up, for example because the signature was wrong."""
+        """Look up the bucket and apply its rules if the request failed earlier, such as on a wrong signature."""
         if self._bucket is None:
             with suppress(S3Error):
                 bucket = bucket_or_none(store, name)
@@ -57,18 +57,18 @@ class Page:
                 else:
                     self.enter(bucket)
 
-    def allow(self, answer: S3Response) -> None:
-        """Add the headers to an answer."""
+    def allow(self, response: S3Response) -> None:
+        """Add the CORS headers to a response."""
         has_rules = self._origins or (self._bucket is not None and DOCUMENT in self._bucket.documents)
-        if has_rules and VARY not in answer.headers:
-            answer.headers.append(VARY)
-        answer.headers.extend(self._allowed)
+        if has_rules and VARY not in response.headers:
+            response.headers.append(VARY)
+        response.headers.extend(self._allowed)
 
-    def _apply(self, of_bucket: tuple[Rule, ...]) -> None:
+    def _apply(self, bucket_rules: tuple[Rule, ...]) -> None:
         origin, requested = self._headers.get("origin") or "", requested_headers(self._headers)
-        rule = find(of_bucket or of_server(self._origins, origin), origin, self._method, requested)
+        rule = find(bucket_rules or of_server(self._origins, origin), origin, self._method, requested)
         if rule is not None:
-            self._allowed = allowing(rule, origin, requested)
+            self._allowed = access_control_headers(rule, origin, requested)
 
 
 def bucket_or_none(store: Store, name: str | None) -> Bucket | None:
@@ -80,13 +80,13 @@ def bucket_or_none(store: Store, name: str | None) -> Bucket | None:
 
 
 def requested_headers(headers: Headers) -> tuple[str, ...]:
-    """Return the names in Access-Control-Request-Headers in lower case, each once."""
+    """Return the distinct names in Access-Control-Request-Headers, in lower case."""
     names = (headers.get(REQUEST_HEADERS) or "").lower().split(",")
     return tuple(dict.fromkeys(name.strip() for name in names if name.strip()))
 
 
-def allowing(rule: Rule, origin: str, requested: tuple[str, ...]) -> list[tuple[str, str]]:
-    """Return the Access-Control headers of an answer to a request that the rule allows."""
+def access_control_headers(rule: Rule, origin: str, requested: tuple[str, ...]) -> list[tuple[str, str]]:
+    """Return the Access-Control response headers for a request that `rule` allows."""
     is_for_all = "*" in rule.origins
     exposed = ", ".join(filter(None, rule.exposed_headers))
     found = [

@@ -1,4 +1,4 @@
-"""The page that a browser sees if a website has none of its own for an error."""
+"""The default HTML error page, for websites without an error document of their own."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""OPTIONS: a browser asks whether a page of another origin may send a request.
+"""CORS preflight requests (OPTIONS), with which a browser checks whether a cross-origin request is allowed.
 
 Source: "Using cross-origin resource sharing (CORS)", AWS S3 user guide; specs/cors.md.
 """
@@ -14,25 +14,31 @@ from bleepstore.domain.config.cors import METHODS, find, of_server
 from bleepstore.domain.errors import AccessForbidden, BadRequest
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.request import Headers, S3Response, Target
-from bleepstore.s3.web.cors_headers import REQUEST_METHOD, VARY, allowing, bucket_or_none, requested_headers
+from bleepstore.s3.web.cors_headers import (
+    REQUEST_METHOD,
+    VARY,
+    access_control_headers,
+    bucket_or_none,
+    requested_headers,
+)
 
-OPERATION: Final = "Preflight"  # in metrics and logs; AWS has no operation for it
+OPERATION: Final = "Preflight"  # the name in metrics and logs; AWS defines no operation for preflights
 
 _NOT_FOUND = "CORSResponse: Bucket not found"
-# AWS's words, spelling included: clients compare them.
+# AWS's exact message, including the misspelling, because clients compare it.
 _NOT_ALLOWED = (
     "CORSResponse: This CORS request is not allowed. This is usually because the evalution of Origin, request method / "
     "Access-Control-Request-Method or Access-Control-Request-Headers are not whitelisted by the resource's CORS spec."
 )
 
 
-def answer(
-    store: Store, target: Target, headers: Headers, note_bucket: Callable[[Bucket], None], origins: tuple[str, ...] = ()
+def respond(
+    store: Store, target: Target, headers: Headers, on_bucket: Callable[[Bucket], None], origins: tuple[str, ...] = ()
 ) -> S3Response:
-    """Answer an OPTIONS request, which needs no signature. `note_bucket` is called with its bucket.
+    """Respond to an OPTIONS request, which needs no signature. `on_bucket` is called with the bucket if it exists.
 
-    `origins` are those that the server allows where no bucket has rules.
-    Raises: BadRequest if it is no preflight request; AccessForbidden if no rule allows what the page wants.
+    `origins` are the origins that the server allows if the bucket has no CORS rules.
+    Raises: BadRequest (not a preflight request), AccessForbidden (no rule allows the request).
     """
     origin, method = headers.get("origin"), headers.get(REQUEST_METHOD)
     if not origin:
@@ -40,7 +46,7 @@ def answer(
     asked = method or "OPTIONS"
     bucket = bucket_or_none(store, target.bucket)
     if bucket is not None:
-        note_bucket(bucket)
+        on_bucket(bucket)
     rules = () if bucket is None else cors.rules(bucket)
     if not rules and not origins:
         if bucket is None:
@@ -52,4 +58,4 @@ def answer(
     rule = find(rules or of_server(origins, origin), origin, method, requested)
     if rule is None:
         raise AccessForbidden(_NOT_ALLOWED, Method=method, ResourceType="BUCKET" if target.key is None else "OBJECT")
-    return S3Response(200, [VARY, *allowing(rule, origin, requested)])
+    return S3Response(200, [VARY, *access_control_headers(rule, origin, requested)])

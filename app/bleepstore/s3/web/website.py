@@ -1,7 +1,7 @@
-"""Serve buckets as websites: GET and HEAD for browsers, without signatures.
+"""Serves buckets as static websites, for unsigned GET and HEAD requests from browsers.
 
-Pages are read as an anonymous GetObject or HeadObject reads them, by the same authorisation and the same views. So a
-website never shows what the S3 port would refuse, and its bytes are sent the same way. Source: specs/websites.md.
+A page is read as an anonymous GetObject or HeadObject, with the same authorisation and views. A website therefore never
+exposes an object that the S3 API would deny, and it sends data in the same way. Source: specs/websites.md.
 """
 
 from __future__ import annotations
@@ -41,13 +41,15 @@ from bleepstore.s3.views.object import bp as object_blueprint
 from bleepstore.s3.web.cors_headers import VARY, Page
 from bleepstore.s3.web.error_page import error_page
 
-OPERATIONS: Final = {"GET": "GetWebsiteObject", "HEAD": "HeadWebsiteObject"}  # in metrics and logs
+OPERATIONS: Final = {"GET": "GetWebsiteObject", "HEAD": "HeadWebsiteObject"}  # the names in metrics and logs
 
 _READS = {rule.method: rule for rule in object_blueprint.rules if rule.operation in ("GetObject", "HeadObject")}
 _NO_QUERY = Query(())
-# The client's conditions and ranges are about the page that it asked for, not about the error document.
-_ABOUT_PAGE = frozenset({"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range"})
-_ANSWERS_TO_CONDITIONS = (NotModified, PreconditionFailed, InvalidRange)
+# Conditions and ranges apply to the requested page, so these headers are removed when reading the error document.
+_PAGE_CONDITIONS = frozenset(
+    {"if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "if-range", "range"}
+)
+_CONDITION_ERRORS = (NotModified, PreconditionFailed, InvalidRange)
 _ANY_DOMAIN = "site"
 
 _log = logging.getLogger("bleepstore.s3")
@@ -55,9 +57,9 @@ _log = logging.getLogger("bleepstore.s3")
 
 @dataclass(frozen=True, slots=True)
 class _Visit:
-    """One request for a website.
+    """One request to a website.
 
-    `visited.key` is what the path says. If it is empty or ends with a slash, it stands for an index document.
+    `visited.key` is the key from the path. If it is empty or ends with a slash, it refers to an index document.
     """
 
     raw_target: str
@@ -70,7 +72,7 @@ class _Visit:
 
 
 class Websites:
-    """The websites of all buckets that have one. The arguments are those of `Pipeline`."""
+    """Serves every bucket that has a website configuration. The arguments are as for `Pipeline`."""
 
     def __init__(self, store: Store, settings: Settings, record: Recorder, counts: Counts | None = None) -> None:
         self._store = store
@@ -82,10 +84,10 @@ class Websites:
         self._reads_traces = settings.traces
 
     def bucket_of(self, environ: dict[str, Any]) -> str | None:
-        """Return the bucket whose website a request is for, or None if it is not for a website.
+        """Return the bucket whose website a request is for, or None if it is not a website request.
 
-        On the websites' own port every request is for one. A host there that is not below a base domain is the name of
-        a bucket as a whole.
+        Every request on the website port is a website request. On that port, if the host is not below a base domain,
+        the whole host name is the bucket name.
         """
         listener = environ.get(LISTENER)
         if listener and listener != WEBSITE:
@@ -97,10 +99,10 @@ class Websites:
         return bucket
 
     def serve(self, bucket: str, environ: dict[str, Any], start_response: Callable[..., Any]) -> Iterable[bytes]:
-        """Answer a WSGI request of our server for the website of a bucket."""
-        answer, ending = self._handle(bucket, environ)
-        start_response(*start_line(answer))
-        return SentBody(answer, ending, ending.begin)
+        """Handle a WSGI request for a bucket's website."""
+        response, tracker = self._handle(bucket, environ)
+        start_response(*start_line(response))
+        return SentBody(response, tracker, tracker.begin)
 
     def _handle(self, bucket: str, environ: dict[str, Any]) -> tuple[S3Response, Ending]:
         method, headers = environ["REQUEST_METHOD"], environ["bleepstore.fields"]
@@ -112,29 +114,29 @@ class Websites:
         outcome = Handled(new_request_id(), method, OPERATIONS.get(method, "Unknown"), bucket, remote_address=client)
         if self._reads_traces:
             outcome.traceparent = headers.get("traceparent") or ""
-        ending = Ending(outcome, self._counts, self._record)
+        tracker = Ending(outcome, self._counts, self._record)
         page = Page(method, headers) if headers.get("origin") else None
         try:
             try:
-                response = self._answer(environ, outcome, page, is_secure=is_secure)
+                response = self._dispatch(environ, outcome, page, is_secure=is_secure)
             except S3Error as error:
-                response = _refusal(error, outcome)
+                response = _error_response(error, outcome)
         except Exception:
             _log.exception("request.failed", extra={"request_id": outcome.request_id})
-            response = _refusal(InternalError(), outcome)
+            response = _error_response(InternalError(), outcome)
         if page is not None:
             page.allow(response)
         outcome.status = response.status
-        _complete(response, outcome)
-        return response, ending
+        _finalise(response, outcome)
+        return response, tracker
 
-    def _answer(self, environ: dict[str, Any], outcome: Handled, page: Page | None, *, is_secure: bool) -> S3Response:
+    def _dispatch(self, environ: dict[str, Any], outcome: Handled, page: Page | None, *, is_secure: bool) -> S3Response:
         method, bucket_name, raw_target = outcome.method, outcome.bucket, environ["bleepstore.target"]
         if method not in _READS:
             raise MethodNotAllowed(headers=(("Allow", "GET, HEAD"),), Method=method, ResourceType="WEBSITE")
         if not bucket_name:
             raise NoSuchBucket
-        # The query never changes what is read. It is not decoded, because a page may take any text there.
+        # The query never affects which object is read. It is not decoded, because a page may put anything in it.
         path = raw_target.partition("?")[0]
         target, _ = parse_target(path, f"{bucket_name}.{_ANY_DOMAIN}", (_ANY_DOMAIN,))
         key = outcome.key = target.key or ""
@@ -165,11 +167,11 @@ class Websites:
 
     def _visit(self, visit: _Visit, configuration: Configuration) -> S3Response:
         if configuration.everything is not None:
-            return _moved(configuration.everything, visit.visited)
+            return _redirect(configuration.everything, visit.visited)
         asked = visit.visited.key
         rule = configuration.rule_for(asked)
         if rule is not None:
-            return _moved(rule.redirect, visit.visited, rule.key_prefix)
+            return _redirect(rule.redirect, visit.visited, rule.key_prefix)
         is_directory = not asked or asked.endswith("/")
         key = visit.outcome.key = asked + configuration.index_suffix if is_directory else asked
         try:
@@ -179,20 +181,24 @@ class Websites:
                 return S3Response(301, [("Location", request.version.attributes.website_redirect)])
             response: S3Response = request.rule.view(request)
             return response
-        except _ANSWERS_TO_CONDITIONS:
+        except _CONDITION_ERRORS:
             raise
         except S3Error as error:
-            if not is_directory and error.status < 500 and self._has(visit, f"{key}/{configuration.index_suffix}"):
-                return _moved(Redirect(status=302), visit.visited._replace(key=f"{key}/"))
+            if (
+                not is_directory
+                and error.status < 500
+                and self._is_public(visit, f"{key}/{configuration.index_suffix}")
+            ):
+                return _redirect(Redirect(status=302), visit.visited._replace(key=f"{key}/"))
             rule = configuration.rule_for(asked, error.status)
             if rule is not None:
-                return _moved(rule.redirect, visit.visited, rule.key_prefix)
+                return _redirect(rule.redirect, visit.visited, rule.key_prefix)
             if configuration.error_key is None or error.status >= 500:
                 raise
             return self._error_document(visit, configuration.error_key, error)
 
     def _request(self, visit: _Visit, key: str, headers: Headers) -> S3Request:
-        """Return an authorised anonymous request for an object. Raises: as GetObject."""
+        """Build and authorise an anonymous request for an object. Raises: the errors of GetObject."""
         check_key(key)
         outcome = visit.outcome
         found = lookup.version(self._store, outcome.bucket, key, None, with_bytes=outcome.method == "GET")
@@ -214,8 +220,8 @@ class Websites:
         authorise(request)
         return request
 
-    def _has(self, visit: _Visit, key: str) -> bool:
-        """Return whether an object exists that everybody may read."""
+    def _is_public(self, visit: _Visit, key: str) -> bool:
+        """Return whether the object exists and is publicly readable."""
         try:
             version = self._request(visit, key, visit.headers).version
         except S3Error as error:
@@ -225,10 +231,10 @@ class Websites:
         return version is not None and not version.is_delete_marker
 
     def _error_document(self, visit: _Visit, key: str, error: S3Error) -> S3Response:
-        """Return the site's own page for an error, with the error's status; ours if it cannot be read."""
+        """Return the site's error document with the error's status. If it cannot be read, raise `error` instead."""
         headers = visit.headers
         if not headers.asks_for_all:
-            headers = Headers((name, value) for name, value in headers if name not in _ABOUT_PAGE)
+            headers = Headers((name, value) for name, value in headers if name not in _PAGE_CONDITIONS)
         try:
             request = self._request(visit, key, headers)
             response: S3Response = request.rule.view(request)
@@ -239,7 +245,7 @@ class Websites:
             raise error from None
         visit.outcome.code = error.code
         response.status = error.status
-        # Whatever the page says of itself is not about the address at which it was seen.
+        # The error document's validators and Accept-Ranges do not apply to the requested URL.
         described = [item for item in response.headers if item[0] not in ("ETag", "Last-Modified", "Accept-Ranges")]
         response.headers = [*_headers_of(error), *described]
         return response
@@ -249,11 +255,11 @@ def _no_payload() -> NoReturn:
     raise InternalError
 
 
-def _moved(redirect: Redirect, visited: Visited, matched_prefix: str | None = None) -> S3Response:
+def _redirect(redirect: Redirect, visited: Visited, matched_prefix: str | None = None) -> S3Response:
     return S3Response(redirect.status or 301, [("Location", location(redirect, visited, matched_prefix or ""))])
 
 
-def _refusal(error: S3Error, outcome: Handled) -> S3Response:
+def _error_response(error: S3Error, outcome: Handled) -> S3Response:
     outcome.code = error.code
     if error.status == 304:
         return S3Response(304, list(error.headers))
@@ -265,8 +271,8 @@ def _headers_of(error: S3Error) -> list[tuple[str, str]]:
     return [*error.headers, ("x-amz-error-code", error.code), ("x-amz-error-message", error.default)]
 
 
-def _complete(response: S3Response, outcome: Handled) -> None:
-    """Add the ids and the length that every answer has, and drop the body of HEAD."""
+def _finalise(response: S3Response, outcome: Handled) -> None:
+    """Add the request id and host id, and set the content length. For HEAD, drop the body."""
     response.headers += [("x-amz-request-id", outcome.request_id), ("x-amz-id-2", HOST_ID)]
     if response.content_length is None:
         body = response.body
