@@ -83,6 +83,12 @@ class Payload(Protocol):
         """
 
 
+class CountedPayload(Payload, Protocol):
+    """A payload that arrives over the network. `received_bytes` counts the bytes read so far, including framing."""
+
+    received_bytes: int
+
+
 @dataclass(slots=True)
 class BytesPayload:
     """A payload that is already in memory, used by copies, background jobs and tests."""

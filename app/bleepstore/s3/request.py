@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, NamedTuple, Self
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError, NoSuchKey
 from bleepstore.domain.object_lock import Lock
+from bleepstore.domain.payload import CountedPayload
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Body, Bucket, Lookup, Tags, Version
 from bleepstore.s3.outcome import PLAIN, Protocols
 
 if TYPE_CHECKING:
-    from bleepstore.s3.parsing.body import RequestPayload
     from bleepstore.s3.routing.rule import Rule
 
 
@@ -233,7 +233,7 @@ class S3Request:
     target: Target
     query: Query
     headers: Headers
-    make_payload: Callable[[], RequestPayload]  # called on first use of `payload`: most requests have no body
+    make_payload: Callable[[], CountedPayload]  # called on first use of `payload`: most requests have no body
     principal: Principal
     request_id: str
     rule: Rule
@@ -253,10 +253,10 @@ class S3Request:
     object_bytes: int | None = None  # size of the object that the view has written
     operation: str = ""  # set by views that learn the operation from the body
     answer_headers: tuple[tuple[str, str], ...] = ()  # extra headers for a successful response
-    _payload: RequestPayload | None = None
+    _payload: CountedPayload | None = None
 
     @property
-    def payload(self) -> RequestPayload:
+    def payload(self) -> CountedPayload:
         if self._payload is None:
             self._payload = self.make_payload()
         return self._payload
