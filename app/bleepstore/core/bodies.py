@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 
 from bleepstore.domain.types import Body, FileSpan
 
@@ -12,6 +13,11 @@ def close(body: Body) -> None:
     if isinstance(body, FileSpan):
         os.close(body.fd)
     elif not isinstance(body, bytes):
-        close_iterator = getattr(body, "close", None)
-        if close_iterator is not None:
-            close_iterator()
+        close_iterator(body)
+
+
+def close_iterator(iterator: Iterator[object]) -> None:
+    """Close an iterator if it has a `close` method. A third-party backend may return any iterator as a body."""
+    method = getattr(iterator, "close", None)
+    if method is not None:
+        method()

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from bleepstore import runtime
-from bleepstore.core.bodies import close
+from bleepstore.core.bodies import close, close_iterator
 from bleepstore.core.objects.verifying_reader import read_whole
 from bleepstore.core.store import Store
 from bleepstore.domain import multipart
@@ -110,9 +110,7 @@ class Chunks:
 
     def close(self) -> None:
         self._close_body()
-        close_rest = getattr(self._rest, "close", None)
-        if close_rest is not None:
-            close_rest()
+        close_iterator(self._rest)
 
 
 def _plain_inline(version: Version, inline: bytes, data_key: bytes | None) -> bytes:

@@ -6,6 +6,7 @@ import base64
 import re
 from collections.abc import Iterator
 
+from bleepstore.core.bodies import close_iterator
 from bleepstore.domain import digests
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import BlobRef, Body, Checksum, FileSpan
@@ -64,9 +65,7 @@ class Verified:
         return held
 
     def close(self) -> None:
-        close_body = getattr(self._body, "close", None)
-        if close_body is not None:
-            close_body()
+        close_iterator(self._body)
 
 
 def _comparable(etag: str, checksum: Checksum | None) -> Checksum | None:
