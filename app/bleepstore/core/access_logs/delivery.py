@@ -177,7 +177,8 @@ class Deliverer(Background):
     def _postponed(self, group: Group, now: Moment, error: Exception) -> list[Waiting]:
         """Return the records of a group that may still be delivered later. The others are dropped."""
         young = [record for record in group.records if now.wall_ms - record.time_ms < self._keep_ms]
-        fields = {"bucket": group.source.bucket, "reason": str(error), **getattr(error, "fields", {})}
+        details = error.fields if isinstance(error, S3Error) else {}
+        fields = {"bucket": group.source.bucket, "reason": str(error), **details}
         _log.warning("access_logs.undeliverable", extra={**fields, "records": len(group.records), "kept": len(young)})
         if len(young) < len(group.records):
             self._spool.lose(len(group.records) - len(young), f"{group.source.bucket}: {error}")

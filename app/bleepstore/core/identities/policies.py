@@ -176,7 +176,7 @@ def _first_holder(identities: Identities, policy: str) -> Record | None:
     """Return an identity that has a managed policy or is limited by it, or None. Reads all identities."""
     for kind in (User, Group, Role):
         for holder in paced(identities.all(kind, containing=policy)):
-            if policy in holder.policies or policy == getattr(holder, "boundary", ""):
+            if policy in holder.policies or (isinstance(holder, User | Role) and policy == holder.boundary):
                 return holder
     keys = paced(identities.all(AccessKey, containing=policy))
     return next((key for key in keys if any(policy in limit for limit in key.limits)), None)
