@@ -1,4 +1,4 @@
-"""Adds, reads, lists and deletes the annotations of versions, and takes them along when an object is copied."""
+"""Adds, reads, lists and deletes the annotations of object versions, and carries them over to copies."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from bleepstore.domain.errors import NoSuchAnnotation, NoSuchVersion
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Checksum, Version
 
-AT_ONCE_MAX_BYTES = 65_536  # payloads above this are worked on in a thread
+AT_ONCE_MAX_BYTES = 65_536  # larger payloads are processed in a thread
 
 
 def put(
     store: Store, version: Version, name: str, payload: bytes, algorithm: str | None, data_key: bytes | None
 ) -> Annotation:
-    """Add an annotation to a version, or replace the one of the same name. The version itself does not change.
+    """Add an annotation to a version, replacing any with the same name. The version itself does not change.
 
-    The checksum is computed with `algorithm`, else with CRC64NVME. `data_key` is that of an encrypted version.
+    The checksum uses `algorithm`, which defaults to CRC64NVME. An encrypted version needs its `data_key`.
     Raises: UnsupportedMediaType, AnnotationLimitExceeded, NoSuchBucket.
     """
     now_ms = store.now_ms()
@@ -31,21 +31,21 @@ def put(
         new, stored = runtime.offload(_described, version, name, payload, algorithm, data_key, now_ms)
     else:
         new, stored = _described(version, name, payload, algorithm, data_key, now_ms)
-    # If the version has been deleted since, the result is the same as if the annotation had come first.
+    # If the version was deleted concurrently, report success, as if the annotation had been added just before.
     with suppress(NoSuchVersion):
         store.metadata.put_annotation(version, new, stored, new_op_id())
     return new
 
 
 def get(store: Store, version: Version, name: str, data_key: bytes | None) -> tuple[Annotation, bytes]:
-    """Return an annotation and its text. Raises: NoSuchAnnotation, InternalError (encrypted bytes are damaged)."""
+    """Return an annotation and its payload. Raises: NoSuchAnnotation, InternalError (the ciphertext is damaged)."""
     found = store.metadata.annotation(version, name)
     if found is None:
         raise NoSuchAnnotation(Key=version.key, AnnotationName=name)
     annotation, stored = found
     if annotation.seal is None or data_key is None:
         return annotation, stored
-    from bleepstore.core.encryption.cipher import open_inline  # most servers encrypt nothing
+    from bleepstore.core.encryption.cipher import open_inline  # imported lazily: most servers encrypt nothing
 
     if len(stored) > AT_ONCE_MAX_BYTES:
         return annotation, runtime.offload(open_inline, data_key, annotation.seal, stored)
@@ -53,13 +53,13 @@ def get(store: Store, version: Version, name: str, data_key: bytes | None) -> tu
 
 
 def page(store: Store, version: Version, prefix: str, after: str, limit: int) -> tuple[Sequence[Annotation], bool]:
-    """Return annotations by name, the first ones after `after`, and whether there are more than these."""
+    """Return up to `limit` annotations whose names sort after `after`, and whether more follow."""
     found = store.metadata.annotations(version, prefix, after, min(limit, COUNT_MAX) + 1)
     return found[:limit], len(found) > limit
 
 
 def delete(store: Store, version: Version, name: str, *, bypasses_governance: bool) -> None:
-    """Delete an annotation for good. One that does not exist is no error. Raises: ObjectLocked."""
+    """Permanently delete an annotation. Deleting a missing annotation succeeds. Raises: ObjectLocked."""
     store.metadata.delete_annotation(
         version, name, store.date_ms(), new_op_id(), bypasses_governance=bypasses_governance
     )
@@ -70,10 +70,10 @@ def has_any(store: Store, version: Version) -> bool:
 
 
 def source_for_copy(store: Store, source: Version, old_key: bytes | None, new_key: bytes | None) -> Version:
-    """Return what `MetadataStore.publish_annotated` takes as the source of a copy.
+    """Return the version to pass to `MetadataStore.publish_annotated` as the source of a copy's annotations.
 
     `old_key` and `new_key` are the data keys of the source and the copy. If only one of the two is encrypted, the
-    annotations are encrypted or decrypted before the copy is published.
+    annotations are encrypted or decrypted, and staged, before the copy is published.
     """
     if (old_key is None) == (new_key is None):
         return source
@@ -84,16 +84,16 @@ def _converted(
     store: Store, source: Version, old_key: bytes | None, new_key: bytes | None
 ) -> Iterator[tuple[Annotation, bytes]]:
     for each in store.metadata.annotations(source, "", "", COUNT_MAX):
-        with suppress(NoSuchAnnotation):  # deleted meanwhile
+        with suppress(NoSuchAnnotation):  # deleted concurrently
             annotation, payload = get(store, source, each.name, old_key)
             yield _sealed(annotation, payload, new_key)
 
 
 def _sealed(annotation: Annotation, payload: bytes, data_key: bytes | None) -> tuple[Annotation, bytes]:
-    """Return an annotation as it is stored. `payload` is its text."""
+    """Return an annotation and its payload in their stored form, encrypted if there is a `data_key`."""
     if data_key is None:
         return annotation._replace(seal=None), payload
-    from bleepstore.core.encryption.cipher import seal_inline  # most servers encrypt nothing
+    from bleepstore.core.encryption.cipher import seal_inline  # imported lazily: most servers encrypt nothing
 
     stored, seal = seal_inline(data_key, payload)
     return annotation._replace(seal=seal), stored
@@ -102,7 +102,7 @@ def _sealed(annotation: Annotation, payload: bytes, data_key: bytes | None) -> t
 def _described(
     version: Version, name: str, payload: bytes, algorithm: str | None, data_key: bytes | None, now_ms: int
 ) -> tuple[Annotation, bytes]:
-    """Return a new annotation, and its payload as it is stored. Raises: UnsupportedMediaType."""
+    """Build a new annotation and return it with its stored payload. Raises: UnsupportedMediaType if it is not UTF-8."""
     try:
         payload.decode()
     except UnicodeDecodeError:
@@ -110,7 +110,8 @@ def _described(
     algorithm = algorithm or DEFAULT_ALGORITHM
     digests = Digests((algorithm,))
     digests.update(payload)
-    # As with objects: AWS shows the MD5 of a text only where it would decrypt the text too.
+    # As for objects, SSE-KMS and SSE-C get a random ETag. AWS reveals the MD5 only to callers who could also decrypt
+    # the payload.
     etag = digests.md5_hex() if is_md5(version.encryption) else secrets.token_hex(16)
     checksum = Checksum(algorithm, digests.checksum(algorithm))
     return _sealed(Annotation(name, now_ms, len(payload), etag, checksum), payload, data_key)

@@ -1,7 +1,8 @@
-"""Appends to objects: the new bytes become one more part, and what is there stays where it is.
+"""Appends to objects. The new bytes become an additional part, and the existing bytes are not moved.
 
-The first append makes an upload whose parts are the object's present blobs. Later ones add to this upload, so each is
-one commit of a few rows. Versions and copies share the upload; each has the parts that its manifest lists.
+The first append creates an internal multipart upload whose parts are the object's existing blobs. Later appends add
+parts to that upload, so each append is one commit of a few rows. Versions and copies share the upload, and each one's
+manifest lists the parts that belong to it.
 """
 
 from __future__ import annotations
@@ -48,13 +49,13 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.base import OutcomeUnknown
 
-ATTEMPTS_MAX = 5  # to publish one part, while its upload changes
-PARTS_AT_ONCE = 32  # rows that are written concurrently when an object of parts gets its own upload
+ATTEMPTS_MAX = 5  # attempts to publish a part while its upload is changing concurrently
+PARTS_AT_ONCE = 32  # part rows written concurrently when a multipart object gets its own upload
 PARTS_PAGE = 1_000
 
 
 class Base(NamedTuple):
-    """The upload that an append adds to, and the parts of the object so far. `is_new`: no version uses it yet."""
+    """The upload that an append extends, and the object's existing parts. `is_new` means no version uses it yet."""
 
     upload_id: str
     runs: tuple[PartRun, ...]
@@ -70,13 +71,13 @@ def append_object(
     data_key: bytes | None,
     writer: str | None = None,
 ) -> Stored:
-    """Receive a body and publish the object with these bytes behind its own. `version` includes inline bytes.
+    """Receive a body and publish the object with the body appended. `version` must include any inline bytes.
 
-    An encrypted object needs its `data_key`. The whole object then counts towards the quota of `writer`. The checksum is
-    that of the whole object, if the old one can be combined with that of the new bytes; else there is none.
-
-    Raises: InvalidWriteOffset (the object has changed meanwhile), TooManyParts, InvalidRequest (no bytes), and what
-    `intake.take_in` and `Appending.append` raise.
+    An encrypted object needs its `data_key`. After the append, the whole object counts towards the quota of `writer`.
+    The result has a full-object checksum if the old checksum can be combined with that of the new bytes, and otherwise
+    none.
+    Raises: InvalidWriteOffset (the object changed concurrently), TooManyParts, InvalidRequest (empty body), and any
+    error of `ingest.receive_body` or `Appending.append`.
     """
     if not store.metadata.appends:
         raise S3NotImplemented(f"The metadata engine {store.metadata.name} cannot append to objects.")
@@ -138,7 +139,7 @@ def _publish(
 def _next(
     store: Store, bucket: Bucket, version: Version, base: Base, received: Intake, condition: Condition | None
 ) -> Append:
-    """Return the append of a received body. Raises: TooManyParts."""
+    """Build the `Append` that adds a received body as the next part. Raises: TooManyParts."""
     assert received.content.blob is not None, "a part is never inline"
     now_ms = store.now_ms()
     number = _free_number(store, base)
@@ -170,10 +171,7 @@ def _next(
 
 
 def _free_number(store: Store, base: Base) -> int:
-    """Return the number behind all parts of the upload. Other versions may have parts that this one has not.
-
-    Raises: TooManyParts.
-    """
+    """Return the number after the upload's highest part, which may belong to another version. Raises: TooManyParts."""
     number = base.runs[-1].first_number + base.runs[-1].count if base.runs else 1
     while number <= PART_NUMBER_MAX and (
         page := store.metadata.parts(base.upload_id, number, PART_NUMBER_MAX, PARTS_PAGE)
@@ -211,7 +209,7 @@ def _grown_checksum(version: Version, received: Intake) -> Checksum | None:
     return Checksum(old.algorithm, digests.combine_crcs(old.algorithm, parts))
 
 
-# -- the upload that an object grows in ------------------------------------------------------------------------------
+# -- the upload that holds an appendable object's parts --------------------------------------------------------------
 
 
 def _base_of(store: Store, version: Version, data_key: bytes | None) -> Base:
@@ -220,16 +218,17 @@ def _base_of(store: Store, version: Version, data_key: bytes | None) -> Base:
         try:
             upload = store.metadata.upload(version.bucket, version.key, manifest.upload_id)
         except NoSuchUpload:
-            pass  # the upload of another key, from which the object was copied or renamed
+            pass  # the object was copied or renamed, so the upload belongs to another key
         else:
-            # An upload that a client has completed keeps its answer, and its parts never change.
+            # Never extend an upload that a client completed. It keeps the Complete response, and its parts must not
+            # change.
             if upload.state is UploadState.COMPLETED and upload.completed is None:
                 return Base(manifest.upload_id, manifest.runs, is_new=False)
     return _own_upload(store, version, data_key)
 
 
 def _own_upload(store: Store, version: Version, data_key: bytes | None) -> Base:
-    """Make an upload that has the object's present blobs as its parts. If this process dies, the upload expires."""
+    """Create an upload whose parts are the object's existing blobs. If this process dies, the upload expires."""
     created_ms = store.now_ms()
     upload = Upload(
         upload_id=new_upload_id(created_ms),
@@ -256,7 +255,7 @@ def _own_upload(store: Store, version: Version, data_key: bytes | None) -> Base:
 
 
 def _abort(store: Store, version: Version, upload_id: str) -> None:
-    with suppress(S3Error):  # the error that led here counts; an upload that is left expires
+    with suppress(S3Error):  # do not mask the original error; a leftover upload expires
         store.metadata.abort_upload(version.bucket, version.key, upload_id, new_op_id(), store.now_ms())
 
 

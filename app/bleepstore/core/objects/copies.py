@@ -1,7 +1,7 @@
-"""CopyObject: publishes a new row that refers to the same bytes, whatever their size.
+"""CopyObject. A copy is normally a new metadata row that shares the source's bytes, regardless of their size.
 
-If the destination bucket is on another back end, the bytes are streamed to it. UploadPartCopy always streams
-(core/objects/multipart.py).
+If the destination bucket is on another backend, the bytes are streamed to it. UploadPartCopy always streams (see
+core/objects/multipart.py).
 """
 
 from __future__ import annotations
@@ -33,16 +33,18 @@ def copy_object(
     algorithm: str | None,
     source_key: bytes | None = None,
 ) -> Stored:
-    """Publish the source's content under another key: same ETag, same parts, same checksum.
+    """Publish a copy of `source`, normally with the same ETag, parts and checksum.
 
-    An encrypted source needs its data key, `source_key`. An encrypted copy gets the same one, which `new.data_key` must
-    wrap. Bytes are streamed if only one of the two is encrypted, or if the ETag would have to become an MD5.
+    An encrypted source needs its data key, `source_key`. An encrypted copy uses the same data key, so `new.data_key`
+    must wrap that key. An inline `source` must include its bytes. If `algorithm` differs from that of the source's
+    checksum, the bytes are read once to compute the new checksum.
 
-    If `algorithm` is not that of the source's checksum, the bytes are read once to compute the new checksum. An inline
-    `source` must include its bytes. An object that is streamed to another back end has no parts there, and its ETag is
-    the MD5 of its bytes.
-    Raises: InvalidRequest (over 5 GiB), InternalError (the source's bytes do not match its row), and what
-    `MetadataStore.publish` raises.
+    The bytes are streamed instead of shared if the copy goes to another backend, if only one side is encrypted, if the
+    ETag must become an MD5, or if the source has the maximum number of parts. A streamed copy has no parts, and gets
+    the ETag that PutObject would give it.
+
+    Raises: InvalidRequest (over 5 GiB), InternalError (the source's bytes do not match its metadata), and any error of
+    `MetadataStore.publish`.
     """
     if source.size_bytes > COPY_MAX_BYTES:
         raise InvalidRequest(
@@ -55,7 +57,8 @@ def copy_object(
     described = None if new.data_key is None else new.data_key.encryption
     manifest = source.content.manifest
     if manifest is not None and manifest.parts_count >= PART_NUMBER_MAX:
-        # Only appends make so many parts of so few bytes. The copy is one blob, and can grow again.
+        # Only appends can give such a small object so many parts. Merge them into one blob, so that the copy can be
+        # appended to again.
         storage = store.storage_for(new.bucket, new.attributes.storage_class)
         return _stream(store, storage, new, source, condition, algorithm, source_key)
     if (described is None) != (source.encryption is None) or _must_be_md5(described, source):
@@ -76,12 +79,12 @@ def copy_object(
 
 
 def _must_be_md5(described: Encryption | None, source: Version) -> bool:
-    """Return whether the copy's ETag is the MD5 of its bytes, and the source's is not."""
+    """Return whether the copy needs an MD5 as its ETag while the source's ETag is not one."""
     return source.content.manifest is None and is_md5(described) and not is_md5(source.encryption)
 
 
 def _is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
-    """Return whether all bytes are on this back end or in the row. While a bucket is moved, parts may be on several."""
+    """Return whether the content is inline or entirely on this backend. During a bucket move, parts may be on several."""
     holder = store.storage.holder
     if content.manifest is None:
         return content.blob is None or holder(content.blob) is storage
@@ -104,7 +107,7 @@ def _stream(
     algorithm: str | None,
     source_key: bytes | None,
 ) -> Stored:
-    """Copy the source's bytes to `storage`, and publish them as an object of their own."""
+    """Copy the source's bytes to `storage` and publish them as an independent object."""
     payload = SourcePayload(store, source, 0, source.size_bytes, source_key)
     try:
         received = ingest.take_in(
@@ -140,7 +143,7 @@ def _compute(store: Store, version: Version, algorithm: str, data_key: bytes | N
 
 
 class SourcePayload:
-    """A range of a stored version, as the body of a new part or object. The caller closes it.
+    """Presents a range of a stored version as the `Payload` of a new part or object. The caller must close it.
 
     An encrypted version needs its `data_key`.
     """
@@ -178,9 +181,9 @@ class SourcePayload:
 
 
 def described_as(new: NewObject, source: Version, *, attributes: bool, tags: bool) -> NewObject:
-    """Return `new` with the source's attributes or tags, each if its directive is COPY.
+    """Return `new` with the source's attributes, tags or both, for the directives that are set to COPY.
 
-    The bucket key belongs to the copy's own encryption, so it is never the source's.
+    The bucket key header describes the copy's own encryption, so it is never taken from the source.
     """
     if attributes:
         own = new.attributes

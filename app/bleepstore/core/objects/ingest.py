@@ -1,7 +1,7 @@
-"""Receives a request's body into a blob or into memory, and verifies it against what the client declared (I10).
+"""Receives a request body into a blob or into memory, and verifies its declared length and digests (I10).
 
-Small bodies are hashed on the hub. Larger ones are decoded, hashed and written in a thread, while the hub waits for the
-client (I8). A body that fails leaves nothing behind.
+Small bodies are hashed on the gevent hub. Larger ones are decoded, hashed and written in a thread, and the hub does the
+waiting for the client (I8). If receiving fails, no blob is left behind.
 """
 
 from __future__ import annotations
@@ -22,19 +22,19 @@ from bleepstore.storage.base import BlobWriter, ObjectStorage
 if TYPE_CHECKING:
     from bleepstore.core.encryption.cipher import SealedStorage
 
-HELPED_MIN_BYTES = 8 << 20  # from this size on, the MD5 is computed in a helper thread
-TURN_BYTES = 8 << 20  # taken from one client before the thread serves another
+HELPED_MIN_BYTES = 8 << 20  # for bodies of this size or more, a helper thread computes the MD5
+TURN_BYTES = 8 << 20  # read from one client before the thread may serve another
 
 
 class Intake(NamedTuple):
-    """A body that was received: a durable blob, or inline bytes. `declared` is the checksum that the client sent."""
+    """A received body, held in a durable blob or as inline bytes. `declared` is the checksum that the client sent."""
 
     size_bytes: int
     md5_hex: str
     content: Content
     checksum: Checksum
     declared: Checksum | None
-    seal: Seal | None = None  # of encrypted bytes
+    seal: Seal | None = None  # set if the bytes are encrypted
 
 
 def take_in(
@@ -47,13 +47,11 @@ def take_in(
     algorithm: str | None,
     data_key: bytes | None = None,
 ) -> Intake:
-    """Receive a whole body. It is written to `storage` if it is too large to be inline.
+    """Receive and verify a whole body. If it is too large to be stored inline, write it to `storage`.
 
-    With a `data_key` the bytes are stored encrypted. All digests are those of the bytes that the client sent.
-
-    The stored checksum is computed with `algorithm`, else with the client's algorithm, else with CRC64NVME.
-
-    Raises: EntityTooLarge, IncompleteBody, BadDigest, XAmzContentSHA256Mismatch and what the payload raises.
+    With a `data_key`, the bytes are stored encrypted, but all digests are computed over the plaintext. The stored
+    checksum uses `algorithm` if given, then the client's algorithm, then CRC64NVME.
+    Raises: EntityTooLarge, IncompleteBody, BadDigest, XAmzContentSHA256Mismatch, and any error of the payload.
     """
     declared = payload.size_bytes
     if declared is not None and declared > max_bytes:
@@ -80,13 +78,13 @@ def take_in(
 
 
 def _sealed(storage: ObjectStorage, data_key: bytes) -> SealedStorage:
-    from bleepstore.core.encryption.cipher import SealedStorage  # most servers encrypt nothing
+    from bleepstore.core.encryption.cipher import SealedStorage  # imported lazily: most servers encrypt nothing
 
     return SealedStorage(storage, data_key)
 
 
 def give_up(store: Store, blob: BlobRef | None) -> None:
-    """Delete a blob whose publication was refused. Never call this for an unknown outcome: the row may exist (I9)."""
+    """Delete a blob whose commit was rejected. Never call this if the outcome is unknown: a row may refer to it (I9)."""
     if blob is not None:
         storage = store.storage.holder(blob)
         storage.threads.offload(storage.delete, blob)
@@ -97,7 +95,7 @@ def too_large(size_bytes: int, max_bytes: int) -> EntityTooLarge:
 
 
 def _receive_small(payload: Payload, digests: Digests, pieces: list[bytes], limit_bytes: int) -> bool:
-    """Receive and hash a body until it ends or exceeds the limit. Return whether it ended; `pieces` gets the bytes."""
+    """Receive and hash a body into `chunks`, stopping if it exceeds the limit. Return whether the whole body fitted."""
     pace = Pace()
     while digests.size_bytes <= limit_bytes:
         received = payload.receive(limit_bytes + 1)
@@ -108,12 +106,12 @@ def _receive_small(payload: Payload, digests: Digests, pieces: list[bytes], limi
         pieces.append(piece)
         if payload.is_whole:
             return digests.size_bytes <= limit_bytes
-        pace.pause()  # the framing may be many times as long as the payload
+        pace.pause()  # the chunked framing may be many times longer than the payload
     return False
 
 
 class _Reception:
-    """Receives one large body into a blob. The hub waits for the client, and a thread does everything else."""
+    """Receives one large body into a blob. The hub waits for the client, and a thread decodes, hashes and writes."""
 
     def __init__(
         self,
@@ -129,17 +127,17 @@ class _Reception:
         self._offload = storage.threads.offload
         self._payload = payload
         self._digests = digests
-        self._first = first  # received and hashed already
+        self._first = first  # chunks that were already received and hashed
         self._max_bytes = max_bytes
         self._writer: BlobWriter | None = None
         self._is_busy = False
         self._is_given_up = False
 
     def run(self) -> tuple[BlobRef, Checksum | None]:
-        """Return the durable blob and the checksum that the client sent. Raises: as `take_in`; no blob is left then."""
+        """Return the durable blob and the checksum that the client sent. On any error, discard the blob."""
         try:
             if self._payload.is_held_back:
-                self._offload(self._begin)  # if the storage refuses, the client is not asked for the body
+                self._offload(self._begin)  # if the storage rejects the write, the client is never asked for the body
             while True:
                 is_last = not self._payload.wait()
                 done = self._offload(self._go_on, is_last)
@@ -152,14 +150,14 @@ class _Reception:
             raise
 
     def _go_on(self, is_last: bool) -> tuple[BlobRef, Checksum | None] | None:
-        """Take in what has arrived. Return None if more is to come, else the result of `run`. Runs in a thread."""
+        """Process the bytes that have arrived. Return the result of `run`, or None if more are due. Runs in a thread."""
         self._is_busy = True
         try:
-            # If the request was given up before a thread was free, the socket may belong to another client by now.
+            # If the request was aborted before a thread became free, its socket may already belong to another client.
             return None if self._is_given_up else self._take(is_last)
         finally:
             self._is_busy = False
-            if self._is_given_up:  # `run` has ended meanwhile, and left this to the thread
+            if self._is_given_up:  # `run` has exited and left the cleanup to this thread
                 self._discard()
 
     def _take(self, is_last: bool) -> tuple[BlobRef, Checksum | None] | None:
@@ -178,7 +176,7 @@ class _Reception:
         return writer
 
     def _pump(self, writer: BlobWriter) -> None:
-        """Write what arrives until the client pauses, the body ends, or it is another client's turn."""
+        """Write incoming bytes until the client pauses, the body ends, or YIELD_AFTER_BYTES have been written."""
         helper = self._helpers.borrow() if (self._payload.size_bytes or 0) >= HELPED_MIN_BYTES else None
         if helper is None:
             self._take_turn(writer, self._digests.update)
@@ -209,7 +207,7 @@ class _Reception:
                 raise too_large(digests.size_bytes, self._max_bytes)
             writer.wrote(count)
             if helper is not None and count == len(room):
-                helper.join()  # the next room may use the same memory
+                helper.join()  # the writer may reuse this memory for the next chunk
 
     def _discard(self) -> None:
         if self._writer is not None:

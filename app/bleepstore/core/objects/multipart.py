@@ -1,4 +1,4 @@
-"""Multipart uploads: parts stay where they are and become the object's manifest."""
+"""Multipart uploads. Completing an upload moves no data: the object's manifest refers to the uploaded parts."""
 
 from __future__ import annotations
 
@@ -46,17 +46,18 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.base import OutcomeUnknown
 
 _IS_MD5 = re.compile(r"[0-9a-f]{32}").fullmatch
-# Policies test the name that a client gave its master key, and parts cannot repeat it. An upload keeps it among its
-# stored headers, which every engine and earlier release can read. The object does not get it.
+# Policies test the name by which the client referred to its master key, but UploadPart requests cannot repeat that
+# name. The upload therefore stores it as a header, which every engine and older release can read. The header is removed
+# from the completed object.
 _KEY_NAME = "x-bleepstore-master-key-name"
 
-# If the part list changes during a Complete, it is validated again. After so many attempts the Complete is refused.
+# If the parts change during a Complete, they are validated again. The request fails after this many attempts.
 COMPLETE_ATTEMPTS_MAX = 5
 
 
 @dataclass(frozen=True, slots=True)
 class ListedPart:
-    """A part as the client lists it in CompleteMultipartUpload. `checksums` are (algorithm, value)."""
+    """A part as the client lists it in CompleteMultipartUpload. `checksums` holds (algorithm, value) pairs."""
 
     number: int
     etag: str
@@ -65,7 +66,7 @@ class ListedPart:
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """What the client declares about the whole object. Complete is refused if the object is different."""
+    """The size and checksum that a client declares in CompleteMultipartUpload. A mismatch fails the request."""
 
     checksum: Checksum | None = None
     checksum_type: str | None = None
@@ -80,9 +81,9 @@ def create_upload(
     checksum_type: str | None,
     key_name: str | None = None,
 ) -> Upload:
-    """Begin an upload. `key_name` is what the client calls the master key, such as an alias; empty if it names none.
+    """Start a multipart upload. `key_name` is the client's name for the master key, such as an alias, or is empty.
 
-    Raises: NoSuchBucket, InvalidRequest (a checksum type that the algorithm does not support).
+    Raises: NoSuchBucket, InvalidRequest (the algorithm does not support the checksum type).
     """
     if checksum_algorithm is not None:
         checksum_type = checksum_type or digests.checksum_type_default(checksum_algorithm)
@@ -120,7 +121,7 @@ def create_upload(
 
 
 def key_name_of(upload: Upload) -> str | None:
-    """Return the `key_name` with which an upload was begun, or None if that is the id of its master key."""
+    """Return the `key_name` that was passed to `create_upload`, or None if it equalled the master key's id."""
     return dict(upload.attributes.headers).get(_KEY_NAME)
 
 
@@ -130,7 +131,7 @@ def find_upload(store: Store, bucket: str, key: str, upload_id: str) -> Upload:
 
 
 def require_open(upload: Upload) -> Upload:
-    """Raises: NoSuchUpload."""
+    """Return the upload if it is still open. Raises: NoSuchUpload."""
     if upload.state is not UploadState.OPEN:
         raise NoSuchUpload(UploadId=upload.upload_id)
     return upload
@@ -139,11 +140,11 @@ def require_open(upload: Upload) -> Upload:
 def upload_part(
     store: Store, upload: Upload, number: int, payload: Payload, data_key: bytes | None = None
 ) -> tuple[Part, Checksum | None]:
-    """Receive one part. Return its row, and the checksum that the client declared.
+    """Receive and store one part. Return its row and the checksum that the client declared.
 
     An encrypted upload needs its `data_key`.
-
-    Raises: NoSuchUpload, InvalidRequest (another algorithm than the upload's), and what `intake.take_in` raises.
+    Raises: NoSuchUpload, InvalidRequest (the checksum algorithm differs from the upload's), and any error of
+    `ingest.receive_body`.
     """
     declared = payload.expected.checksum_algorithm
     if declared is not None and upload.checksum_algorithm not in (None, declared):
@@ -191,13 +192,12 @@ def complete_upload(
     condition: Condition | None,
     lock_configuration: Configuration | None = None,
 ) -> Stored:
-    """Publish the listed parts as one object, in one commit whatever their number (I5).
+    """Publish the listed parts as one object, in a single commit regardless of their number (I5).
 
-    `lock_configuration` is the object lock of the bucket.
-
-    If a Complete is repeated with the same list, it gives the same answer, and its conditions are ignored.
-    Raises: NoSuchUpload, InvalidPartOrder, InvalidPart, EntityTooSmall, EntityTooLarge, BadDigest, InvalidRequest,
-    and what `MetadataStore.publish` raises.
+    `lock_configuration` is the bucket's Object Lock configuration. Repeating a Complete with the same part list returns
+    the same result, and its conditions are ignored.
+    Raises: NoSuchUpload, InvalidPartOrder, InvalidPart, EntityTooSmall, EntityTooLarge, BadDigest, InvalidRequest, and
+    any error of `MetadataStore.publish`.
     """
     _require_ascending(listed)
     version_id = new_version_id()
@@ -211,14 +211,14 @@ def complete_upload(
         try:
             published = store.metadata.publish(new, condition, new_op_id())
         except (ConditionalRequestConflict, NoSuchUpload):
-            # Parts were added, or another Complete has won, since the rows were read: read them again.
+            # Since the rows were read, parts were added or another Complete succeeded. Read them again.
             continue
         return Stored(published, new.etag, new.size_bytes, new.checksum)
     raise ConditionalRequestConflict
 
 
 def abort_upload(store: Store, bucket: str, key: str, upload_id: str) -> None:
-    """Raises: NoSuchBucket, NoSuchUpload."""
+    """Abort a multipart upload. Raises: NoSuchBucket, NoSuchUpload."""
     store.metadata.abort_upload(bucket, key, upload_id, new_op_id(), store.now_ms())
 
 
@@ -248,7 +248,7 @@ def _answer_again(upload: Upload, listed: Sequence[ListedPart]) -> Stored:
 
 
 def _listed_rows(store: Store, upload: Upload, listed: Sequence[ListedPart]) -> list[Part]:
-    """Return the rows of the listed parts, each checked against the list.
+    """Return the rows of the listed parts, after checking each one's ETag, checksum and size.
 
     Raises: InvalidPart, EntityTooSmall, InvalidRequest.
     """
@@ -320,10 +320,10 @@ def _assemble(
 
 
 def _object_checksum(upload: Upload, parts: Sequence[Part], asked: Asked) -> Checksum | None:
-    """Return the object's checksum, computed from those of its parts without reading the bytes.
+    """Compute the object's checksum from its parts' checksums, without reading any data.
 
-    A CRC of the whole object is combined from the parts' CRCs; a composite checksum is a hash of the parts' hashes. If
-    the upload named no algorithm, the parts' algorithm is used. If the parts have different ones, there is no checksum.
+    A full-object CRC is combined from the parts' CRCs. A composite checksum is a hash of the parts' hashes. If the
+    upload specified no algorithm, the parts' algorithm is used. If the parts use different algorithms, return None.
     """
     algorithms = {part.checksum.algorithm for part in parts if part.checksum is not None}
     algorithm = upload.checksum_algorithm or (algorithms.pop() if len(algorithms) == 1 else None)
@@ -349,7 +349,7 @@ def _object_checksum(upload: Upload, parts: Sequence[Part], asked: Asked) -> Che
 
 
 def _undeclared_type(algorithm: str) -> str:
-    """Return the checksum type of an upload that named no algorithm: of the whole object, if that can be combined."""
+    """Return the checksum type for an upload that specified no algorithm: FULL_OBJECT if the algorithm allows it."""
     types = digests.allowed_types(algorithm)
     return digests.FULL_OBJECT if digests.FULL_OBJECT in types else types[0]
 
@@ -360,7 +360,7 @@ def _compare(asked: Checksum, computed: Checksum) -> None:
             f"Checksum Type mismatch occurred, expected checksum Type: {computed.algorithm.lower()}, "
             f"actual checksum Type: {asked.algorithm.lower()}"
         )
-    # A composite value may come without its "-N".
+    # The client may omit the "-N" suffix of a composite checksum.
     if asked.value not in (computed.value, computed.value.partition("-")[0]):
         raise BadDigest(
             f"The {asked.algorithm} you specified did not match the calculated checksum.",

@@ -1,4 +1,4 @@
-"""Reads a version's bytes, wherever they are: in its row, in a blob, or in the blobs of its parts."""
+"""Reads a version's bytes from its metadata row (inline), from a blob, or from the blobs of its parts."""
 
 from __future__ import annotations
 
@@ -20,12 +20,10 @@ PARTS_PAGE = 100  # part rows read ahead while a large object is sent
 
 
 def open_content(store: Store, version: Version, start: int, length: int, data_key: bytes | None = None) -> Body:
-    """Return the bytes [start, start + length) of a version. An iterator gives chunks of at most CHUNK_MAX_BYTES.
+    """Return the range [start, start + length) of a version. An iterator yields chunks of at most CHUNK_MAX_BYTES.
 
-    An encrypted version needs its `data_key`.
-
-    The first blob is opened before this returns, so a missing blob raises before any header is sent.
-    Raises: BlobMissing.
+    An encrypted version needs its `data_key`. The first blob is opened before this returns, so a missing blob raises an
+    error before any header is sent. Raises: BlobMissing.
     """
     content = version.content
     if content.is_inline:
@@ -46,12 +44,12 @@ def open_content(store: Store, version: Version, start: int, length: int, data_k
 
 
 def chunks(body: Body) -> Chunks:
-    """Return any body as an iterator. Its chunks have at most CHUNK_MAX_BYTES, unless the body is `bytes`."""
+    """Return any body as an iterator. Chunks are at most CHUNK_MAX_BYTES long, unless the body is `bytes`."""
     return body if isinstance(body, Chunks) else Chunks(Opened(body), iter(()))
 
 
 class Opened(NamedTuple):
-    """A body, and the threads in which to wait for its bytes. One that `is_slow` is read ahead by a chunk."""
+    """An open body and the thread pool that reads it. If `is_slow` is set, one chunk is prefetched."""
 
     body: Body
     threads: runtime.Threads = runtime.DISK
@@ -59,11 +57,11 @@ class Opened(NamedTuple):
 
 
 class Chunks:
-    """Several bodies as one iterator. It waits for bytes in threads (I8)."""
+    """Chains several bodies into one iterator. Blocking reads run in threads (I8)."""
 
     def __init__(self, first: Opened, rest: Iterator[Opened]) -> None:
         self._body, self._threads, self._is_slow = first
-        self._ahead: Callable[[], bytes] | None = None  # waits for the next chunk of a slow body
+        self._ahead: Callable[[], bytes] | None = None  # waits for the prefetched chunk of a slow body
         self._rest = rest
         self._offset = 0
 
@@ -102,8 +100,8 @@ class Chunks:
         wait, self._ahead = self._ahead, None
         try:
             if wait is not None:
-                wait()  # a thread may be reading
-        except Exception:  # nobody wants that chunk any more
+                wait()  # a thread may still be reading the body
+        except Exception:  # the prefetched chunk is not needed, so its error is irrelevant
             pass
         finally:
             close(body)
@@ -118,13 +116,13 @@ def _plain_inline(version: Version, inline: bytes, data_key: bytes | None) -> by
         return inline
     if data_key is None or version.encryption.seal is None:
         raise InternalError
-    from bleepstore.core.encryption.cipher import open_inline  # most servers encrypt nothing
+    from bleepstore.core.encryption.cipher import open_inline  # imported lazily: most servers encrypt nothing
 
     return open_inline(data_key, version.encryption.seal, inline)
 
 
 class Claimed(NamedTuple):
-    """A blob, and what its row says of the bytes in it. `seal` is there if they are encrypted."""
+    """A blob, with the size and digests that its metadata row records. `seal` is set if the blob is encrypted."""
 
     ref: BlobRef
     size_bytes: int
@@ -134,10 +132,10 @@ class Claimed(NamedTuple):
 
 
 def _open_blob(store: Store, blob: Claimed, start: int, length: int, data_key: bytes | None) -> Opened:
-    """Open a range of a blob.
+    """Open a range of a blob. Raises: BlobMissing.
 
-    If the range is the whole blob and the back end `verifies_reads`, the bytes are compared with the row. Encrypted ones
-    are always verified. Raises: BlobMissing.
+    If the range is the whole blob and the backend sets `verifies_reads`, the bytes are verified against the row's
+    digest. Encrypted blobs are always verified.
     """
     storage = store.storage.holder(blob.ref)
     if blob.seal is not None:
@@ -158,9 +156,9 @@ def _open_blob(store: Store, blob: Claimed, start: int, length: int, data_key: b
 
 
 def _part_bodies(store: Store, manifest: Manifest, start: int, length: int, data_key: bytes | None) -> Iterator[Opened]:
-    """Yield one body for each part that the range touches. Each is opened when its turn comes.
+    """Yield one body for each part that overlaps the range. Each part is opened only when it is needed.
 
-    Rows of parts that Complete did not list may still exist, so only the part numbers in the manifest are read.
+    Rows may still exist for parts that Complete did not list, so only the part numbers in the manifest are read.
     """
     for stretch in multipart.locate(manifest.runs, start, length):
         skip_bytes, left_bytes = stretch.skip_bytes, stretch.length_bytes
@@ -171,12 +169,12 @@ def _part_bodies(store: Store, manifest: Manifest, start: int, length: int, data
 
 
 def _open_part(store: Store, upload_id: str, part: Part, start: int, length: int, data_key: bytes | None) -> Opened:
-    """Raises: BlobMissing."""
+    """Open a range of a part. Raises: BlobMissing."""
     claimed = Claimed(part.blob, part.size_bytes, part.etag, part.checksum, part.seal)
     try:
         return _open_blob(store, claimed, start, length, data_key)
     except BlobMissing:
-        # The part may have been moved to another back end since its row was read. The row says where it is now.
+        # The part may have been moved to another backend since its row was read. Read the row again to find it.
         now = store.metadata.parts(upload_id, part.number, part.number, 1)
         if not now or now[0].blob == part.blob:
             raise
@@ -184,7 +182,7 @@ def _open_part(store: Store, upload_id: str, part: Part, start: int, length: int
 
 
 def _rows(store: Store, upload_id: str, first: int, last: int) -> Iterator[Part]:
-    """Yield the rows of all parts from `first` to `last`, read a page at a time. Raises: BlobMissing if one is gone."""
+    """Yield the rows of parts `first` to `last`, reading a page at a time. Raises: BlobMissing if a row is missing."""
     while first <= last:
         page = store.metadata.parts(upload_id, first, last, PARTS_PAGE)
         if not page:

@@ -1,7 +1,7 @@
-"""Renames everything below a prefix, many objects in each commit, while the bucket is in use.
+"""Renames all objects under a prefix, many per commit, while the bucket stays in use.
 
-All progress is in the keys: what a killed run has renamed is no longer below the prefix, and the next run goes on with
-the rest. An object is always under exactly one of its two keys.
+No progress is recorded. Objects that an interrupted run has renamed are no longer under the prefix, so the next run
+continues with the rest. Each object is always at exactly one of its two keys.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import check_key
 from bleepstore.domain.types import Condition, ListQuery, Version, Versioning
 
-BATCH_INLINE_MAX_BYTES = 16 << 20  # of small objects whose bytes a commit has to write again
-ATTEMPTS_MAX = 20  # for one batch, while others keep changing its objects
-PROBLEMS_MAX = 1_000  # kept in the report; all are counted
+BATCH_INLINE_MAX_BYTES = 16 << 20  # inline data that one commit may have to rewrite
+ATTEMPTS_MAX = 20  # attempts per batch while other clients keep changing its objects
+PROBLEMS_MAX = 1_000  # problems listed in the report; any further ones are only counted
 
 
 @dataclass(slots=True)
 class RenameReport:
-    """Counts the work so far. `kept` objects could not be renamed, and are where they were."""
+    """Running totals of a prefix rename. `kept` counts objects that could not be renamed and keep their old keys."""
 
     renamed: int = 0
     bytes_renamed: int = 0
@@ -48,12 +48,12 @@ Progress = Callable[[RenameReport], object]
 
 
 class PrefixRenamer:
-    """One run. `source` and `target` are prefixes of keys in one bucket; neither contains the other's objects."""
+    """One run of a prefix rename. `source` and `target` are key prefixes in the same bucket and must not overlap."""
 
     def __init__(
         self, store: Store, bucket: str, source: str, target: str, owner_id: str, *, overwrites: bool = False
     ) -> None:
-        """`owner_id` is for the delete markers that a bucket with versioning gets."""
+        """`owner_id` owns the delete markers that are created in a versioned bucket."""
         self.report = RenameReport()
         self._store = store
         self._bucket = store.metadata.bucket(bucket)
@@ -63,10 +63,10 @@ class PrefixRenamer:
         self._progress: Progress = lambda _: None
 
     def run(self, progress: Progress | None = None) -> RenameReport:
-        """Rename all objects that are below the source. Those that are written there meanwhile may stay.
+        """Rename all objects under the source prefix. Objects written there during the run may be missed.
 
-        Raises: InvalidRequest (the prefixes overlap), S3NotImplemented, and lasting errors (ServiceUnavailable,
-        SlowDown).
+        Raises: InvalidRequest (the prefixes overlap), S3NotImplemented, and ServiceUnavailable or SlowDown if a failure
+        persists.
         """
         self._progress = progress or self._progress
         self._check()
@@ -86,7 +86,7 @@ class PrefixRenamer:
             raise S3NotImplemented(f"The metadata engine {self._store.metadata.name} cannot rename objects.")
         if self._target.startswith(self._source):
             raise InvalidRequest("A prefix cannot be moved to itself or to a prefix below it.")
-        # For example a/b/ to a/: the object a/b/b/x would become a/b/x, which is below the source again.
+        # When moving a/b/ to a/, for example, the object a/b/b/x would become a/b/x, which is still under the source.
         if self._source.startswith(self._target):
             again = self._source + self._source[len(self._target) :]
             if found := self._list(again, "", limit=1):
@@ -99,7 +99,10 @@ class PrefixRenamer:
         return self._store.metadata.list_current(query).entries
 
     def _batches(self, page: Sequence[Version]) -> Iterator[list[Pair]]:
-        """Divide a page if its commit would write too many bytes: new versions of small objects have their own."""
+        """Split a page into batches of limited size.
+
+        In a versioned bucket, each rename copies the object's inline data.
+        """
         is_copying = self._bucket.versioning is not Versioning.UNVERSIONED
         batch: list[Pair] = []
         size_bytes = 0
@@ -113,7 +116,7 @@ class PrefixRenamer:
             yield batch
 
     def _rename(self, batch: Sequence[Pair]) -> None:
-        """Rename a batch in one commit, without the objects that must stay or have gone."""
+        """Rename a batch in one commit, skipping objects that cannot be renamed or no longer exist."""
         for _ in range(ATTEMPTS_MAX):
             batch = [pair for pair in map(self._checked, batch) if pair is not None]
             if not batch:
@@ -121,7 +124,7 @@ class PrefixRenamer:
             try:
                 rename_objects(self._store, self._bucket, batch, self._owner_id, self._condition)
             except (ConditionalRequestConflict, NoSuchKey, PreconditionFailed):
-                # Something has changed since the rows were read: read them again.
+                # An object has changed since its row was read. Read the rows again.
                 batch = [pair for pair in map(self._again, batch) if pair is not None]
                 continue
             self.report.renamed += len(batch)
@@ -130,7 +133,7 @@ class PrefixRenamer:
         raise SlowDown("Others keep changing the same objects.")
 
     def _again(self, pair: Pair) -> Pair | None:
-        """Return the pair with the object that its old key has now, or None if it has none, or must not be renamed."""
+        """Look up a pair's source object again. Return None if it is gone, or if it would overwrite a protected target."""
         version = self._current(pair.version.key)
         if version is None:
             return None
@@ -145,7 +148,7 @@ class PrefixRenamer:
         except S3Error as error:
             self._keep(pair, f"is no key: {error.message}")
             return None
-        if pair.key.startswith(self._source):  # written since the run began
+        if pair.key.startswith(self._source):  # the object was written after the run began
             self._keep(pair, f"is below {self._source}")
             return None
         return pair

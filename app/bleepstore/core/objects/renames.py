@@ -1,4 +1,4 @@
-"""RenameObject: one commit, whatever the object's size. No byte is copied."""
+"""RenameObject. A rename is one commit regardless of the object's size, and copies no blobs."""
 
 from __future__ import annotations
 
@@ -26,10 +26,10 @@ def rename_object(
     source_condition: Condition | None,
     token: Token | None,
 ) -> Published:
-    """Rename the current object of `source`. `seen` is that object, or None if there was none.
+    """Rename the current object at `source` to `key`. `seen` is the version that the caller found there, or None.
 
-    `owner_id` is for the delete marker, if one is added. Without an object only a repeated request can succeed, which
-    its token identifies. Raises: what `Renaming.rename` raises.
+    `owner_id` owns the delete marker, if one is created. If there is no object, the call succeeds only as a retry of an
+    earlier request with the same `token`. Raises: any error of `Renaming.rename`.
     """
     rename = _rename(store, bucket, source, key, owner_id)._replace(
         condition=condition,
@@ -44,9 +44,9 @@ def rename_object(
 def rename_objects(
     store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]], owner_id: str, condition: Condition | None
 ) -> None:
-    """Give each of these objects its new key, all in one commit. `condition` applies to the object at each new key.
+    """Rename up to `renames_max` objects in one commit. `condition` applies to the object at each destination key.
 
-    Takes at most `renames_max` objects. Raises: what `Renaming.rename` raises.
+    Raises: any error of `Renaming.rename`.
     """
     _remind_of_restored(store, bucket, pairs)
     renames = [
@@ -71,7 +71,7 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) 
 
 
 def _remind_of_restored(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
-    """Remind the lifecycle of objects whose bytes are back from an archive for a time: their reminders name the old key."""
+    """Schedule lifecycle rechecks at the new keys of temporarily restored objects. Existing rechecks name the old keys."""
     reminders = [
         Reminder(due_ms, key)
         for version, key in pairs

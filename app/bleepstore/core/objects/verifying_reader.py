@@ -1,4 +1,4 @@
-"""Verifies bytes from back ends that are not trusted: the last ones are passed on only if all match their row."""
+"""Verifies data read from untrusted backends. The last chunk is released only if the blob matches its stored digest."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ _MD5 = re.compile(r"[0-9a-f]{32}", re.ASCII)
 
 
 def read_whole(storage: ObjectStorage, ref: BlobRef, length: int, etag: str, checksum: Checksum | None) -> Body:
-    """Return all bytes of a blob, verified if the back end `verifies_reads`.
+    """Return a whole blob, verified if the backend sets `verifies_reads`.
 
-    A blob that fits in one chunk is verified before this returns. The last chunk of a longer one is held back until all
-    bytes are verified, so a damaged body ends early. Runs in a thread, and so must the iteration over the body.
-    Raises: as `storage.read`; InternalError for wrong bytes.
+    A blob that fits in one chunk is verified before this returns. For a longer blob, the last chunk is held back until
+    all bytes are verified, so a damaged body ends early. Both this call and the iteration must run in a thread.
+    Raises: InternalError if the bytes do not match, and any error of `storage.read`.
     """
     body = storage.read(ref, 0, length)
     expected = _comparable(etag, checksum) if storage.verifies_reads else None
@@ -36,7 +36,7 @@ def read_whole(storage: ObjectStorage, ref: BlobRef, length: int, etag: str, che
 
 
 class Verified:
-    """Passes on an iterator's chunks, one chunk late. Raises: InternalError instead of the last one if any is wrong."""
+    """Yields a body's chunks with a delay of one. On a digest mismatch, raises InternalError instead of the last chunk."""
 
     def __init__(self, body: Iterator[bytes], ref: BlobRef, expected: Checksum) -> None:
         self._body = body
@@ -44,7 +44,7 @@ class Verified:
         self._expected = expected
         self._digests = digests.Digests((expected.algorithm,))
         self._held: bytes | None = None
-        # The MD5 is by far the slowest digest, so it is computed only if there is no other.
+        # MD5 is by far the slowest digest, so it is computed only if no other checksum is available.
         self._update = self._digests.update_md5 if expected.algorithm == "MD5" else self._digests.update_others
 
     def __iter__(self) -> Iterator[bytes]:
@@ -69,7 +69,7 @@ class Verified:
 
 
 def _comparable(etag: str, checksum: Checksum | None) -> Checksum | None:
-    """Return the checksum to compare the bytes with: the row's, else its ETag if that is an MD5, else None."""
+    """Return the digest to verify against: the full-object checksum, or the ETag if it is an MD5, or None."""
     if checksum is not None and checksum.type == digests.FULL_OBJECT and digests.is_supported(checksum.algorithm):
         return checksum
     return Checksum("MD5", base64.b64encode(bytes.fromhex(etag)).decode()) if _MD5.fullmatch(etag) else None

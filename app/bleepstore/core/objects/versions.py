@@ -1,4 +1,4 @@
-"""Lists versions, and changes their tags and ACLs, which leaves the bytes alone."""
+"""Lists object versions and changes their tags and ACLs. Nothing here touches object data."""
 
 from __future__ import annotations
 
@@ -27,22 +27,22 @@ from bleepstore.domain.types import (
 
 
 def list_current(store: Store, query: ListQuery, *, whole: bool = False) -> Page[Listed]:
-    """Return a page of current objects. With `whole`, each entry is a `Version`. Raises: NoSuchBucket."""
+    """Return a page of current objects, as full `Version` rows if `whole` is set. Raises: NoSuchBucket."""
     return store.metadata.list_current(query) if whole else store.metadata.list_current(query, brief=True)
 
 
 def list_versions(store: Store, query: VersionQuery, *, whole: bool = False) -> Page[ListedVersion]:
-    """Return a page of versions. With `whole`, each entry is a `Version`. Raises: NoSuchBucket."""
+    """Return a page of versions, as full `Version` rows if `whole` is set. Raises: NoSuchBucket."""
     return store.metadata.list_versions(query) if whole else store.metadata.list_versions(query, brief=True)
 
 
 def owner_of_all(bucket: Bucket) -> str | None:
-    """Return the owner of all versions in a bucket, or None if object ownership lets each version have its own."""
+    """Return the bucket owner if object ownership makes them the owner of every version, and otherwise None."""
     return bucket.owner_id if access.is_enforced(bucket) else None
 
 
 def put_tags(store: Store, version: Version, new: Tags) -> None:
-    """Replace the tags of a version that the caller may change. ETag and modification time stay.
+    """Replace a version's tags. The caller must have authorised this. The ETag and modification time do not change.
 
     Raises: InvalidTag, BadRequest, NoSuchBucket.
     """
@@ -51,22 +51,22 @@ def put_tags(store: Store, version: Version, new: Tags) -> None:
 
 
 def owner_id(bucket: Bucket, version: Version) -> str:
-    """Return a version's owner. Object ownership may make this the bucket's owner, whoever wrote the version."""
+    """Return a version's owner. With BucketOwnerEnforced this is the bucket owner, regardless of who wrote it."""
     return bucket.owner_id if access.is_enforced(bucket) else version.owner_id
 
 
 def effective_acl(bucket: Bucket, version: Version) -> Acl:
-    """Return the ACL that applies to a version. If object ownership disables ACLs, only the owner has access by it."""
+    """Return a version's effective ACL, which is private if object ownership disables ACLs."""
     if access.is_enforced(bucket) or version.acl is None:
         return acls.private(owner_id(bucket, version))
     return version.acl
 
 
 def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
-    """Replace a version's ACL. ETag and modification time stay.
+    """Replace a version's ACL. The ETag and modification time do not change.
 
-    Raises: AccessControlListNotSupported, AccessDenied (another owner), InvalidArgument, MalformedACLError,
-    NoSuchBucket.
+    Raises: AccessControlListNotSupported, AccessDenied (the ACL names another owner), InvalidArgument,
+    MalformedACLError, NoSuchBucket.
     """
     refuse_acl_if_enforced(bucket)
     if new.owner_id != version.owner_id:
@@ -76,10 +76,10 @@ def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
 
 
 def _change(store: Store, version: Version, change: VersionChange) -> None:
-    """Change the row for which the caller was authorised, and no other.
+    """Update exactly the row that the caller was authorised for.
 
-    If the row has been replaced or deleted since, this is no error: the result is the same as if the change had come
-    first. The new row may belong to another owner, so it is left alone.
+    If the row has since been replaced or deleted, the call succeeds as if the update had happened just before. The
+    replacement may have a different owner, so it is not changed.
     """
     change = replace(change, sequence=version.sequence)
     with suppress(NoSuchVersion):

@@ -1,4 +1,4 @@
-"""PutObject, DeleteObject and what they share with copies and uploads."""
+"""PutObject and DeleteObject, and the publishing code that copies and uploads share with them."""
 
 from __future__ import annotations
 
@@ -33,11 +33,11 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.base import OutcomeUnknown
 
-EARLY_MIN_BYTES = 1 << 20  # smaller bodies are received before a quota refuses them
+EARLY_MIN_BYTES = 1 << 20  # for bodies of this size or more, the quota is checked before the body is received
 
 
 class NewObject(NamedTuple):
-    """What a client says about an object that it writes, apart from the bytes."""
+    """Describes an object to be written: everything except its bytes."""
 
     bucket: str
     key: str
@@ -46,10 +46,10 @@ class NewObject(NamedTuple):
     tags: Tags = ()
     acl: Acl | None = None
     lock: Lock | None = None
-    object_lock: Configuration | None = None  # of the bucket; its retention is the default
-    data_key: DataKey | None = None  # None: the bytes are not encrypted
-    writer: str | None = None  # whose quota it counts towards; None: the owner's
-    annotated: Version | None = None  # whose annotations the object gets: `MetadataStore.publish_annotated`
+    object_lock: Configuration | None = None  # the bucket's configuration, which supplies the default retention
+    data_key: DataKey | None = None  # None if the object is not encrypted
+    writer: str | None = None  # whose quota the object counts towards; None means the owner's
+    annotated: Version | None = None  # the version to copy annotations from (`MetadataStore.publish_annotated`)
 
 
 class Stored(NamedTuple):
@@ -60,9 +60,9 @@ class Stored(NamedTuple):
 
 
 def put_object(store: Store, new: NewObject, payload: Payload, condition: Condition | None) -> Stored:
-    """Receive the body, make it durable, publish it in one commit (I2, I3).
+    """Receive the body, make it durable, and publish it in one commit (I2, I3).
 
-    Raises: what `intake.take_in` and `MetadataStore.publish` raise.
+    Raises: any error of `ingest.receive_body` or `MetadataStore.publish`.
     """
     limits = store.limits
     if payload.size_bytes is not None and payload.size_bytes >= EARLY_MIN_BYTES:
@@ -80,7 +80,7 @@ def put_object(store: Store, new: NewObject, payload: Payload, condition: Condit
 
 
 def publish_received(store: Store, new: NewObject, received: Intake, condition: Condition | None) -> Stored:
-    """Publish a body that was received for this object. Raises: what `publish` raises."""
+    """Publish a received body as a new version of the object. Raises: any error of `publish`."""
     described = None if new.data_key is None else new.data_key.encryption._replace(seal=received.seal)
     etag = received.md5_hex if is_md5(described) else secrets.token_hex(16)
     published = publish(
@@ -101,9 +101,9 @@ def publish(
     *,
     is_fresh: bool = True,
 ) -> Published:
-    """Publish content as a new version. `encryption` is that of the content's bytes.
+    """Publish content as a new version. `encryption` describes how the content is encrypted.
 
-    `is_fresh`: the content's blob was written for this version, so it is deleted at once if publishing is refused.
+    `is_fresh` means that the blob was written for this version, so it is deleted at once if the commit is rejected.
     """
     now_ms = store.now_ms()
     version = NewVersion(
@@ -145,7 +145,7 @@ def delete_object(
     *,
     bypasses_governance: bool = False,
 ) -> Removed:
-    """Raises: what `MetadataStore.remove` raises."""
+    """Delete an object, or one version of it. Raises: any error of `MetadataStore.remove`."""
     date_ms = store.date_ms()
     removal = Removal(
         bucket,
@@ -173,7 +173,7 @@ class Doomed(NamedTuple):
 
 
 def delete_objects(store: Store, bucket: str, owner_id: str, doomed: Sequence[Doomed]) -> Sequence[Removed | S3Error]:
-    """Delete many objects. Return each one's result or error, in this order."""
+    """Delete many objects. Return a result or an error for each target, in the same order."""
     now_ms, date_ms = store.now_ms(), store.date_ms()
     outcomes = store.metadata.remove_all(
         [
