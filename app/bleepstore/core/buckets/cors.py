@@ -13,7 +13,7 @@ from bleepstore.domain.types import Bucket
 
 
 def rules(bucket: Bucket) -> tuple[Rule, ...]:
-    """Return the bucket's rules, or () if it has none. Raises: InternalError if they cannot be read."""
+    """Return the bucket's CORS rules, or () if it has none. Raises: InternalError if they cannot be parsed."""
     text = bucket.documents.get(DOCUMENT)
     if text is None:
         return ()
@@ -24,13 +24,13 @@ def rules(bucket: Bucket) -> tuple[Rule, ...]:
 
 
 def put_rules(store: Store, bucket: Bucket, new: Sequence[Rule]) -> None:
-    """Replace the bucket's rules. Raises: InvalidRequest, InvalidArgument, NoSuchBucket."""
+    """Replace the bucket's CORS rules. Raises: InvalidRequest, InvalidArgument, NoSuchBucket."""
     cors.check(new)
     store.metadata.put_document(bucket.name, DOCUMENT, cors.dump(new), new_op_id())
 
 
 def delete_rules(store: Store, bucket: Bucket) -> None:
-    """Raises: NoSuchBucket."""
+    """Delete the bucket's CORS rules. Raises: NoSuchBucket."""
     store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
 
 

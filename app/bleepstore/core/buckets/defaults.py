@@ -1,4 +1,4 @@
-"""Creates the buckets of `server.default_buckets` when a server starts, unless they exist already."""
+"""Creates the buckets listed in `server.default_buckets` at startup, unless they already exist."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.domain.types import Versioning
 
 
 class DefaultWish(Protocol):
-    """A bucket to create. `access` is what everybody may do, as `bucket_policy.canned` names it, or "" for nothing."""
+    """A bucket to create at startup. `access` names a canned anonymous policy (see `policy.canned`), or is empty."""
 
     @property
     def name(self) -> str: ...
@@ -27,12 +27,12 @@ class DefaultWish(Protocol):
 
 
 def ensure(store: Store, wishes: Iterable[DefaultWish], owner_id: str) -> None:
-    """Create the buckets that do not exist. Safe to repeat, to kill, and to run in several processes at once.
+    """Create any missing buckets. This is safe to repeat, to interrupt and to run in several processes at once.
 
-    Existing buckets are kept, whoever owns them. Versioning is enabled on them only if it was never set: if it is
-    suspended, somebody chose that. The policy and object lock are set only when a bucket is created, so a policy that was
-    deleted later stays deleted.
-    Raises: what `create_bucket` raises, except for buckets that exist.
+    Existing buckets are kept, regardless of their owner. Versioning is enabled on them only if it was never set,
+    because suspending it was a deliberate choice. The policy and Object Lock are set only on creation, so a deleted
+    policy stays deleted.
+    Raises: any error of `create_bucket`, except those for an existing bucket.
     """
     for wish in wishes:
         name = wish.name

@@ -1,4 +1,4 @@
-"""Object lock: the configuration of buckets, and changes of versions' retention and legal hold."""
+"""Object Lock: the bucket configuration, and changes to a version's retention and legal hold."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from bleepstore.domain.object_lock import DOCUMENT, Configuration, Lock, LockCha
 from bleepstore.domain.types import Bucket, Version, VersionChange, Versioning
 
 CHANGE_ATTEMPTS_MAX = 10
-LAG_TOLD_S = 5  # from this lag of the store's date on, the refusal by a lock mentions it
+LAG_TOLD_S = 5  # the ObjectLocked message mentions the lag if the store's date is this far behind
 
 
 def configuration(bucket: Bucket) -> Configuration | None:
-    """Return the bucket's object lock, or None if it has none. Raises: InternalError if it cannot be read."""
+    """Return the bucket's Object Lock configuration, or None. Raises: InternalError if it cannot be parsed."""
     text = bucket.documents.get(DOCUMENT)
     if text is None:
         return None
@@ -35,19 +35,19 @@ def configuration(bucket: Bucket) -> Configuration | None:
 
 
 def require(bucket: Bucket) -> None:
-    """Raises: InvalidRequest if the bucket has no object lock."""
+    """Raise InvalidRequest unless Object Lock is enabled on the bucket."""
     if DOCUMENT not in bucket.documents:
         raise InvalidRequest("Bucket is missing Object Lock Configuration")
 
 
 def require_engine(store: Store) -> None:
-    """Raises: S3NotImplemented."""
+    """Raise S3NotImplemented unless the metadata engine supports Object Lock."""
     if not store.metadata.locks:
         raise S3NotImplemented(f"The metadata engine {store.metadata.name} has no object lock.")
 
 
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
-    """Enable object lock, or replace the bucket's default retention. Existing versions stay as they are.
+    """Enable Object Lock, or replace the bucket's default retention. Existing versions are not affected.
 
     Raises: InvalidBucketState (versioning is not enabled), InvalidRetentionPeriod, InvalidArgument, S3NotImplemented,
     NoSuchBucket.
@@ -65,7 +65,8 @@ def put_retention(
 ) -> None:
     """Replace a version's retention, or remove it if `mode` is None.
 
-    Raises: ObjectLocked if that would weaken a retention in force, InvalidArgument (a date in the past), NoSuchVersion.
+    Raises: ObjectLocked (the change would weaken an active retention), InvalidArgument (the date is in the past),
+    NoSuchVersion.
     """
     if until_ms is not None:
         object_lock.check_until(until_ms, store.now_ms())
@@ -83,12 +84,16 @@ def put_retention(
 
 
 def put_legal_hold(store: Store, version: Version, *, is_on: bool) -> None:
-    """Raises: NoSuchVersion."""
+    """Set or clear a version's legal hold. Raises: NoSuchVersion."""
     _change(store, version, lambda old: (old or Lock())._replace(legal_hold=is_on))
 
 
 def refusal(now_ms: int, date_ms: int) -> ObjectLocked:
-    """Return the refusal by a lock. If the store's date lags, it says so: the retention may seem to be over."""
+    """Return the ObjectLocked error for a client.
+
+    If the store's date lags behind the server's clock, the message says so, because the retention may appear to have
+    expired already.
+    """
     behind_s = (now_ms - date_ms) // 1_000
     if not date_ms or behind_s < LAG_TOLD_S:
         return ObjectLocked()
@@ -99,7 +104,7 @@ def refusal(now_ms: int, date_ms: int) -> ObjectLocked:
 
 
 def _change(store: Store, version: Version, changed: Callable[[Lock | None], Lock]) -> None:
-    """Change a lock, and decide anew if another change came in between."""
+    """Apply `changed` to a version's lock. After a concurrent change, read the lock again and retry."""
     seen = version.lock
     for _ in range(CHANGE_ATTEMPTS_MAX):
         change = VersionChange(sequence=version.sequence, lock=LockChange(seen, changed(seen)))

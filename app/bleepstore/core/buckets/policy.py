@@ -1,4 +1,4 @@
-"""Bucket policies. A policy is checked strictly before it is stored, and is stored as the client sent it."""
+"""Bucket policies. A policy is validated strictly, then stored as the client sent it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.domain.types import Bucket
 from bleepstore.runtime import Pace
 from bleepstore.util.text_files import decoded
 
-# Policies for everybody by their usual names: the actions that they allow on the bucket, and on its objects.
+# Canned anonymous-access policies, by name. Each is a pair: the actions allowed on the bucket, and on its objects.
 _SHOWS = ("s3:GetBucketLocation", "s3:ListBucket")
 _UPLOADS = ("s3:GetBucketLocation", "s3:ListBucketMultipartUploads")
 _WRITES = ("s3:AbortMultipartUpload", "s3:DeleteObject", "s3:ListMultipartUploadParts", "s3:PutObject")
@@ -26,9 +26,9 @@ _CANNED = {
 
 
 def put_policy(store: Store, bucket: Bucket, document: bytes) -> None:
-    """Replace the bucket's policy. The document may be a saved file: in UTF-16, or behind a byte order mark or blank lines.
+    """Replace the bucket's policy. `document` may be in UTF-16, and may start with a byte order mark or blank lines.
 
-    Raises: MalformedPolicy, NoSuchBucket, AccessDenied (it is public, and the bucket blocks public policies).
+    Raises: MalformedPolicy, NoSuchBucket, AccessDenied (the policy is public and the bucket blocks public policies).
     """
     from bleepstore.domain.policy.conditions import Malformed  # imported here because most servers have no policy
     from bleepstore.domain.policy.parser import check_syntax, load, parse
@@ -39,7 +39,7 @@ def put_policy(store: Store, bucket: Bucket, document: bytes) -> None:
         raise MalformedPolicy(f"Policies must be valid JSON, but {error}.") from None
     try:
         check_syntax(written)
-        # Stored policies begin with their brace: servers of earlier releases, which may share the database, need that.
+        # A stored policy must begin with "{". Older releases require that, and they may share the database.
         text = parse(written.lstrip().encode(), bucket.name, store.directory.is_user, Pace().pause)
     except Malformed as error:
         raise MalformedPolicy(str(error)) from None
@@ -49,7 +49,7 @@ def put_policy(store: Store, bucket: Bucket, document: bytes) -> None:
 
 
 def delete_policy(store: Store, bucket: Bucket) -> None:
-    """Raises: NoSuchBucket."""
+    """Delete the bucket's policy. Raises: NoSuchBucket."""
     store.metadata.put_document(bucket.name, access.POLICY_DOCUMENT, None, new_op_id())
 
 
@@ -62,7 +62,7 @@ def policy_text(bucket: Bucket) -> str:
 
 
 def is_public(bucket: Bucket) -> bool:
-    """Return whether the bucket's policy or its ACL allows anything to everybody."""
+    """Return whether the bucket's policy or ACL grants any public access."""
     policy = access.bucket_policy(bucket)
     if policy is not None and policy.is_public:
         return True
@@ -70,7 +70,7 @@ def is_public(bucket: Bucket) -> bool:
 
 
 def canned(name: str, bucket: str) -> str:
-    """Return a policy that allows everybody to "download", to "upload", or both ("public")."""
+    """Return the canned policy "download", "upload" or "public" (both), which grants anonymous access to a bucket."""
     from bleepstore.domain.policy.parser import ARN_PREFIX
 
     on_bucket, on_objects = _CANNED[name]

@@ -1,6 +1,6 @@
-"""The public access block of a bucket, and the refusal of public ACLs by it. Source: specs/public-access.md.
+"""A bucket's public access block, and enforcement of its BlockPublicAcls setting. Source: specs/public-access.md.
 
-What the other switches do is in `bleepstore.auth.authz.resource` and `bleepstore.core.buckets.policy`.
+The other settings are enforced in `bleepstore.auth.authz.resource` and `bleepstore.core.buckets.policy`.
 """
 
 from __future__ import annotations
@@ -16,32 +16,32 @@ from bleepstore.domain.types import Bucket, Version
 
 
 def configuration(bucket: Bucket) -> PublicAccessBlock:
-    """Raises: NoSuchPublicAccessBlockConfiguration."""
+    """Return the bucket's public access block. Raises: NoSuchPublicAccessBlockConfiguration."""
     if DOCUMENT not in bucket.documents:
         raise NoSuchPublicAccessBlockConfiguration(BucketName=bucket.name)
     return block_of(bucket.documents)
 
 
 def put_configuration(store: Store, bucket: Bucket, new: PublicAccessBlock) -> None:
-    """Raises: NoSuchBucket."""
+    """Replace the bucket's public access block. Raises: NoSuchBucket."""
     store.metadata.put_document(bucket.name, DOCUMENT, public_access.dump(new), new_op_id())
 
 
 def delete_configuration(store: Store, bucket: Bucket) -> None:
-    """Raises: NoSuchBucket."""
+    """Delete the bucket's public access block. Raises: NoSuchBucket."""
     store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
 
 
 def refuse_public_acl(bucket: Bucket, acl: Acl) -> None:
-    """Raises: AccessDenied if the ACL is public, and the bucket blocks public ACLs."""
+    """Raise AccessDenied if the ACL is public and the bucket blocks public ACLs."""
     if block_of(bucket.documents).blocks_public_acls and acl.is_public:
         raise AccessDenied("The ACL is public, and the bucket's public access block has BlockPublicAcls set.")
 
 
 def refuse_public_object(bucket: Bucket, version: Version) -> None:
-    """Do as `refuse_public_acl` for a write that keeps the ACL of `version`.
+    """Raise AccessDenied if a write would keep the public ACL of `version` in a bucket that blocks public ACLs.
 
-    Where ACLs are switched off it may stay, because nobody could remove it.
+    The write is allowed if the bucket has ACLs disabled, because the client then has no way to remove the ACL.
     """
     if version.acl is not None and not access.is_enforced(bucket):
         refuse_public_acl(bucket, version.acl)

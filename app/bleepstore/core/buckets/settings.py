@@ -1,7 +1,7 @@
-"""Small settings of a bucket: who pays for requests, transfer acceleration, access control by its tags, MFA Delete.
+"""Single-value bucket settings: Requester Pays, transfer acceleration, tag-based access control and MFA Delete.
 
-Each is a document of the bucket with one word. Where the word would be the default, there is no document, so that
-requests to the bucket need not look at it. Source: specs/public-access.md.
+Each setting is stored as a one-word configuration document. A default value is stored as no document, so that requests
+to the bucket do not need to inspect it. Source: specs/public-access.md.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ def payer(bucket: Bucket) -> str:
 
 
 def put_payer(store: Store, bucket: Bucket, new: str) -> None:
-    """Raises: NoSuchBucket."""
+    """Set who pays for requests. Raises: NoSuchBucket."""
     _put(store, bucket, REQUEST_PAYMENT_DOCUMENT, None if new == BUCKET_OWNER else new)
 
 
@@ -36,7 +36,7 @@ def acceleration(bucket: Bucket) -> str | None:
 
 
 def put_acceleration(store: Store, bucket: Bucket, new: str) -> None:
-    """Raises: InvalidRequest (AWS's accelerated endpoint has no place for a name with dots), NoSuchBucket."""
+    """Set the acceleration status. Raises: NoSuchBucket, InvalidRequest (as at AWS, if the name contains a dot)."""
     if "." in bucket.name:
         raise InvalidRequest("S3 Transfer Acceleration is not supported for buckets with periods (.) in their names")
     _put(store, bucket, ACCELERATION_DOCUMENT, new)
@@ -47,17 +47,17 @@ def abac_status(bucket: Bucket) -> str:
 
 
 def put_abac_status(store: Store, bucket: Bucket, new: str) -> None:
-    """Raises: NoSuchBucket."""
+    """Enable or disable attribute-based access control (ABAC). Raises: NoSuchBucket."""
     _put(store, bucket, abac.DOCUMENT, None if new == abac.DISABLED else new)
 
 
 def mfa_delete(bucket: Bucket) -> str | None:
-    """Return "Disabled", or None if it was never set. It cannot be enabled."""
+    """Return "Disabled", or None if MFA Delete was never set. MFA Delete cannot be enabled."""
     return bucket.documents.get(MFA_DELETE_DOCUMENT)
 
 
 def put_mfa_delete(store: Store, bucket: Bucket, new: str) -> None:
-    """Raises: NoSuchBucket."""
+    """Store the MFA Delete status. Raises: NoSuchBucket."""
     _put(store, bucket, MFA_DELETE_DOCUMENT, new)
 
 

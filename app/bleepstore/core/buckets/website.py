@@ -11,11 +11,11 @@ from bleepstore.domain.errors import InternalError
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
 
-REMEMBERED_MAX = 256  # configurations; each request for a website needs one
+REMEMBERED_MAX = 256  # parsed configurations; every website request needs one
 
 
 def configuration(bucket: Bucket) -> Configuration | None:
-    """Raises: InternalError if it cannot be read."""
+    """Return the bucket's website configuration, or None. Raises: InternalError if it cannot be parsed."""
     text = bucket.documents.get(DOCUMENT)
     if text is None:
         return None
@@ -29,13 +29,13 @@ _load = lru_cache(maxsize=REMEMBERED_MAX)(website.load)
 
 
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
-    """Raises: NoSuchBucket, InvalidArgument, InvalidRequest."""
+    """Replace the bucket's website configuration. Raises: NoSuchBucket, InvalidArgument, InvalidRequest."""
     website.check(new)
     store.metadata.put_document(bucket.name, DOCUMENT, website.dump(new), new_op_id())
 
 
 def delete_configuration(store: Store, bucket: Bucket) -> None:
-    """Raises: NoSuchBucket."""
+    """Delete the bucket's website configuration. Raises: NoSuchBucket."""
     store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
 
 
