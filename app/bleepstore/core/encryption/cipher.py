@@ -1,7 +1,8 @@
-"""Encrypts and decrypts the bytes of a blob, frame by frame, with AES-256-GCM.
+"""Encrypts and decrypts blobs in fixed-size frames with AES-256-GCM.
 
-Each blob has a key of its own, made from the object's data key and a random salt. The number of a frame is its nonce, so
-frames cannot change places, and the row says how long the blob is. Runs in threads, except for inline bytes.
+Each blob has its own key, derived from the object's data key and a random salt. A frame's number is its nonce, so
+frames cannot be reordered. The metadata row records the blob's length, so truncation is detected. This code runs in
+threads, except for inline objects.
 """
 
 from __future__ import annotations
@@ -28,31 +29,31 @@ from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter, ObjectStorage
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 
 SALT_BYTES: Final = 16
-READ_FRAMES: Final = CHUNK_MAX_BYTES // FRAME_BYTES  # that a reader decrypts at a time
+READ_FRAMES: Final = CHUNK_MAX_BYTES // FRAME_BYTES  # frames that a reader decrypts at a time
 LEAD_BYTES: Final = 16_384
 _SEALED_FRAME: Final = FRAME_BYTES + TAG_BYTES
 
-_ROOMS: Final = Buffers()  # in which writers collect frames before they encrypt them: one MD5 goes on meanwhile
+_ROOMS: Final = Buffers()  # writers collect plaintext here, so that its MD5 can be computed while it is encrypted
 
 Buffer = bytes | bytearray | memoryview
 
 
 class Cipher:
-    """The key of one blob."""
+    """Encrypts and decrypts the frames of one blob, with a key derived from the data key and the blob's salt."""
 
     def __init__(self, data_key: bytes, salt: bytes) -> None:
         self._aead = AESGCM(hmac.digest(data_key, b"bleepstore blob\0" + salt, "sha256"))
 
     def seal(self, number: int, frame: Buffer, into: Buffer) -> None:
-        """Encrypt a frame. `into` is longer by TAG_BYTES."""
+        """Encrypt a frame into `into`, which must be TAG_BYTES longer than the frame."""
         self._aead.encrypt_into(number.to_bytes(12, "big"), frame, None, into)
 
     def open(self, frames: Iterator[Buffer], number: int, size: int) -> bytes:
-        """Decrypt frames, of which the first has this `number`, until there are `size` bytes.
+        """Decrypt frames until they yield `size` bytes. `number` is the number of the first frame.
 
-        Raises: InternalError if a frame was changed, or encrypted with another key, or if the frames end too early.
+        Raises: InternalError if a frame was modified or encrypted with another key, or if the frames end early.
         """
-        # A BytesIO gives away the bytes that were written into it without copying them, once nobody else sees them.
+        # `BytesIO.getvalue` returns the buffer without copying it, provided that no view of it is still open.
         room = BytesIO(bytes(size))
         with room.getbuffer() as plain:
             for at in range(0, size, FRAME_BYTES):
@@ -81,22 +82,23 @@ def seal_inline(data_key: bytes, plain: bytes) -> tuple[bytes, Seal]:
 
 
 def open_inline(data_key: bytes, seal: Seal, sealed: bytes) -> bytes:
-    """Raises: InternalError."""
+    """Decrypt the bytes of an inline object. Raises: InternalError if they are damaged."""
     cipher = Cipher(data_key, base64.b64decode(seal.salt))
     return cipher.open(_frames(sealed, len(sealed)), 0, plain_bytes(len(sealed)))
 
 
 def _frames(body: Body, length: int) -> Iterator[Buffer]:
-    """Yield the frames of a body of `length` encrypted bytes. One that ends too early has a shorter or an empty frame.
+    """Split a body of `length` encrypted bytes into frames. A truncated body yields a short or empty frame.
 
-    Those of a file are all read into the same memory: each is true until the next one is asked for.
+    Frames from a file share one buffer, so each is valid only until the next is requested.
     """
     if isinstance(body, FileSpan):
         frame = memoryview(bytearray(min(_SEALED_FRAME, length)))
-        # After a short first read the kernel reads ahead in the background; a long one would wait for all that it wants.
+        # A short first read makes the kernel read ahead in the background. A long one would block until all of it was
+        # read.
         os.preadv(body.fd, [frame[:LEAD_BYTES]], body.offset)
         if length > CHUNK_MAX_BYTES and sys.platform == "linux":
-            os.posix_fadvise(body.fd, 0, 0, os.POSIX_FADV_SEQUENTIAL)  # read further ahead
+            os.posix_fadvise(body.fd, 0, 0, os.POSIX_FADV_SEQUENTIAL)  # enlarge the read-ahead window
         for at in range(0, length, _SEALED_FRAME):
             yield frame[: os.preadv(body.fd, [frame[: length - at]], body.offset + at)]
         return
@@ -118,7 +120,7 @@ def _frames(body: Body, length: int) -> Iterator[Buffer]:
 
 
 class SealedStorage:
-    """Stands before a back end for one new blob. `seal` is there when the blob is committed."""
+    """Wraps a backend to encrypt one new blob. `seal` is set when the blob is committed."""
 
     def __init__(self, below: ObjectStorage, data_key: bytes) -> None:
         self.threads: runtime.Threads = below.threads
@@ -140,7 +142,7 @@ class _Writer(BlobWriter):
         self._digests = Digests((CRC,))
         self._buffer: memoryview | None = None
         self._filled = 0
-        self._rest = b""  # what the buffer held while there is none: less than a frame
+        self._rest = b""  # the incomplete frame that is saved while the buffer is released
         self._frames = 0
 
     def room(self) -> memoryview:
@@ -179,11 +181,11 @@ class _Writer(BlobWriter):
     def discard(self) -> None:
         buffer, self._buffer = self._buffer, None
         if buffer is not None:
-            _ROOMS.lose(buffer)  # the thread that was filling it may not have noticed yet
+            _ROOMS.lose(buffer)  # do not reuse it: a thread may still be filling it
         self._below.discard()
 
     def _flush(self, buffer: memoryview, count: int) -> None:
-        """Encrypt the first `count` bytes of the buffer, and move the rest to its front."""
+        """Encrypt and write the first `count` bytes of the buffer, and move the remainder to the front."""
         for at in range(0, count, FRAME_BYTES):
             frame = buffer[at : min(at + FRAME_BYTES, count)]
             length = len(frame) + TAG_BYTES
@@ -202,7 +204,7 @@ class _Writer(BlobWriter):
         self._filled = rest
 
     def _let_go(self, count: int) -> None:
-        """Encrypt the first `count` bytes of the buffer, and give it back."""
+        """Encrypt and write the first `count` bytes of the buffer, save the remainder, and release the buffer."""
         buffer = self._buffer
         if buffer is None:
             return
@@ -214,11 +216,11 @@ class _Writer(BlobWriter):
 def opened(
     storage: ObjectStorage, ref: BlobRef, data_key: bytes, seal: Seal, size_bytes: int, start: int, length: int
 ) -> Body:
-    """Return the bytes [start, start + length) of an encrypted blob that has `size_bytes` of them.
+    """Return the plaintext range [start, start + length) of an encrypted blob whose plaintext size is `size_bytes`.
 
-    The blob is opened before this returns, and what fits in one chunk is decrypted. Only the frames that the range
-    touches are read.
-    Raises: BlobMissing, InternalError, and what `ObjectStorage.read` raises.
+    The blob is opened before this returns, and a range that fits in one chunk is also decrypted. Only the frames that
+    overlap the range are read.
+    Raises: BlobMissing, InternalError, and any error of `ObjectStorage.read`.
     """
     first, end = start // FRAME_BYTES, -(-(start + length) // FRAME_BYTES)
     at = first * _SEALED_FRAME
@@ -235,9 +237,9 @@ def opened(
 
 
 class _Opened:
-    """Decrypts a body of `sealed_length` bytes that begins with frame `number`.
+    """An iterator that decrypts `sealed_length` encrypted bytes, starting at frame `number`.
 
-    It leaves out the first `skip` bytes, and gives `length` bytes.
+    It drops the first `skip` bytes of plaintext and yields the next `length` bytes.
     """
 
     def __init__(self, body: Body, sealed_length: int, cipher: Cipher, number: int, skip: int, length: int) -> None:
@@ -245,7 +247,7 @@ class _Opened:
         self._frames = _frames(body, sealed_length)
         self._cipher = cipher
         self._number = number
-        self._in_frames = plain_bytes(sealed_length)  # that are still to be decrypted
+        self._in_frames = plain_bytes(sealed_length)  # plaintext bytes in the frames not yet decrypted
         self._skip = skip
         self._left = length
 

@@ -1,4 +1,4 @@
-"""Data keys: made for new objects, and recovered for those that are read or copied."""
+"""Generates and wraps data keys for new objects, and unwraps them when objects are read or copied."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     from bleepstore.keys.base import MasterKeys, Wrapped
 
 KEPT_MAX: Final = 1_000
-KEPT_S: Final = 300.0  # so that a key that was disabled in the service is soon of no use here
-THREAD_WAIT_MAX_S: Final = 10.0  # while all threads of a service wait for it
+KEPT_S: Final = 300.0  # short, so that disabling a master key in the service soon takes effect here
+THREAD_WAIT_MAX_S: Final = 10.0  # how long a call waits for a thread when all of a service's threads are busy
 _NO_KEYS: Final = (
     "This server has no master keys, so it cannot encrypt or decrypt objects. The operator can set encryption.keys."
 )
@@ -48,10 +48,11 @@ class Kept(NamedTuple):
 
 
 class Keys:
-    """The master keys of a store. `ring` serves SSE-S3, and SSE-KMS too if there is no `kms`.
+    """Wraps and unwraps data keys with the store's master keys.
 
-    Those are the ones that wrap. A stored key is unwrapped by whichever has wrapped it, and `former_kms` does only that.
-    `by_default`: objects are encrypted even if nobody asks for it.
+    `ring` wraps keys for SSE-S3 and `kms` for SSE-KMS. If only one is configured, it serves both. A stored key is
+    unwrapped by the provider that wrapped it, which may also be `former_kms`. That provider never wraps new keys.
+    If `by_default` is set, objects are encrypted even when neither the request nor the bucket asks for it.
     """
 
     def __init__(
@@ -65,7 +66,7 @@ class Keys:
     ) -> None:
         self._of_kind = {SSE_S3: ring or kms, SSE_KMS: kms or ring}
         self._all = [each for each in (ring, kms, former_kms) if each is not None]
-        # Each service has threads of its own, so one that hangs holds up only the requests that need its keys.
+        # Each service has its own threads, so a service that hangs delays only the requests that need its keys.
         self._threads = {id(each): runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S) for each in self._all}
         self.by_default = by_default
         self._monotonic = monotonic
@@ -75,14 +76,14 @@ class Keys:
         return kind == SSE_C or self._of_kind[kind] is not None
 
     def make(self, wish: Wish) -> DataKey:
-        """Make a data key for a new object or upload.
+        """Generate and wrap a data key for a new object or upload.
 
         Raises: S3NotImplemented, KeyUnavailable, ServiceUnavailable, SlowDown.
         """
         return self.wrap(secrets.token_bytes(KEY_BYTES), wish)
 
     def wrap(self, data_key: bytes, wish: Wish) -> DataKey:
-        """Wrap a data key as `wish` says. Raises: as `make`."""
+        """Wrap an existing data key for the requested kind of encryption. Raises the same errors as `make`."""
         if wish.kind == SSE_C:
             return DataKey(data_key, Encryption(SSE_C, _by_customer(wish.customer_key, data_key)))
         masters = self._of_kind[wish.kind]
@@ -96,7 +97,7 @@ class Keys:
     def unwrap(self, described: Encryption, customer_key: bytes = b"") -> bytes:
         """Return the data key of an object.
 
-        Raises: AccessDenied (another customer's key), KeyUnavailable, ServiceUnavailable, SlowDown, InternalError.
+        Raises: AccessDenied (wrong SSE-C key), KeyUnavailable, ServiceUnavailable, SlowDown, InternalError.
         """
         if described.kind == SSE_C:
             return _of_customer(customer_key, described.wrapped_key)
@@ -115,7 +116,7 @@ class Keys:
             try:
                 data_key = self._called(masters, partial(masters.unwrap, wrapped, context))
             except (ServiceUnavailable, SlowDown) as error:
-                failure = error  # this one may have the key, so the client should try again
+                failure = error  # takes precedence: this provider may have the key, so the client should retry
             except (KeyUnavailable, InternalError) as error:
                 failure = failure or error
             else:
@@ -129,12 +130,12 @@ class Keys:
         )
 
     def _called(self, masters: MasterKeys, function: Callable[[], T]) -> T:
-        """Call a method of the master keys, in a thread if it waits for a service."""
+        """Call a method of a master key provider, in a thread if the provider is a remote service."""
         if not masters.is_remote:
             return function()
         try:
             return self._threads[id(masters)].offload(function)
-        except OSError as error:  # a timeout or a broken connection that a third party's class has let through
+        except OSError as error:  # a timeout or broken connection that a third-party provider did not handle
             from bleepstore.keys.base import unreachable
 
             raise unreachable(type(masters).__name__, error) from error
@@ -152,7 +153,7 @@ def _by_customer(customer_key: bytes, data_key: bytes) -> str:
 
 
 def _of_customer(customer_key: bytes, wrapped_key: str) -> bytes:
-    """Raises: AccessDenied."""
+    """Unwrap a data key with an SSE-C key. Raises: AccessDenied if it is the wrong key."""
     from bleepstore.keys.sealing import WrongKey, unseal
 
     try:

@@ -1,10 +1,10 @@
-"""Check values of the master keys, which keep a second key from being used under the name of another one.
+"""Key check values, which detect that a different master key was configured under a name that is already in use.
 
-The metadata keep them as the note "master_keys": {NAME: CHECK}. A check value is a random data key, wrapped like that of
-an object. So it tells no more about the master key than any encrypted object does.
+They are stored in the system property "master_keys" as {NAME: CHECK}. A check value is a random data key, wrapped like
+an object's data key. It therefore reveals no more about the master key than any encrypted object does.
 
-The objects have the last word, because a store may have been written without check values: a key that opens an object
-under its name is always accepted. Source: specs/encryption.md.
+Stored objects take precedence, because a store may have been written without check values. A key is always accepted if
+it unwraps the data key of an object that was encrypted under its name. Source: specs/encryption.md.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ if TYPE_CHECKING:
     from bleepstore.keys.ring import KeyRing
 
 NOTE: Final = "master_keys"
-NAMES_MAX: Final = 1_000  # those recorded last are kept
-SAMPLE_ROWS: Final = 20_000  # are read before a new name is recorded
+NAMES_MAX: Final = 1_000  # the most recently recorded names are kept
+SAMPLE_ROWS: Final = 20_000  # rows that are checked before a new name is recorded
 PAGE: Final = 1_000
 _ANY_TIME_MS: Final = 1 << 53
 
 
 class WrongMasterKey(S3Error):
-    """A key of the configuration has the name of another key, which the store has used."""
+    """A configured master key differs from the key that the store has used under the same name."""
 
     code, status = "InternalError", 500
 
@@ -44,10 +44,11 @@ class WrongMasterKey(S3Error):
 
 
 def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, records: bool = True) -> None:
-    """Compare the keys with their check values, and with `records` store those of new names.
+    """Verify the ring's keys against their check values. If `records` is set, store check values for new names.
 
-    A key that contradicts its check value or an object is refused only after all versions were searched for one that it
-    opens; without `may_read_all`, after SAMPLE_ROWS. Raises: WrongMasterKey, and what the engine raises.
+    A key that does not match its check value or an object is rejected only after a search finds no object that it can
+    decrypt. The search covers all versions, or only SAMPLE_ROWS if `may_read_all` is false.
+    Raises: WrongMasterKey, and any error of the metadata engine.
     """
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
@@ -64,7 +65,7 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
 
 
 def take_over(metadata: MetadataStore, exported: str) -> None:
-    """Add the check values of another store, whose objects are imported. They replace those of the same names."""
+    """Add the check values of another store whose objects are being imported, replacing any with the same names."""
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
         if metadata.put_note(NOTE, _dump(_load(text), _load(exported)), text):
@@ -79,9 +80,9 @@ def _ask_objects(
     *,
     may_read_all: bool,
 ) -> None:
-    """Check the keys of `names` against stored objects. The check values of `contradicted` are those of other keys.
+    """Verify the keys in `names` against stored objects. `contradicted` holds those whose check value did not match.
 
-    Raises: WrongMasterKey if a key is contradicted, by its check value or by an object, and opens no object.
+    Raises: WrongMasterKey if a key fails to match its check value or an object, and decrypts no other object.
     """
     proven: set[str] = set()
     lacking: set[str] = set()
@@ -95,7 +96,7 @@ def _ask_objects(
         wrapped = Wrapped(described.wrapped_key, described.key_id)
         if ring.is_by(wrapped, described.context):
             proven.add(wrapped.key_id)
-        elif ring.recognises(wrapped):  # otherwise a service has a key of the same name
+        elif ring.recognises(wrapped):  # otherwise it was wrapped by a KMS key with the same name
             contradicted.add(wrapped.key_id)
             if wrapped.key_id not in lacking and ring.opened(wrapped, described.context) is None:
                 lacking.add(wrapped.key_id)
@@ -109,7 +110,7 @@ def _ask_objects(
 
 
 def _encryptions(metadata: MetadataStore) -> Iterator[Encryption | None]:
-    """Yield how the oldest open uploads and all versions are encrypted."""
+    """Yield the encryption details of the oldest open uploads, then of all versions. None means unencrypted."""
     yield from (upload.encryption for upload in metadata.stale_uploads(_ANY_TIME_MS, PAGE))
     after = 0
     while versions := metadata.scan_versions(after, PAGE):
@@ -118,7 +119,7 @@ def _encryptions(metadata: MetadataStore) -> Iterator[Encryption | None]:
 
 
 def _say(text: str) -> None:
-    """Write a warning as recovery does: it runs before logging is configured."""
+    """Write a warning to stderr. Like recovery, this check runs before logging is configured."""
     sys.stderr.write(f"bleepstore: {text}\n")
 
 

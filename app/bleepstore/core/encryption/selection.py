@@ -1,4 +1,4 @@
-"""How a new object is encrypted: what its client, its bucket and the server want."""
+"""Chooses how a new object is encrypted, from the request, the bucket's default and the server's default."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from bleepstore.domain.types import Bucket
 
 
 def configuration(bucket: Bucket) -> Configuration | None:
-    """Raises: InternalError if it cannot be read."""
+    """Return the bucket's encryption configuration, or None. Raises: InternalError if it cannot be parsed."""
     text = bucket.documents.get(DOCUMENT)
     if text is None:
         return None
@@ -22,7 +22,10 @@ def configuration(bucket: Bucket) -> Configuration | None:
 
 
 def configuration_in_force(store: Store, bucket: Bucket) -> Configuration | None:
-    """Return the bucket's configuration, else SSE-S3 if the server encrypts everything. Raises: as `configuration`."""
+    """Return the bucket's encryption configuration, falling back to SSE-S3 if the server encrypts everything.
+
+    Raises: InternalError if the configuration cannot be parsed.
+    """
     of_server = (
         Configuration(SSE_S3, has_bucket_key=False) if store.keys.by_default or store.encrypted_at_rest else None
     )
@@ -30,7 +33,7 @@ def configuration_in_force(store: Store, bucket: Bucket) -> Configuration | None
 
 
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
-    """Raises: S3NotImplemented (there are no master keys), NoSuchBucket."""
+    """Replace the bucket's encryption configuration. Raises: S3NotImplemented (no master keys), NoSuchBucket."""
     if not store.keys.has(new.kind) and not (new.kind == SSE_S3 and store.encrypted_at_rest):
         raise S3NotImplemented(
             "This server has no master keys, so it cannot encrypt objects. The operator can set encryption.keys."
@@ -39,14 +42,15 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
 
 
 def delete_configuration(store: Store, bucket: Bucket) -> None:
-    """Raises: NoSuchBucket."""
+    """Delete the bucket's encryption configuration. Raises: NoSuchBucket."""
     store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
 
 
 def wish_for(store: Store, bucket: Bucket, asked: Wish | None) -> Wish | None:
-    """Return how a new object is encrypted: as the client asks, else as its bucket says, else as the server does.
+    """Return the encryption for a new object, or None for no encryption.
 
-    Raises: AccessDenied if the bucket refuses this kind.
+    The client's request takes precedence, then the bucket's configuration, then the server's default.
+    Raises: AccessDenied if the bucket blocks the requested kind of encryption.
     """
     found = configuration(bucket)
     wish = asked
@@ -58,13 +62,13 @@ def wish_for(store: Store, bucket: Bucket, asked: Wish | None) -> Wish | None:
         raise AccessDenied(f"The bucket's encryption configuration blocks {asked.kind}.")
     elif asked.kind == found.kind == SSE_KMS and not asked.key_id:
         wish = asked._replace(key_id=found.key_id)
-    # Without master keys, the operator may have declared that the disk below encrypts.
+    # A server without master keys accepts SSE-S3 if the operator has declared that the storage is encrypted at rest.
     is_below = wish == Wish(SSE_S3) and store.encrypted_at_rest and not store.keys.has(SSE_S3)
     return None if is_below else wish
 
 
 def is_md5(described: Encryption | None) -> bool:
-    """Return whether the ETag of an object is the MD5 of its bytes, as AWS has it."""
+    """Return whether an object with this encryption has the MD5 of its bytes as its ETag. The rule is AWS's."""
     return described is None or described.kind == SSE_S3
 
 
