@@ -1,8 +1,8 @@
-"""Writes many objects as one archive, with bounded memory.
+"""Streams many objects as one tar or ZIP archive, with bounded memory.
 
-Small objects are read several at a time and sent together. An archive that cannot be finished must not look like a
-whole one, whatever a proxy makes of a connection that breaks: a tar ends within a file, and a ZIP lacks its directory.
-Source: specs/archives.md.
+Small objects are read several at a time and sent together. A failed archive must never look complete, even if a proxy
+hides the broken connection from the client. So a failed tar ends in the middle of a file, and a failed ZIP has no
+central directory. Source: specs/archives.md.
 """
 
 from __future__ import annotations
@@ -25,31 +25,31 @@ from bleepstore.domain.digests import FULL_OBJECT
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable
 from bleepstore.domain.types import Body, Version
 
-WHOLE_MAX_BYTES: Final = 1 << 20  # larger objects are sent piece by piece
+WHOLE_MAX_BYTES: Final = 1 << 20  # larger objects are streamed in chunks
 BATCH_MAX: Final = 128  # objects that are looked up and read together
-BATCH_MAX_BYTES: Final = 4 << 20  # the batch ends with the object that reaches this
-READS_MAX: Final = 16  # of one archive at the same time
-PIECE_BYTES: Final = 1 << 18  # small files are joined until there are so many bytes
-DIRECTORY_IN_MEMORY_BYTES: Final = 1 << 20  # the rest of a ZIP's directory is in a file without a name
+BATCH_MAX_BYTES: Final = 4 << 20  # a batch ends with the object that reaches this total
+READS_MAX: Final = 16  # concurrent reads per archive
+PIECE_BYTES: Final = 1 << 18  # small files are joined into chunks of at least this size
+DIRECTORY_IN_MEMORY_BYTES: Final = 1 << 20  # a larger ZIP central directory spills to a temporary file
 
-INCOMPLETE: Final = "ARCHIVE-IS-INCOMPLETE.txt"  # the last file of an archive that broke, which is never whole itself
+INCOMPLETE: Final = "ARCHIVE-IS-INCOMPLETE.txt"  # the last file of a failed archive; it is deliberately truncated
 _INCOMPLETE_BYTES: Final = 1 << 20
 
 
 class Found(NamedTuple):
-    """An object that goes into an archive. `data_key` is that of one that was encrypted with a customer's key."""
+    """An object to add to an archive. `data_key` is set if the object is encrypted with SSE-C."""
 
     version: Version
     data_key: bytes | None = None
 
 
-# Returns the current object of a key, with its bytes if they are inline, or None to leave it out.
-# Raises: the S3 error for which the archive cannot have it.
+# Returns the current object at a key, including any inline bytes, or None to omit the key from the archive. Raises an
+# S3 error if the object cannot be included.
 Find = Callable[[str], Found | None]
 
 
 class Writer(Protocol):
-    """Makes the bytes of an archive that are not those of its files."""
+    """An archive format. Produces the bytes before and after each file, and at the end of the archive."""
 
     needs_crc: bool
 
@@ -61,10 +61,10 @@ class Writer(Protocol):
 
 
 def write(store: Store, keys: Iterable[str], find: Find, writer: Writer) -> Chunks:
-    """Return an archive of the objects with these keys, in this order.
+    """Return an archive of the objects with these keys, in the given order.
 
-    The first objects are looked up and read before this returns, so their errors can still be the answer. A later error
-    ends the body early. Raises: what `find` raises, and what reading the objects raises.
+    The first objects are looked up and read before this returns, so their errors can still be sent as an error
+    response. A later error truncates the body. Raises: any error from `find` or from reading an object.
     """
     archive = _Archive(store, find, writer)
     pieces = archive.pieces(keys)
@@ -86,10 +86,10 @@ class _Archive:
         self._store = store
         self._find = find
         self._writer = writer
-        self.is_within_file = False  # what was sent so far ends within a file
+        self.is_within_file = False  # whether the output so far ends in the middle of a file
 
     def pieces(self, keys: Iterable[str]) -> Iterator[bytes]:
-        """Yield the archive's bytes. Raises: the first error of an object."""
+        """Yield the archive's bytes. Raises: the error of the first object that fails."""
         waiting: list[bytes] = []
         size_bytes = 0
         for batch in self._batches(keys):
@@ -111,7 +111,7 @@ class _Archive:
         yield from self._writer.finish()
 
     def incomplete(self, error: S3Error) -> bytes:
-        """Return the beginning of a file that says why the archive ends here."""
+        """Return the start of the INCOMPLETE file, which names the error that ended the archive."""
         text = f"{error.code}: {error.message} {error.fields.get('Key', '')}".rstrip() + "\n"
         member = Member(INCOMPLETE, _INCOMPLETE_BYTES, self._store.now_ms() // 1_000)
         return self._writer.begin(member, 0) + text.encode(errors="replace")
@@ -132,14 +132,14 @@ class _Archive:
         yield batch
 
     def _read_all(self, batch: list[Found]) -> Iterator[Read]:
-        """Yield each object with its bytes. Those that are not in their rows are read at the same time."""
+        """Yield each object with the result of `_read`. Objects that are not inline are read concurrently."""
         elsewhere = [partial(self._read, found) for found in batch if not found.version.content.is_inline]
         read = iter(runtime.gather(elsewhere, READS_MAX))
         for found in batch:
             yield self._read(found) if found.version.content.is_inline else next(read)
 
     def _read(self, found: Found) -> Read:
-        """Read a small object. An error is returned and not raised, because `gather` would abandon the other reads."""
+        """Read a small object. Errors are returned instead of raised, because `gather` would abandon the other reads."""
         if _is_large(found):
             return found, None
         try:
@@ -155,7 +155,7 @@ class _Archive:
             return found, error
 
     def _open(self, found: Found) -> tuple[Found, Body]:
-        """Open an object. If it was replaced and swept since it was looked up, open the one that exists now (I4)."""
+        """Open an object. If it was replaced and its blob swept since the lookup, open the current version (I4)."""
         try:
             return found, self._content(found)
         except BlobMissing:
@@ -200,7 +200,7 @@ class _Archive:
         self.is_within_file = False
 
 
-Read = tuple[Found, bytes | S3Error | None]  # None: the object is large, and opened when its turn comes
+Read = tuple[Found, bytes | S3Error | None]  # None: a large object, which is opened when it is sent
 
 
 def _is_large(found: Found) -> bool:
@@ -208,7 +208,7 @@ def _is_large(found: Found) -> bool:
 
 
 def _require_size(stored: Version | Member, size_bytes: int) -> None:
-    """Raises: InternalError if the bytes are not as many as the archive says: the next file would begin in the wrong place."""
+    """Raise InternalError if the size differs from the declared size, which would misalign the rest of the archive."""
     if size_bytes != stored.size_bytes:
         raise InternalError("The object's bytes are not as many as its row says.")
 
@@ -227,7 +227,7 @@ def _member(version: Version) -> Member:
 
 
 def _crc_of(version: Version) -> int | None:
-    """Return the CRC-32 that was stored with an object, or None if it has another checksum."""
+    """Return the CRC-32 stored with an object, or None if it has no full-object CRC-32."""
     checksum = version.checksum
     if checksum is None or checksum.algorithm != "CRC32" or checksum.type != FULL_OBJECT:
         return None
@@ -235,7 +235,7 @@ def _crc_of(version: Version) -> int | None:
 
 
 class Tar:
-    """`Writer` of tar archives."""
+    """The `Writer` for tar archives."""
 
     needs_crc = False
 
@@ -250,13 +250,13 @@ class Tar:
 
 
 class Zip:
-    """`Writer` of ZIP archives. The directory grows with each file, so most of a long one waits in a file."""
+    """The `Writer` for ZIP archives. The central directory grows with each file, so a long one spills to disk."""
 
     needs_crc = True
 
     def __init__(self) -> None:
         self._files = 0
-        self._offset = 0  # where the next file begins
+        self._offset = 0  # offset of the next file in the archive
         self._has_descriptor = False
         self._header_bytes = 0
         self._directory = _Directory()
@@ -280,7 +280,7 @@ class Zip:
 
 
 class _Directory:
-    """Bytes that are added now and read at the end."""
+    """Buffers a ZIP's central directory until the end of the archive, spilling to a temporary file when large."""
 
     def __init__(self) -> None:
         self._latest = bytearray()
@@ -288,7 +288,7 @@ class _Directory:
         self.size_bytes = 0
 
     def add(self, record: bytes) -> None:
-        """Raises: ServiceUnavailable (there is no room for temporary files)."""
+        """Append a directory record. Raises: ServiceUnavailable if the temporary file cannot be written."""
         self._latest += record
         self.size_bytes += len(record)
         if len(self._latest) >= DIRECTORY_IN_MEMORY_BYTES:

@@ -1,8 +1,9 @@
-"""Stores each file of a tar as an object.
+"""Extracts an uploaded tar archive, storing each file as an object.
 
-The archive is received whole and verified before anything in it is looked at, and all its names are checked before the
-first object is published. So an archive that is damaged, cut off or not permitted changes nothing. Until it is unpacked
-it is a blob to which no row refers: if the process dies, the sweep deletes it like any orphan. Source: specs/archives.md.
+The whole archive is received and verified before it is parsed, and all its names are checked before the first object is
+published. A damaged, truncated or unauthorised archive therefore changes nothing. Until it is extracted, the archive is
+held in a blob that no row refers to. If the process dies, the sweep deletes that blob like any other orphan. Source:
+specs/archives.md.
 """
 
 from __future__ import annotations
@@ -21,23 +22,25 @@ from bleepstore.domain.errors import IncompleteBody, InvalidRequest, S3Error
 from bleepstore.domain.payload import BytesPayload, Expected, Payload
 from bleepstore.domain.types import Condition, Version
 
-IN_MEMORY_MAX_BYTES: Final = 1 << 18  # longer archives wait in a blob
+IN_MEMORY_MAX_BYTES: Final = 1 << 18  # larger archives are held in a temporary blob
 FILES_MAX: Final = 1_000_000
-UNPACKED_MAX_BYTES: Final = 20 * SINGLE_PUT_MAX_BYTES  # a small compressed archive can hold any number of zeros
-SMALL_MAX_BYTES: Final = 1 << 18  # files up to this size are read several at a time, and stored at the same time
+UNPACKED_MAX_BYTES: Final = 20 * SINGLE_PUT_MAX_BYTES  # a small compressed archive can expand enormously
+SMALL_MAX_BYTES: Final = 1 << 18  # files up to this size are read in batches and stored concurrently
 BATCH_MAX: Final = 256
-TURN_BYTES: Final = 8 << 20  # of `TarReader.work_bytes`, after which a thread turns to another archive
-READ_MAX_BYTES: Final = 1 << 20  # of a large file at a time
+TURN_BYTES: Final = 8 << 20  # after this many `TarReader.work_bytes`, a thread may serve another archive
+READ_MAX_BYTES: Final = 1 << 20  # chunk size for reading a large file
 
-# A small archive can take minutes to decompress, so archives do not take the disk threads that other uploads need.
+# Even a small archive can take minutes to decompress. Archives have their own threads so that they cannot occupy the
+# disk threads that other uploads need.
 _THREADS: Final = runtime.Threads(2)
 
-# Returns the object that a file becomes, or None to leave it out. Raises: the S3 error for which it cannot be one.
+# Returns the object to create for a tar entry, or None to skip the entry. Raises an S3 error if the entry cannot be
+# stored.
 Place = Callable[[File], NewObject | None]
 
 
 class Unpacked(NamedTuple):
-    """`etag` is the MD5 of the archive. `left_out` counts files that could not be stored, where that is no error."""
+    """The result of an extraction. `etag` is the archive's MD5, and `left_out` counts files with ignored errors."""
 
     etag: str
     size_bytes: int
@@ -46,13 +49,15 @@ class Unpacked(NamedTuple):
 
 
 class Archive:
-    """An archive that was received whole and is not unpacked yet. Call `close` at the end."""
+    """An uploaded archive that has been received but not yet extracted. The caller must call `close`."""
 
     def __init__(self, store: Store, like: NewObject, payload: Payload, require_client: Callable[[], None]) -> None:
-        """Receive and verify it. It is stored like the objects: encrypted if they are, and on the same back end.
+        """Receive and verify the archive.
 
-        `require_client` is called between the steps of long work, and ends it by raising an S3 error.
-        Raises: what `intake.take_in` raises.
+        It is held on the same backend as the object `like`, and encrypted if that is.
+
+        `require_client` is called between the steps of a long extraction, and aborts it by raising an S3 error.
+        Raises: any error of `ingest.receive_body`.
         """
         received = ingest.take_in(
             store,
@@ -87,9 +92,9 @@ class Archive:
         ingest.give_up(self._store, self._version.content.blob)
 
     def check(self, place: Place, *, ignores_errors: bool) -> None:
-        """Read all headers and, unless it `ignores_errors`, ask `place` about each file. Call this before `unpack`.
+        """Read all headers and, unless `ignores_errors` is set, validate each entry. Call this before `unpack`.
 
-        Raises: what `place` raises; InvalidRequest, EntityTooLarge.
+        Raises: InvalidRequest, EntityTooLarge, and any error of `to_object`.
         """
         max_bytes = min(SINGLE_PUT_MAX_BYTES, self._store.limits.max_object_size_bytes)
         for count, file in enumerate(self._headers(), 1):
@@ -102,9 +107,9 @@ class Archive:
             self._links.check(self._headers())
 
     def unpack(self, place: Place, condition: Condition | None, *, ignores_errors: bool) -> Unpacked:
-        """Store the files. If two have the same name, the later one is stored later.
+        """Store the files as objects. Files with the same name are stored in archive order.
 
-        Raises: the first error, with the number of objects stored by then, unless it `ignores_errors`.
+        Unless `ignores_errors` is set, the first error is raised, with the number of objects stored so far.
         """
         stored = left_out = 0
         for files in self._groups(_Groups.contents):
@@ -120,20 +125,20 @@ class Archive:
         return Unpacked(self._version.etag, self._version.size_bytes, stored, left_out)
 
     def _jobs(self, files: Files, place: Place, condition: Condition | None) -> Iterator[list[Job]]:
-        """Yield jobs that may run at the same time, because none writes a key that another one writes or copies."""
+        """Yield lists of jobs that can run concurrently, because none writes a key that another writes or copies."""
         jobs: dict[str, Job] = {}
         copied: set[str] = set()
         for file, payload in runtime.paced(files):
             try:
                 new = place(file)
             except S3Error as error:
-                jobs[f"\0{len(jobs)}"] = partial(_refuse, error)  # no key, so it waits for nobody
+                jobs[f"\0{len(jobs)}"] = partial(_refuse, error)  # a dummy key that conflicts with no other job
                 continue
             if new is None:
                 continue
             source = self._links.key_of(file)
             if source == new.key:
-                continue  # tar writes a file that it meets twice as a link to itself
+                continue  # if tar is given a file twice, it writes the second as a link to itself
             if new.key in jobs or new.key in copied or source in jobs:
                 yield list(jobs.values())
                 jobs, copied = {}, set()
@@ -151,7 +156,7 @@ class Archive:
             yield from (file for file, _ in runtime.paced(files))
 
     def _groups(self, read: Callable[[_Groups], Files | None]) -> Iterator[Files]:
-        """Yield the files group by group. `read` gets the next group in a thread, or None at the end."""
+        """Yield the entries in groups. `read` runs in a thread and returns the next group, or None at the end."""
         version = self._version
         blob = version.content.blob
         threads = runtime.DISK if blob is None else self._store.storage.holder(blob).threads
@@ -172,25 +177,32 @@ Job = Callable[[], S3Error | None]
 
 
 class _Groups:
-    """Reads an archive's files group by group, so that no thread is held for long."""
+    """Reads an archive's entries in small groups, so that no call occupies a thread for long."""
 
     def __init__(self, reader: TarReader, require_client: Callable[[], None]) -> None:
         self.reader = reader
         self._require_client = require_client
-        self._next: File | None = None  # the large file at which the last group ended
+        self._next: File | None = None  # the large file that ended the previous group
         self._is_ended = False
 
     def require_client(self) -> None:
-        """Short work is always finished: a client may have closed only its sending half, and wait for the answer."""
+        """Abort a long extraction if the client has disconnected.
+
+        A short one always finishes, because the client may have half-closed the connection and still await the
+        response.
+        """
         if self.reader.work_bytes > TURN_BYTES:
             self._require_client()
 
     def headers(self) -> Files | None:
-        """Return the next files without their bytes. The list is empty while the bytes of a large one are skipped."""
+        """Return the next entries without their data, or None at the end.
+
+        The list is empty while skipping a large file.
+        """
         return None if self._is_ended else [(file, _NOTHING) for file in self._turn()]
 
     def contents(self) -> Files | None:
-        """Return the next small files with their bytes, or one large file that is read while it is stored."""
+        """Return the next small files with their data, or one large file to be streamed, or None at the end."""
         if self._next is not None:
             file, self._next = self._next, None
             return [(file, _FilePayload(self, file.size_bytes))]
@@ -205,7 +217,7 @@ class _Groups:
         return files
 
     def _turn(self) -> Iterator[File]:
-        """Yield the next entries, until there are BATCH_MAX of them or TURN_BYTES have been read."""
+        """Yield the next entries, stopping after BATCH_MAX entries or YIELD_AFTER_BYTES of work."""
         reader = self.reader
         until_bytes = reader.work_bytes + TURN_BYTES
         for _ in range(BATCH_MAX):
@@ -222,7 +234,7 @@ _NOTHING: Final = BytesPayload(b"")
 
 
 class _FilePayload:
-    """A large file in an archive, as the body of an upload."""
+    """Presents a large file in an archive as the `Payload` of an upload."""
 
     expected = Expected()
     is_held_back = False
@@ -264,7 +276,7 @@ class _FilePayload:
 
 
 def _attempt(key: str, write: Write) -> S3Error | None:
-    """Store one object. An error is returned and not raised, because `gather` would abandon the others."""
+    """Store one object. Errors are returned instead of raised, because `gather` would abandon the other writes."""
     try:
         write()
     except S3Error as error:

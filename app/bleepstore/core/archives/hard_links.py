@@ -1,7 +1,7 @@
-"""The hard links of a tar. Each becomes a copy of the object that was stored for the file that it names.
+"""Extracts the hard links in a tar archive. Each link becomes a copy of the object stored for the link's target.
 
-A link is never resolved by key alone. The key may hold an object of somebody else, which the sender may not read. So
-only the very row that this archive has published is copied.
+A link is never resolved by key alone, because the key may hold another user's object that the uploader may not read.
+Only the exact version that this extraction published is copied.
 """
 
 from __future__ import annotations
@@ -20,31 +20,31 @@ from bleepstore.domain.errors import InvalidRequest
 from bleepstore.domain.names import shown
 from bleepstore.domain.types import Condition
 
-TARGETS_MAX: Final = 50_000  # files that links name; the key of each is kept in memory
+TARGETS_MAX: Final = 50_000  # distinct link targets per archive; the key of each is kept in memory
 
 Write = Callable[[], Stored]
 
 
 @dataclass(slots=True)
 class _Target:
-    """The object for a file that links name. `sequence` is None unless it was stored."""
+    """The object for a file that a hard link points to. `sequence` is None until the object is stored."""
 
     key: str
     sequence: int | None = None
 
 
 class HardLinks:
-    """The links of one archive. It is true if there are any. Every entry must have passed `expect` first."""
+    """Tracks the hard links of one archive, and is truthy if there are any. Pass every entry to `expect` first."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._targets: dict[bytes, _Target | None] = {}  # by `_id`; None until the file is met
+        self._targets: dict[bytes, _Target | None] = {}  # by `_id`; None until the target is reached
 
     def __bool__(self) -> bool:
         return bool(self._targets)
 
     def expect(self, file: File) -> None:
-        """Remember what an entry names, if it is a link. Raises: InvalidRequest above TARGETS_MAX."""
+        """Record the entry's target if the entry is a hard link. Raises: InvalidRequest above TARGETS_MAX targets."""
         if file.same_as is not None:
             self._targets[_id(file.same_as)] = None
             if len(self._targets) > TARGETS_MAX:
@@ -53,7 +53,7 @@ class HardLinks:
                 )
 
     def check(self, files: Iterable[File]) -> None:
-        """Check that each link names a file before it. Raises: InvalidRequest."""
+        """Check that each link points to an earlier file in the archive. Raises: InvalidRequest."""
         met: set[bytes] = set()
         for file in files:
             if file.same_as is not None and _id(file.same_as) not in met:
@@ -62,16 +62,19 @@ class HardLinks:
                 met.add(_id(file.name))
 
     def key_of(self, link: File) -> str | None:
-        """Return the key that a link copies, or None for other entries and for a link whose file was left out."""
+        """Return the key that a link is copied from, or None if the entry is not a link or its target was skipped."""
         target = self._target(link)
         return None if target is None else target.key
 
     def copying(self, link: File, new: NewObject, condition: Condition | None) -> Write:
-        """Return the write for a link. It must run after that of the key that it copies."""
+        """Return a function that stores a link as a copy. It must run after the link's target has been written."""
         return partial(self._copy, link, self._target(link), new, condition)
 
     def noting(self, file: File, key: str, write: Write) -> Write:
-        """Return an entry's write, which also remembers its outcome if links name the entry. Call it in their order."""
+        """Wrap an entry's `write` so that it records the stored version, if links point to the entry.
+
+        Call this in archive order.
+        """
         if not self._targets or file.is_folder or _id(file.name) not in self._targets:
             return write
         target = self._targets[_id(file.name)] = _Target(key)
@@ -92,12 +95,12 @@ class HardLinks:
         source = self._store.metadata.look_up(new.bucket, target.key, inline=True).version
         if source is None or source.sequence != target.sequence:
             raise _refusal(link, "whose object has been replaced or deleted in the meantime. Send the archive again")
-        data_key = None if new.data_key is None else new.data_key.key  # all objects of an archive share it
+        data_key = None if new.data_key is None else new.data_key.key  # all objects from one archive share a data key
         return copy_object(self._store, new, source, condition, None, data_key)
 
 
 def _id(name: str) -> bytes:
-    """Return a digest of a name, which may itself have a megabyte."""
+    """Return a digest of a file name. Names can be a megabyte long, so they are not kept in memory."""
     return sha256(name.encode("utf-8", "surrogateescape")).digest()
 
 

@@ -1,7 +1,8 @@
-"""Reads a tar from a stream, compressed or not, with bounded memory and bounded work in each call. Works in threads.
+"""A streaming reader for plain or compressed tar archives, with bounded memory and bounded work per call.
 
-The standard library's `TarFile` takes a damaged header for the end of the archive, and reads headers of any length into
-memory. So only its parser of header blocks is used here. Source: "pax Interchange Format", POSIX.1-2017.
+The reader blocks, so it runs in threads. The standard library's `TarFile` treats a damaged header as the end of the
+archive, and reads headers of any length into memory. This module therefore uses only its parser for header blocks.
+Source: "pax Interchange Format", POSIX.1-2017.
 """
 
 from __future__ import annotations
@@ -24,18 +25,19 @@ from bleepstore.domain.names import shown
 from bleepstore.domain.types import Body, FileSpan
 
 BUFFER_BYTES: Final = 1 << 18
-EXTENDED_MAX_BYTES: Final = 1 << 20  # of an extended header, which holds a long name
-EXTENDED_HEADERS_MAX: Final = 8  # before one entry; a long name, a long link and both kinds of pax header are four
-RECORDS_MAX: Final = 4_096  # in the extended headers of one entry; each extended attribute takes one or two
-# Of compressed input for one read. bzip2's largest block has 900 KB; only padding and empty streams can be longer.
+EXTENDED_MAX_BYTES: Final = 1 << 20  # size of one extended header, which holds a long name
+EXTENDED_HEADERS_MAX: Final = 8  # per entry; a long name, a long link and both kinds of pax header make four
+RECORDS_MAX: Final = 4_096  # pax records per entry; each extended attribute needs one or two
+# The most compressed input that one read may consume. A bzip2 block is at most 900 KB, so only padding and empty
+# streams can exceed this limit.
 COMPRESSED_MAX_BYTES: Final = 4 << 20
 _BLOCK: Final = tarfile.BLOCKSIZE
 
 _REGULAR: Final = (tarfile.REGTYPE, tarfile.AREGTYPE, tarfile.CONTTYPE)
 _PAX: Final = (tarfile.XHDTYPE, tarfile.SOLARIS_XHDTYPE)
-_LONG_NAMES: Final = {tarfile.GNUTYPE_LONGNAME: b"path", tarfile.GNUTYPE_LONGLINK: b"linkpath"}  # as pax calls them
-_ABOUT_ARCHIVE: Final = (tarfile.XGLTYPE, b"V")  # a global header and GNU's volume label: no object keeps what they say
-_LISTED_FOLDER: Final = b"D"  # in GNU's incremental archives: a folder whose bytes list its files
+_LONG_NAMES: Final = {tarfile.GNUTYPE_LONGNAME: b"path", tarfile.GNUTYPE_LONGLINK: b"linkpath"}  # to pax keywords
+_ABOUT_ARCHIVE: Final = (tarfile.XGLTYPE, b"V")  # a pax global header and a GNU volume label; both are ignored
+_LISTED_FOLDER: Final = b"D"  # in GNU incremental archives, a directory whose data lists its files
 
 _COMPRESSED: Final[tuple[tuple[bytes, Callable[[IO[bytes]], Any]], ...]] = (
     (b"\x1f\x8b", lambda file: gzip.GzipFile(fileobj=file)),
@@ -50,9 +52,9 @@ _UNREADABLE: Final = (
 
 
 class File(NamedTuple):
-    """An entry. `is_regular` is false for links, devices and sparse files. A folder has no bytes.
+    """One entry of a tar archive. `is_regular` is false for links, devices and sparse files. A directory has no data.
 
-    `same_as` is set for a hard link: the name of the earlier entry that has its bytes.
+    For a hard link, `same_as` is the name of the earlier entry that holds the data.
     """
 
     name: str
@@ -63,16 +65,16 @@ class File(NamedTuple):
 
 
 class TarReader:
-    """Gives the entries of a tar in order. The bytes of one can be read until `next_file` is called again.
+    """Reads the entries of a tar archive in order. An entry's data can be read until the next call to `next_file`.
 
-    Every method raises InvalidRequest if the archive is damaged or ends too early. The archive is known to be whole
-    only when `pass_over` has returned True after the last entry.
+    Every method raises InvalidRequest if the archive is damaged or truncated. The archive is known to be complete only
+    when `skip` has returned True after the last entry.
     """
 
     def __init__(self, body: Body, max_bytes: int) -> None:
-        """Take over an archive's body, which may have up to `max_bytes` without its compression.
+        """Take ownership of `body`. The archive may be at most `max_bytes` long when decompressed.
 
-        Raises: S3NotImplemented for other formats.
+        Raises: S3NotImplemented for an unsupported archive or compression format.
         """
         self._max_bytes = max_bytes
         self._raw = _Span(body) if isinstance(body, FileSpan) else _Stream(content.chunks(body))
@@ -80,7 +82,7 @@ class TarReader:
         start = buffered.peek(_BLOCK)[:_BLOCK]
         with suppress(tarfile.HeaderError):
             _header(start)
-            start = b""  # a plain tar begins with a file's name, which may look like any magic number
+            start = b""  # a plain tar begins with a file name, which could look like any magic number
         for magic, name in _UNREADABLE:
             if start.startswith(magic):
                 raise S3NotImplemented(
@@ -89,18 +91,18 @@ class TarReader:
         opener = next((opener for magic, opener in _COMPRESSED if start.startswith(magic)), None)
         self._file: IO[bytes] = buffered if opener is None else opener(buffered)
         self._can_skip = opener is None and isinstance(self._raw, _Span)
-        self._left_bytes = 0  # of the present file
-        self._padding_bytes = 0  # behind it
+        self._left_bytes = 0  # unread data of the current file
+        self._padding_bytes = 0  # padding after the current file
         self._is_ended = False
-        self.read_bytes = 0  # without compression
+        self.read_bytes = 0  # counted after decompression
 
     @property
     def work_bytes(self) -> int:
-        """The bytes read so far, with and without compression together. Either number can be far above the other."""
+        """The sum of the compressed and decompressed bytes read so far. Either can be far larger than the other."""
         return self._raw.read_bytes + self.read_bytes
 
     def next_file(self) -> File | None:
-        """Return the next entry, or None at the end. Call `pass_over` first to skip a large file in bounded steps."""
+        """Return the next entry, or None at the end. To pass a large file in bounded steps, call `skip` first."""
         if self._is_ended:
             return None
         self.pass_over(self._max_bytes)
@@ -122,7 +124,7 @@ class TarReader:
         return File(name, self._left_bytes, is_folder, is_regular, same_as)
 
     def _next_header(self) -> tuple[tarfile.TarInfo | None, dict[bytes, bytes]]:
-        """Return the next entry's header, or None at the end, and the records of the extended headers before it."""
+        """Return the next entry's header (None at the end of the archive) and the records of its extended headers."""
         records: dict[bytes, bytes] = {}
         records_left = RECORDS_MAX
         for _ in range(EXTENDED_HEADERS_MAX + 1):
@@ -150,12 +152,12 @@ class TarReader:
         raise InvalidRequest(f"A file in the archive has more than {EXTENDED_HEADERS_MAX} extended headers.")
 
     def read_file(self) -> bytes:
-        """Return the rest of the present file's bytes."""
+        """Return the remaining data of the current file."""
         count, self._left_bytes = self._left_bytes, 0
         return self._read(count)
 
     def read_into(self, room: memoryview) -> int:
-        """Put the next bytes of the present file into `room`, and return their number; 0 at its end."""
+        """Read the current file's next bytes into `buffer` and return the count, which is 0 at the end of the file."""
         count = min(len(room), self._left_bytes)
         if count:
             room[:count] = self._read(count)
@@ -163,9 +165,11 @@ class TarReader:
         return count
 
     def pass_over(self, max_bytes: int) -> bool:
-        """Skip the rest of the present file, or about `max_bytes` of work. Return whether nothing of it is left.
+        """Skip the rest of the current file, doing at most about `max_bytes` of work.
 
-        After the last file, this reads what follows the tar, which verifies the checksum of a compressed one.
+        Return whether the end was reached.
+
+        After the last entry, this reads any trailing data, which verifies the checksum of a compressed archive.
         """
         until_bytes = self.work_bytes + max_bytes
         if self._is_ended:
@@ -176,7 +180,7 @@ class TarReader:
         left_bytes = self._left_bytes + self._padding_bytes
         if left_bytes > BUFFER_BYTES and self._can_skip:
             self._file.seek(left_bytes - 1, os.SEEK_CUR)
-            left_bytes = 1  # read the last byte, because the archive may be cut off before it
+            left_bytes = 1  # read the last byte to detect a truncated archive
         while left_bytes and self.work_bytes < until_bytes:
             count = min(left_bytes, BUFFER_BYTES)
             self._read(count)
@@ -206,7 +210,7 @@ class TarReader:
         self._raw.until_bytes = self._raw.read_bytes + count + COMPRESSED_MAX_BYTES
         try:
             piece = self._file.read(count)
-        except (OSError, EOFError, zlib.error) as error:  # of the compression; the raw files raise S3 errors
+        except (OSError, EOFError, zlib.error) as error:  # from the decompressor; raw streams raise S3 errors
             raise _damaged(str(error)) from None
         self.read_bytes += len(piece)
         self._require_room(0)
@@ -218,7 +222,10 @@ class TarReader:
 
 
 class _Raw(io.RawIOBase):
-    """The archive as it was sent. Decompressors read on until they have output, so the limit on that is enforced here."""
+    """The archive's bytes before decompression.
+
+    A decompressor keeps reading until it has output, so this class enforces COMPRESSED_MAX_BYTES.
+    """
 
     read_bytes = 0
     until_bytes = COMPRESSED_MAX_BYTES
@@ -234,7 +241,7 @@ class _Raw(io.RawIOBase):
 
 
 class _Span(_Raw):
-    """The range of a file. Closes the file."""
+    """Reads an archive from a range of an open file, and closes the file when it is closed."""
 
     def __init__(self, span: FileSpan) -> None:
         self._span = span
@@ -290,13 +297,13 @@ class _Stream(_Raw):
 def _header(block: bytes) -> tarfile.TarInfo:
     """Parse a header block. Raises: tarfile.HeaderError."""
     info = tarfile.TarInfo.frombuf(block, "utf-8", "surrogateescape")
-    if block[257:265] == tarfile.GNU_MAGIC:  # GNU keeps times where POSIX has the beginning of a long name
+    if block[257:265] == tarfile.GNU_MAGIC:  # GNU stores timestamps in the field that POSIX uses for the name prefix
         info.name = block[:100].partition(b"\0")[0].decode("utf-8", "surrogateescape")
     return info
 
 
 def _records(text: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the records of an extended header: "length key=value\\n", where the length is that of the whole record."""
+    r"""Yield the records of a pax header. Each has the form "length key=value\n", where length covers the whole record."""
     at = 0
     while at < len(text) and text[at]:
         length, blank, _ = text[at : at + 20].partition(b" ")
