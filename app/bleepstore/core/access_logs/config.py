@@ -1,4 +1,4 @@
-"""The configuration of a bucket's access logs, and the checks of the bucket that receives them."""
+"""A bucket's access log configuration, and validation of the target bucket that receives the logs."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ from bleepstore.domain.names import HOST_ID, check_key, new_op_id, new_request_i
 from bleepstore.domain.types import Bucket, Version
 
 UNIQUE_LENGTH = 16
-ITSELF = "AmazonS3"  # the requester of what the server does by itself, as AWS calls it
+ITSELF = "AmazonS3"  # the requester that AWS logs for actions that the server itself takes
 
 
 def configuration(bucket: Bucket) -> Configuration | None:
-    """Raises: InternalError if it cannot be read."""
+    """Return the bucket's logging configuration, or None. Raises: InternalError if it cannot be parsed."""
     text = bucket.documents.get(DOCUMENT)
     if text is None:
         return None
@@ -43,11 +43,11 @@ def configuration(bucket: Bucket) -> Configuration | None:
 def put_configuration(
     store: Store, bucket: Bucket, new: Configuration | None, permit: Callable[[Bucket, Version], None] | None = None
 ) -> None:
-    """Replace the bucket's configuration. None switches its access logs off.
+    """Replace the bucket's logging configuration. Passing None disables access logging.
 
-    `permit` is given the target bucket and an example of a log object, and may refuse them.
-    Raises: InvalidTargetBucketForLogging, AccessControlListNotSupported, AccessDenied, InvalidArgument, KeyTooLongError,
-    S3NotImplemented (the server has no directory for records that wait for their delivery), NoSuchBucket.
+    `permit` is called with the target bucket and a sample log object, and may raise an error to deny the change.
+    Raises: InvalidTargetBucketForLogging, AccessControlListNotSupported, AccessDenied, InvalidArgument,
+    KeyTooLongError, S3NotImplemented (the server has no directory for the spool), NoSuchBucket.
     """
     text = None
     if new is not None:
@@ -77,7 +77,7 @@ def put_configuration(
 
 
 def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_id: str | None = None) -> None:
-    """Keep a record of what the server has done by itself, such as S3.EXPIRE.OBJECT, if the bucket has access logs."""
+    """Log an action that the server itself took, such as S3.EXPIRE.OBJECT, if the bucket has access logging."""
     text, spool = bucket.documents.get(DOCUMENT), store.access_logs
     if text is None or spool is None:
         return
@@ -101,12 +101,15 @@ def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_i
 
 
 def source_of(bucket: Bucket, text: str) -> Source:
-    """Return what the records of a bucket say about it. `text` is its configuration's document."""
+    """Return the bucket details that are spooled with its log records. `text` is its logging configuration."""
     return Source(bucket.name, bucket.owner_id, bucket.region, text)
 
 
 def target_for(store: Store, source: Source, wanted: Configuration) -> Bucket:
-    """Return the bucket that receives the records. Raises: InvalidTargetBucketForLogging, InternalError."""
+    """Return the target bucket, after checking that it can receive logs.
+
+    Raises: InvalidTargetBucketForLogging, InternalError.
+    """
     name = wanted.target_bucket
     try:
         target = store.metadata.bucket(name)
@@ -130,7 +133,7 @@ def encryption_for(store: Store, target: Bucket) -> Wish | None:
 
 
 def acl_for(target: Bucket, wanted: Configuration) -> Acl | None:
-    """Return the ACL of log objects. Public grants are left out if the bucket has come to block them."""
+    """Return the ACL for new log objects. Public grants are omitted if the target bucket blocks public ACLs."""
     if not wanted.grants or access.is_enforced(target):
         return None
     acl = Acl(target.owner_id, (*private(target.owner_id).grants, *wanted.grants))

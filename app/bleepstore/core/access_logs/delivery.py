@@ -1,10 +1,11 @@
-"""Delivers the records that wait in the spool to the buckets that want them.
+"""Delivers access log records from the spool to their target buckets.
 
-One process of the server does it for all: the one that holds the lock `DIRECTORY/.lock`. A file is deleted when the
-objects with its records are stored. If the process is killed in between, they are delivered once more.
+One process delivers for the whole server: the process that holds the lock file `.lock` in the spool directory. A spool
+file is deleted only after its records are stored as log objects. If the process is killed between these two steps, the
+records are delivered twice.
 
-Records whose target bucket takes none now are tried again, for KEEP_S or until the spool is full. Then they are dropped,
-counted, and reported in the log. Deliveries are no requests, so they leave no records in a log themselves.
+If a target bucket does not accept records, delivery is retried for KEEP_S or until the spool is full. After that the
+records are dropped, counted and reported in the server's log. A delivery is not a request, so it is not itself logged.
 """
 
 from __future__ import annotations
@@ -40,9 +41,9 @@ from bleepstore.util import file_modes
 NAME: Final = "access_logs"
 KEEP_S: Final = 86_400.0
 RETRY_MAX_S: Final = 3_600.0
-BATCH_MAX_BYTES: Final = 8 << 20  # of files that are read together
-TICKS: Final = 20  # looks for new files in one interval
-SETTLE_MAX_S: Final = 1.0  # the workers seal their files at the same time, and need a moment for it
+BATCH_MAX_BYTES: Final = 8 << 20  # total size of the spool files that are read in one batch
+TICKS: Final = 20  # checks for new files per delivery interval
+SETTLE_MAX_S: Final = 1.0  # all workers seal their files at the same time; wait for the slowest
 ATTRIBUTES: Final = Attributes(headers=(("Content-Type", "text/plain"),))
 
 _log = logging.getLogger("bleepstore.access_logs")
@@ -50,14 +51,14 @@ _log = logging.getLogger("bleepstore.access_logs")
 
 @dataclass(slots=True)
 class DeliveryReport:
-    """Counts what was delivered so far."""
+    """Running totals of delivered records and log objects."""
 
     records_delivered: int = 0
     objects_delivered: int = 0
 
 
 class Group(NamedTuple):
-    """Records that go into one log object. `configuration` is None if this version cannot read it."""
+    """The records for one log object. `configuration` is None if this release cannot parse it."""
 
     source: Source
     configuration: Configuration | None
@@ -65,7 +66,10 @@ class Group(NamedTuple):
 
 
 class Deliverer(Background):
-    """Use by one thread or greenlet at a time. `keep_s`: how long undeliverable records are kept."""
+    """The background task that delivers access logs. Use it from one thread or greenlet at a time.
+
+    `keep_s` is how long undeliverable records are kept.
+    """
 
     def __init__(
         self,
@@ -83,7 +87,7 @@ class Deliverer(Background):
         self._spool = spool
         self._keep_ms = int(keep_s * 1_000)
         self._lock_fd = -1
-        self._retried: list[WaitingFile] = []  # of the present round over records that were kept
+        self._retried: list[WaitingFile] = []  # files that remain in the current round of retries
         self._delivered_before = 0
         if watch is not None:
             spool.count_lost = partial(watch.did, "records_dropped")
@@ -97,11 +101,11 @@ class Deliverer(Background):
         return Moment(int(self._monotonic() * 1_000), self._store.now_ms(), ())
 
     def _take_lease(self, now: Moment) -> bool:
-        """Take the lock. It is free again when this process has ended, however that happens."""
+        """Try to take the lock file instead of a lease. The kernel releases it when this process ends for any reason."""
         if self._lock_fd >= 0:
             return True
         if not os.path.isdir(self._spool.directory):
-            return False  # no bucket has had access logs so far
+            return False  # no bucket has logged anything yet
         fd = file_modes.open_file(os.path.join(self._spool.directory, ".lock"), os.O_RDWR)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -113,7 +117,7 @@ class Deliverer(Background):
         self._lock_fd = fd
         return True
 
-    # -- steps: each runs one slice, and returns whether there may be more ----------------------------------------
+    # Each step runs one batch and returns whether more work may remain.
 
     def _deliver_new(self, now: Moment) -> bool:
         files = [file for file in self._waiting() if not file.is_kept]
@@ -124,7 +128,7 @@ class Deliverer(Background):
         return len(batch) < len(files)
 
     def _deliver_kept(self, now: Moment) -> bool:
-        """Try once more what could not be delivered. After a round without success, the next one comes later."""
+        """Retry one batch of undelivered records. After a round that delivers nothing, double the retry interval."""
         if not self._retried:
             self._retried = [file for file in self._waiting() if file.is_kept]
             self._delivered_before = self.report.records_delivered
@@ -141,8 +145,6 @@ class Deliverer(Background):
     def _waiting(self) -> list[WaitingFile]:
         return runtime.offload(spools.waiting_files, self._spool.directory)
 
-    # -- one batch of files ----------------------------------------------------------------------------------------
-
     def _deliver(self, files: Sequence[WaitingFile], now: Moment) -> None:
         kept: list[Waiting] = []
         for group in runtime.offload_scan(grouped, files):
@@ -155,7 +157,10 @@ class Deliverer(Background):
         runtime.offload(_delete, files)
 
     def _store_object(self, group: Group) -> None:
-        """Raises: InvalidTargetBucketForLogging, InternalError, and what `put_object` raises."""
+        """Store a group of records as one log object.
+
+        Raises: InvalidTargetBucketForLogging, InternalError, and any error of `put_object`.
+        """
         store, (source, configuration, records) = self._store, group
         if configuration is None:
             raise InternalError("The bucket's logging configuration cannot be read.")
@@ -175,7 +180,7 @@ class Deliverer(Background):
         self.report.records_delivered += len(records)
 
     def _postponed(self, group: Group, now: Moment, error: Exception) -> list[Waiting]:
-        """Return the records of a group that may still be delivered later. The others are dropped."""
+        """Log a failed delivery and return the records to retry later. Records that are too old are dropped."""
         young = [record for record in group.records if now.wall_ms - record.time_ms < self._keep_ms]
         details = error.fields if isinstance(error, S3Error) else {}
         fields = {"bucket": group.source.bucket, "reason": str(error), **details}
@@ -186,7 +191,7 @@ class Deliverer(Background):
 
 
 def grouped(files: Sequence[WaitingFile]) -> list[Group]:
-    """Return the records of these files by log object, each group in the order in which they were written."""
+    """Read the files and group their records by log object. Each group keeps the order in which it was written."""
     groups: dict[tuple[Source, int], Group] = {}
     configurations: dict[Source, Configuration | None] = {}
     for file in files:
@@ -204,11 +209,11 @@ def _configuration(source: Source) -> Configuration | None:
     try:
         return access_logs.load(source.configuration)
     except (ValueError, TypeError):
-        return None  # a later version has written it
+        return None  # written by a newer release
 
 
 def _first(files: Sequence[WaitingFile]) -> Sequence[WaitingFile]:
-    """Return the first files that may be read together, at least one if there are any."""
+    """Return the leading files that fit into BATCH_MAX_BYTES. The first file is included even if it is larger."""
     size_bytes = 0
     for count, file in enumerate(files):
         size_bytes += file.size_bytes

@@ -1,22 +1,22 @@
-"""Records of access logs that wait for their delivery, in files below the data directory.
+"""The access log spool: files under the data directory that hold log records until they are delivered.
 
-Each worker appends to a file of its own, and holds a lock on it for as long as it lives:
+Each worker appends to its own file and holds a lock on it. The suffix shows a file's state:
 
-    RANDOM.open        written by a worker, or left behind by one that was killed: then nobody holds its lock
-    TIME-RANDOM.sealed complete; its worker goes on in another file
-    TIME-RANDOM.left   left behind by a dead worker
-    TIME-RANDOM.kept   records that could not be delivered yet
+    RANDOM.open        being written; if it is not locked, its worker was killed
+    TIME-RANDOM.sealed complete; its worker has moved on to a new file
+    TIME-RANDOM.left   recovered from a dead worker
+    TIME-RANDOM.kept   records whose delivery failed and will be retried
 
-TIME is when the file was sealed, in milliseconds. A file has one line for each source of records, and one for each
-record. Its last line may be torn.
+TIME is when the file was sealed, in milliseconds. A file has one line for each source bucket and one for each record.
+The last line may be incomplete.
 
     S 0 ["bucket", "owner", "region", "{configuration}"]     a source, and its number in this file
-    R 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …    number, time in ms, request id, the record itself
-    B 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …    the answer has begun; an R of this request replaces it
+    R 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …    source number, time in ms, request id, the record
+    B 0 1771761600000 4442587FB7D0A2F9 79a5… bucket […] …    a response has begun; the request's R line replaces it
 
-A record is written before the last byte of its answer is sent, so it outlives a killed process. An answer that is sent
-in pieces has a B first. When a file is sealed, its B lines without an R are repeated in the worker's next file, so only
-those that a dead worker has left behind are delivered.
+A record is written before the last byte of its response is sent, so it survives if the process is killed. A streamed
+response first gets a B line. When a file is sealed, B lines that have no R line yet are copied to the worker's next
+file. B lines are therefore delivered only from the files of dead workers.
 """
 
 from __future__ import annotations
@@ -35,12 +35,13 @@ from bleepstore import runtime
 from bleepstore.domain.config.access_logs import Source
 from bleepstore.util import file_modes
 
-FOLDER: Final = "access_logs"  # no name of a bucket: with MinIO's settings, a folder in the data directory may be one
+# Deliberately not a valid bucket name: with MinIO's settings, a subdirectory of the data directory may be a bucket.
+FOLDER: Final = "access_logs"
 INTERVAL_S: Final = 300.0
 FILE_MAX_BYTES: Final = 8 << 20
 SPOOL_MAX_BYTES: Final = 256 << 20
-DISK_SHARE: Final = 100  # the spool takes at most this part of the disk, which is a fifth of the storage's reserve
-FILES_PER_SPOOL: Final = 8  # a file is at most this part of the spool
+DISK_SHARE: Final = 100  # the spool uses at most 1/100 of the disk, a fifth of the storage's free-space reserve
+FILES_PER_SPOOL: Final = 8  # one file uses at most 1/8 of the spool's size limit
 FILE_MIN_BYTES: Final = 64 << 10
 UNFINISHED_KEEP_S: Final = 3_600.0
 COMPLAIN_EVERY_S: Final = 60.0
@@ -52,7 +53,7 @@ _log = logging.getLogger("bleepstore.access_logs")
 
 
 class Waiting(NamedTuple):
-    """A record that waits for its delivery. `line` has no line end."""
+    """A log record that is waiting for delivery. `line` has no trailing newline."""
 
     source: Source
     time_ms: int
@@ -65,10 +66,11 @@ class CountLost(Protocol):
 
 
 class Spool:
-    """The files of this process in `data_dir`. Nothing is opened or created before the first record.
+    """Writes this process's spool files under `data_dir`. Nothing is opened or created before the first record.
 
-    Files are sealed at multiples of `interval_s` by the wall clock, so those of all workers can be delivered together.
-    `is_alone`: nothing else is in `data_dir`, so it may be created. Otherwise it is missing because a disk is.
+    Files are sealed at wall-clock multiples of `interval_s`, so that all workers' files can be delivered together.
+    `is_alone` means that `data_dir` holds only the spool, so it may be created. Otherwise a missing `data_dir`
+    indicates a missing disk.
     """
 
     def __init__(
@@ -87,28 +89,28 @@ class Spool:
         self._wall_clock_s = wall_clock_s
         self._monotonic = monotonic
         self._file: _File | None = None
-        self._will_seal = False  # at the end of the interval
-        self._begun: dict[str, Waiting] = {}  # records of answers that are being sent, by request id
+        self._will_seal = False  # whether sealing is scheduled for the end of the interval
+        self._begun: dict[str, Waiting] = {}  # records of responses in progress, by request id
         self._lost = 0
         self._complained_s: float | None = None
 
     def wait_until_used(self, sleep: Callable[[float], object]) -> None:
-        """Return when any process has kept a record, now or in an earlier run."""
+        """Wait until some process has spooled a record, in this or an earlier run of the server."""
         while not os.path.isdir(self.directory):
             sleep(min(LOOK_EVERY_S, self.interval_s))
 
     def begin(self, record: Waiting) -> None:
-        """Note that an answer begins. Its record must be added when it has ended."""
+        """Write a provisional record for a response that is starting. Call `add` when the response ends."""
         self._begun[record.request_id] = record
         self._write("B", (record,))
 
     def add(self, records: Sequence[Waiting]) -> None:
-        """Keep the records of one request. They outlive this process when this returns."""
+        """Write the records of one request. Once this returns, they survive the death of this process."""
         self._begun.pop(records[0].request_id, None)
         self._write("R", records)
 
     def seal(self) -> None:
-        """Complete the present file, so that it can be delivered. Never waits for the disk to be written."""
+        """Close the current file and make it available for delivery. Does not wait for the data to reach the disk."""
         file, self._file = self._file, None
         if file is None:
             return
@@ -117,11 +119,11 @@ class Spool:
                 self._open().write("B", self._begun.values())
             os.rename(file.path, sealed_path(self.directory, int(self._wall_clock_s() * 1_000), SEALED))
         except OSError as error:
-            self.lose(0, error)  # the next process that looks for files finds this one, because its lock is free
+            self.lose(0, error)  # the file is unlocked below, so the next scan recovers it
         file.close()
 
     def lose(self, records: int, reason: Exception | str) -> None:
-        """Count records that are lost, and say so in the log from time to time."""
+        """Count lost records, and log a warning at most once every WARN_EVERY_S."""
         self._lost += records
         if self.count_lost is not None and records:
             self.count_lost(records)
@@ -168,7 +170,7 @@ class Spool:
 
 
 def trim(directory: str) -> int:
-    """Delete the oldest files if they hold more than the spool may. Return how many records were lost."""
+    """Delete the oldest files until the spool is within its size limit. Return the number of records lost."""
     lost = 0
     files = waiting_files(directory)
     surplus_bytes = sum(file.size_bytes for file in files) - spool_max_bytes(directory)
@@ -177,14 +179,14 @@ def trim(directory: str) -> int:
             break
         surplus_bytes -= file.size_bytes
         records = sum(1 for _ in read(file.path))
-        with suppress(FileNotFoundError):  # another process has delivered or deleted it
+        with suppress(FileNotFoundError):  # another process has already delivered or deleted the file
             os.unlink(file.path)
             lost += records
     return lost
 
 
 class _File:
-    """A file that this process writes. Raises: OSError."""
+    """A spool file that this process has locked and is writing. Its methods raise OSError."""
 
     def __init__(self, directory: str) -> None:
         if not os.path.isdir(directory):
@@ -192,7 +194,7 @@ class _File:
                 file_modes.make_directory(directory)
         name = secrets.token_hex(8)
         self.path = os.path.join(directory, name + OPEN)
-        # The file gets its name when it is locked. Else it would look like that of a dead worker.
+        # Lock the file before giving it its final name. An unlocked .open file would be mistaken for a dead worker's.
         unlocked = os.path.join(directory, name)
         self._fd = file_modes.open_file(unlocked, os.O_WRONLY | os.O_APPEND)
         try:
@@ -210,7 +212,7 @@ class _File:
         return self._size_bytes >= min(self._max_bytes, FILE_MAX_BYTES)
 
     def write(self, kind: str, records: Iterable[Waiting]) -> None:
-        """Append the records in one piece, or none of them."""
+        """Append the records with a single write. If the write fails or is partial, none of them is kept."""
         sources = dict(self._sources)
         data = "".join(_lines(kind, records, sources)).encode("ascii")
         try:
@@ -228,7 +230,7 @@ class _File:
 
 
 def _lines(kind: str, records: Iterable[Waiting], sources: dict[Source, int]) -> Iterator[str]:
-    """Yield the lines of records, each with that of its source before it if the file has none. Adds to `sources`."""
+    """Yield the lines for these records. A source that is not in `sources` is added to it and gets an S line first."""
     for record in records:
         number = sources.get(record.source)
         if number is None:
@@ -248,7 +250,7 @@ class WaitingFile(NamedTuple):
 
 
 def waiting_files(directory: str) -> list[WaitingFile]:
-    """Return the files that no worker writes, the oldest first. Those of dead workers get their new name here."""
+    """Return the files that are ready for delivery, oldest first. Open files of dead workers are renamed to .left."""
     found = []
     try:
         names = os.listdir(directory)
@@ -269,7 +271,7 @@ def waiting_files(directory: str) -> list[WaitingFile]:
 
 
 def _remove_unfinished(path: str) -> None:
-    """Delete a file that was never given its name, because its process was killed before."""
+    """Delete an old temporary file whose process was killed before it could rename the file."""
     if "." in os.path.basename(path):
         return
     with suppress(FileNotFoundError):
@@ -278,7 +280,7 @@ def _remove_unfinished(path: str) -> None:
 
 
 def _taken_over(directory: str, path: str) -> str:
-    """Return the new path of a file whose worker is dead, or "" if its worker lives."""
+    """Rename the open file of a dead worker to .left and return the new path. Return "" if the worker is alive."""
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except FileNotFoundError:
@@ -296,7 +298,7 @@ def _taken_over(directory: str, path: str) -> str:
 
 
 def read(path: str) -> Iterator[Waiting]:
-    """Yield the records of a file that waits. Lines that cannot be read are skipped: the file may be damaged."""
+    """Yield the records of a spool file. The file may be damaged, so lines that cannot be parsed are skipped."""
     sources: dict[str, Source] = {}
     begun: dict[str, Waiting] = {}
     with suppress(FileNotFoundError), open(path, encoding="ascii", errors="replace", newline="\n") as file:
@@ -321,9 +323,9 @@ def read(path: str) -> Iterator[Waiting]:
 
 
 def keep(directory: str, records: Sequence[Waiting], sealed_ms: int) -> None:
-    """Write records that could not be delivered yet to a file, before that in which they were is deleted.
+    """Write undelivered records to a .kept file. Call this before deleting the files that they came from.
 
-    `sealed_ms` is the time of the oldest such file. Raises: OSError.
+    `sealed_ms` is the time at which the oldest of those files was sealed. Raises: OSError.
     """
     path = sealed_path(directory, sealed_ms, KEPT)
     unfinished = path.removesuffix(KEPT)
