@@ -1,4 +1,4 @@
-"""What users, groups and roles have in common: policies, tags, and a boundary."""
+"""Operations that users, groups and roles share: managed and inline policies, tags and permissions boundaries."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from bleepstore.domain.identity_errors import LimitExceeded, MalformedPolicyDocu
 from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.conditions import Malformed
 
-POLICIES_MAX: Final = 20  # managed ones of an identity
-INLINE_MAX_CHARS: Final = 10_240  # of all inline policies of an identity, white space not counted
-INLINE_STORED_MAX_CHARS: Final = 131_072  # with white space
+POLICIES_MAX: Final = 20  # managed policies per identity
+INLINE_MAX_CHARS: Final = 10_240  # total for an identity's inline policies, excluding whitespace
+INLINE_STORED_MAX_CHARS: Final = 131_072  # the same total including whitespace
 
 
 def attach_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str) -> None:
-    """Give an identity a managed policy. One that it has already is no error. Raises: NoSuchEntity, LimitExceeded."""
+    """Attach a managed policy to an identity, unless it is already attached. Raises: NoSuchEntity, LimitExceeded."""
 
     def edit(draft: Draft) -> None:
         holder = draft.need(of, name)
@@ -33,7 +33,7 @@ def attach_policy(identities: Identities, by: Actor, of: type[Holder], name: str
 
 
 def detach_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str) -> None:
-    """Raises: NoSuchEntity, also if the identity does not have the policy."""
+    """Detach a managed policy. Raises: NoSuchEntity if the identity does not exist or does not have the policy."""
 
     def edit(draft: Draft) -> None:
         holder = draft.need(of, name)
@@ -46,7 +46,10 @@ def detach_policy(identities: Identities, by: Actor, of: type[Holder], name: str
 
 
 def put_inline_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str, text: str) -> None:
-    """Raises: NoSuchEntity, MalformedPolicyDocument, LimitExceeded, ValidationError (the name of the policy)."""
+    """Add or replace an inline policy.
+
+    Raises: NoSuchEntity, MalformedPolicyDocument, LimitExceeded, ValidationError (invalid policy name).
+    """
     check_name("policy", policy)
     _check_inline_size(of, [text])
     text = checked(text, INLINE_MAX_CHARS)
@@ -61,7 +64,7 @@ def put_inline_policy(identities: Identities, by: Actor, of: type[Holder], name:
 
 
 def _check_inline_size(of: type[Holder], texts: Iterable[str]) -> None:
-    """Raises: LimitExceeded."""
+    """Raise LimitExceeded if these inline policies are too large in total."""
     whole = "".join(texts)
     if len(whole) > INLINE_STORED_MAX_CHARS or identity_policies.size_chars(whole) > INLINE_MAX_CHARS:
         raise LimitExceeded(
@@ -71,7 +74,7 @@ def _check_inline_size(of: type[Holder], texts: Iterable[str]) -> None:
 
 
 def delete_inline_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str) -> None:
-    """Raises: NoSuchEntity."""
+    """Delete an inline policy. Raises: NoSuchEntity."""
 
     def edit(draft: Draft) -> None:
         holder = draft.need(of, name)
@@ -84,7 +87,7 @@ def delete_inline_policy(identities: Identities, by: Actor, of: type[Holder], na
 
 
 def set_boundary(identities: Identities, by: Actor, of: type[User | Role], name: str, policy: str) -> None:
-    """Limit what the policies of a user or a role can allow; with an empty `policy`, not any more. Raises: NoSuchEntity."""
+    """Set the permissions boundary of a user or role. An empty `policy` removes it. Raises: NoSuchEntity."""
 
     def edit(draft: Draft) -> None:
         holder = draft.need(of, name)
@@ -101,7 +104,7 @@ def set_boundary(identities: Identities, by: Actor, of: type[User | Role], name:
 
 
 def tag(identities: Identities, by: Actor, of: type[Record], name: str, tags: Iterable[tuple[str, str]]) -> None:
-    """Add tags, or replace those with the same keys. Raises: NoSuchEntity, ValidationError, LimitExceeded."""
+    """Add tags, replacing any with the same keys. Raises: NoSuchEntity, ValidationError, LimitExceeded."""
     added = tuple(tags)
     replaced = {key.lower() for key, _ in added}
 
@@ -125,13 +128,13 @@ def untag(identities: Identities, by: Actor, of: type[Record], name: str, keys: 
 
 
 def use_policy(draft: Draft, name: str) -> None:
-    """Count that an identity gets a managed policy. Raises: NoSuchEntity if there is no such policy."""
+    """Increment a managed policy's attachment count. Raises: NoSuchEntity if the policy does not exist."""
     _need_policy(draft, name)
     draft.count(ManagedPolicy, name, 1)
 
 
 def use_boundary(draft: Draft, name: str) -> None:
-    """Count that a managed policy limits an identity. Raises: as `use_policy`."""
+    """Increment the count of identities that use a managed policy as their boundary. Raises: NoSuchEntity."""
     _need_policy(draft, name)
     draft.count_boundary(name, 1)
 
@@ -142,7 +145,7 @@ def _need_policy(draft: Draft, name: str) -> None:
 
 
 def release(draft: Draft, holder: Holder) -> None:
-    """Count that an identity, which is being deleted, has its policies no longer."""
+    """Decrement the reference counts of the policies and the boundary of an identity that is being deleted."""
     for policy in holder.policies:
         draft.count(ManagedPolicy, policy, -1)
     if isinstance(holder, User | Role) and holder.boundary:
@@ -150,7 +153,7 @@ def release(draft: Draft, holder: Holder) -> None:
 
 
 def checked(text: str, max_chars: int = identity_policies.IDENTITY_POLICY_MAX_CHARS) -> str:
-    """Return the text of a policy as it is to be stored. Raises: MalformedPolicyDocument."""
+    """Validate a policy document and return the text to store. Raises: MalformedPolicyDocument."""
     try:
         return identity_policies.check(text, max_chars)
     except Malformed as error:

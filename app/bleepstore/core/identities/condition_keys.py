@@ -1,4 +1,4 @@
-"""The condition keys of requests about identities, in lower case. IAM and the admin APIs evaluate the same ones.
+"""Policy condition keys, in lower case, for requests that manage identities. IAM and the admin APIs share them.
 
 Source: "Available keys for IAM", AWS IAM user guide.
 """

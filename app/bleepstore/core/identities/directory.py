@@ -1,7 +1,7 @@
-"""The identities of the store as a server sees them: who has an access key, and what he may do.
+"""Resolves access keys and session tokens to principals and their permissions, and reads identity records.
 
-Each process remembers what it has found out, until any identity changes (`MetadataStore.identities_generation`). So a
-change holds for the next request in every process, and an unchanged store is not asked again.
+Each process caches the results until any identity changes (`MetadataStore.identities_generation`). A change therefore
+applies from the next request in every process, and the metadata is not read again while nothing changes.
 """
 
 from __future__ import annotations
@@ -50,10 +50,10 @@ from bleepstore.runtime import paced
 if TYPE_CHECKING:
     from bleepstore.core.identities.issuers import Issuers
 
-KNOWN_MAX: Final = 16_384  # access keys and tokens that a process remembers
-REFUSED_MAX: Final = 1_024  # access keys that nobody may use, which it remembers too
+KNOWN_MAX: Final = 16_384  # access keys and session tokens cached per process
+REFUSED_MAX: Final = 1_024  # unusable access keys cached per process
 PAGE: Final = 1_000
-READS_MAX: Final = 5  # of an identity whose records keep changing
+READS_MAX: Final = 5  # attempts to read an identity whose records keep changing
 _TAG: Final = "aws:principaltag/"
 
 R = TypeVar("R", bound=Record)
@@ -63,9 +63,10 @@ _log = logging.getLogger("bleepstore.identities")
 
 
 class Identities:
-    """`root` is the account's root user, `fixed` are the users of the configuration by name.
+    """The directory of users, groups, roles and policies, with a per-process cache of credentials.
 
-    `configured` are the credentials of all of them by access key.
+    `root` is the account's root user. `fixed` holds the users from the configuration, by name. `configured` holds the
+    credentials of root and those users, by access key.
     """
 
     def __init__(
@@ -84,20 +85,20 @@ class Identities:
         self.root = root
         self.fixed = fixed
         self.openid = openid
-        self.log = log  # called with each change, and with each that is refused
+        self.log = log  # called for every change, including rejected ones
         self._generation = -1
         self._known: dict[tuple[str, str], tuple[Credential, float]] = {}
         self._refused: set[str] = set()
 
     @cached_property
     def issuers(self) -> Issuers:
-        """The keys of identity providers."""
+        """The cache of identity providers' public keys."""
         from bleepstore.core.identities.issuers import Issuers
 
         return Issuers(configured=self.openid)
 
     def prepare(self) -> None:
-        """Open the identity key in the background, or log why that is impossible."""
+        """Decrypt the identity key ahead of its first use, and log any failure. Runs in the background."""
         try:
             self.key.open()
         except S3Error as error:
@@ -106,10 +107,10 @@ class Identities:
     # -- callers -------------------------------------------------------------------------------------------------
 
     def credential(self, access_key: str, now_s: float) -> Credential | None:
-        """Return the credential of an access key, or None if nobody may use it now.
+        """Return the credential for an access key, or None if the key is unknown, disabled or expired.
 
-        Keys that nobody may use are remembered like others. So the time that an answer takes does not tell them apart,
-        and a client that repeats such a key costs no reads.
+        Unusable keys are cached too. The response time therefore does not distinguish them from valid keys, and a
+        client that keeps sending one causes no metadata reads.
         """
         found = self._remembered(access_key, "")
         if found is None and access_key not in self._refused:
@@ -123,7 +124,7 @@ class Identities:
 
     def _read(self, access_key: str) -> tuple[Credential, float] | None:
         key = self.find(AccessKey, access_key)
-        # The key of a stored user does not pass to one of the configuration who has got the same name.
+        # A configured user does not inherit the keys of a stored user with the same name.
         if key is None or not key.is_enabled or key.user in self.fixed:
             return None
         principal, origin = self._user(key.user, access_key, key.limits), self.origin_of(key.user)
@@ -134,7 +135,7 @@ class Identities:
         return Credential(access_key, self.secret_of(key), replace(principal, origin=origin)), until_s
 
     def session(self, access_key: str, token: str, now_s: float) -> Credential:
-        """Return the credential that a token stands for. Raises: InvalidToken, ExpiredToken, SessionEnded."""
+        """Return the credential for a session token. Raises: InvalidToken, ExpiredToken, SessionEnded."""
         found = self._remembered(access_key, token)
         if found is None:
             generation = self._generation
@@ -150,16 +151,16 @@ class Identities:
         return credential
 
     def any_credential(self, access_key: str, now_s: float, token: str | None = None) -> Credential | None:
-        """Return the credential of an access key, whether the store keeps it, the configuration or a session token.
+        """Return the credential for a session token, a configured access key or a stored access key.
 
-        Raises: as `session`.
+        Raises: InvalidToken, ExpiredToken, SessionEnded.
         """
         if token is not None:
             return self.session(access_key, token, now_s)
         return self._configured.get(access_key) or self.credential(access_key, now_s)
 
     def origin_of(self, name: str) -> Origin | None:
-        """Return the origin of a user's credentials that nothing limits, or None if there is no such enabled user."""
+        """Return the `Origin` for a user's unrestricted credentials, or None if the user is missing or disabled."""
         user = self.root_user() if name == ROOT else self.user(name)
         if user is None or not user.is_enabled:
             return None
@@ -170,10 +171,10 @@ class Identities:
         return self.key.unseal(key.sealed, key.name)
 
     def _whole(self, read: Callable[[], T]) -> T:
-        """Return what `read` makes of several records.
+        """Call `read`, which reads several records, and repeat the call if any identity changed in the meantime.
 
-        If one of them changes meanwhile, it may see a user as he never was, for example without a denial that came before
-        a permission. So it reads again.
+        Otherwise it could see a state that never existed, such as a new permission without the denial that was added
+        before it.
         """
         for _ in range(READS_MAX - 1):
             generation, found = self.metadata.identities_generation(), read()
@@ -189,7 +190,7 @@ class Identities:
         return self._known.get((access_key, token))
 
     def _remember(self, access_key: str, token: str, found: tuple[Credential, float] | None, generation: int) -> None:
-        """Remember what was read since the identities had this generation, unless they were being changed."""
+        """Cache a result that was read at `generation`, unless the identities were being changed or have changed since."""
         if generation & 1 or generation != self._generation:
             return
         if found is None:
@@ -208,7 +209,7 @@ class Identities:
         limits: PolicyLimits,
         values: Mapping[str, tuple[str, ...]] | None = None,
     ) -> Principal | None:
-        """Return the user `name` as the caller of a request. `limits` and `values` are as in a session."""
+        """Return the principal for a user, or None. `limits` and `values` have the same meaning as in `Session`."""
         narrowed = self._limits(limits)
         outside = self.root if name == ROOT else self.fixed[name].principal if name in self.fixed else None
         if outside is not None:
@@ -246,7 +247,7 @@ class Identities:
         return None if principal is None else replace(principal, origin=origin)
 
     def _origin(self, ties: Ties, limits: PolicyLimits) -> Origin | None:
-        """Return a session's origin, or None if it was revoked, its user is disabled, or what it refers to is gone."""
+        """Return a session's origin, or None if it was revoked, its user is disabled, or its user or key was deleted."""
         origin = self.origin_of(ties.user) if ties.user else Origin()
         if origin is None or origin.user_id != ties.user_id:
             renamed = self.find(UserSessions, ties.user_id)
@@ -265,12 +266,15 @@ class Identities:
         )
 
     def _untied_origin(self, session: Session) -> Origin | None:
-        """Like `_origin`, for a token of release 0.2. It has no unique id, so any sign of a namesake ends it."""
+        """Return the origin for a token from release 0.2, or None if the token is no longer valid.
+
+        Such a token has no unique user id, so it is rejected on any sign that its user name has been reused.
+        """
         if not session.user:
-            # No revocation reaches it, so whatever it makes has to end with it.
+            # This session cannot be revoked, so credentials that it creates must expire when it does.
             return Origin(role_limits=session.limits, expires_ms=session.until_s * 1000)
         if session.user != ROOT and any(name.startswith(_TAG) for name in session.values):
-            return None  # a federated user's tags, for which nobody has checked sts:TagSession
+            return None  # a federated user's tags, which were never checked against sts:TagSession
         origin, user = self.origin_of(session.user), self.find(User, session.user)
         if origin is None or (user is not None and _is_younger(user, session)):
             return None
@@ -279,7 +283,7 @@ class Identities:
         return origin._replace(limits=session.limits, packed_limits=session.limits, may_call_iam=False)
 
     def _bearer(self, session: Session, user: str, access_key: str) -> Principal | None:
-        """Return the caller who has a session's token. `user` is the current name of the user who began the session."""
+        """Return the principal for a session. `user` is the current name of the user who started the session."""
         values = {
             **session.values,
             "aws:tokenissuetime": (iso_date(session.issued_s * 1000),),
@@ -316,7 +320,7 @@ class Identities:
         return Principal(self.root.id, name, access_key, member=member)
 
     def _limits(self, limits: PolicyLimits) -> list[list[Policy]]:
-        """Return the policies of a session's or an access key's limits. A managed policy that is gone allows nothing."""
+        """Load the policies that restrict a session or an access key. A deleted managed policy allows nothing."""
         return [
             [
                 policy
@@ -332,7 +336,7 @@ class Identities:
             yield identity_policies.load(text)
 
     def policies_of_user(self, user: User) -> Iterator[Policy]:
-        """Yield a user's own policies and those of his groups. A disabled group gives none."""
+        """Yield a user's own policies and those of the user's enabled groups."""
         yield from self.policies_of(user)
         for name in paced(user.groups):
             group = self.find(Group, name)
@@ -351,16 +355,16 @@ class Identities:
         return None if text is None else of.load(text)
 
     def need(self, of: type[R], name: str) -> R:
-        """Raises: NoSuchEntity."""
+        """Return a stored record. Raises: NoSuchEntity."""
         found = self.find(of, name)
         if found is None:
             raise NoSuchEntity(f"The {of.kind} with name {name} cannot be found.")
         return found
 
     def all(self, of: type[R], after: str = "", containing: str = "") -> Iterator[R]:
-        """Yield all stored records of a kind by name, from the first one after `after`.
+        """Yield the stored records of one kind in name order, starting after the name `after`.
 
-        `containing` leaves out those whose text does not have it, which is much faster than to parse them.
+        Records whose stored text does not include `containing` are skipped, which is much faster than parsing them.
         """
         while True:
             page = self.metadata.identities(of.kind, after, PAGE)
@@ -372,34 +376,37 @@ class Identities:
             after = page[-1][0]
 
     def policy(self, name: str) -> ManagedPolicy | None:
-        """Return a managed policy: one of the store, or else one that every server has."""
+        """Return the stored managed policy with this name, falling back to the built-in policy, or None."""
         return self.find(ManagedPolicy, name) or BUILT_IN.get(name)
 
     def built_in_policies(self, after: str = "") -> Iterator[ManagedPolicy]:
-        """Yield the policies that every server has by name, without those that the store has replaced."""
+        """Yield the built-in policies in name order, except those that a stored policy overrides."""
         return (BUILT_IN[name] for name in sorted(BUILT_IN) if name > after and self.find(ManagedPolicy, name) is None)
 
     def root_user(self) -> User:
-        """Return the root user with his access keys: the configuration's, and those that the store keeps."""
+        """Return the root user, with both the configured access key and any stored ones."""
         kept = self.find(User, ROOT)
         keys = (self.root.access_key, *(kept.keys if kept else ()))
         return User(name=ROOT, id=self.root.id, keys=keys, is_fixed=True)
 
     def users(self, after: str = "") -> Iterator[User]:
-        """Yield the users of the configuration and of the store by name, without the root user."""
+        """Yield the configured and stored users in name order, excluding the root user."""
         fixed = (self.user(name) for name in sorted(self.fixed) if name > after and name != ROOT)
         kept = (user for user in paced(self.all(User, after)) if user.name != ROOT and user.name not in self.fixed)
         return merge((user for user in fixed if user is not None), kept, key=attrgetter("name"))
 
     def user(self, name: str) -> User | None:
-        """Return a user of the store or of the configuration."""
+        """Return a configured or stored user, or None."""
         fixed = self.fixed.get(name)
         if fixed is not None:
             return User(name=name, id=fixed.principal.id, keys=(fixed.access_key,), is_fixed=True)
         return self.find(User, name)
 
     def is_known(self, name: str) -> bool:
-        """Return whether there is this user, or for "role/NAME" and "provider/NAME" this role or identity provider."""
+        """Return whether a user exists.
+
+        The names "role/NAME" and "provider/NAME" check for a role or identity provider.
+        """
         kind, slash, rest = name.partition("/")
         if slash and kind in ("role", "provider"):
             is_configured = kind == "provider" and self.openid is not None and rest == self.openid.name
@@ -417,7 +424,7 @@ def _is_younger(record: Record, session: Session) -> bool:
 
 
 def _federated(principal: Principal, name: str) -> Principal:
-    """Return somebody who has a part of the principal's rights, but whom policies know by another name."""
+    """Return a federated user, who has a subset of the principal's permissions but a different name in policies."""
     member = principal.member
     assert isinstance(member, Member), "a federated user has limits"
     own = {

@@ -1,4 +1,4 @@
-"""Groups. A user's record names his groups; a group's record only counts its members."""
+"""IAM groups. Membership is stored in each user's record, and a group's record holds only the member count."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bleepstore.runtime import paced
 
 
 def create_group(identities: Identities, by: Actor, name: str, now_ms: int, *, path: str = "/") -> Group:
-    """Raises: EntityAlreadyExists, ValidationError."""
+    """Create a group. Raises: EntityAlreadyExists, ValidationError."""
 
     def edit(draft: Draft) -> Group:
         group = Group(name=name, id=new_id(Kind.GROUP), path=path, created_ms=now_ms)
@@ -27,7 +27,7 @@ def create_group(identities: Identities, by: Actor, name: str, now_ms: int, *, p
 
 
 def delete_group(identities: Identities, by: Actor, name: str, *, with_policies: bool = False) -> None:
-    """Delete a group without members. Raises: NoSuchEntity, DeleteConflict (members, or policies)."""
+    """Delete an empty group. Raises: NoSuchEntity, DeleteConflict (it has members, or policies unless `with_policies`)."""
 
     def edit(draft: Draft) -> None:
         group = draft.need(Group, name)
@@ -40,7 +40,7 @@ def delete_group(identities: Identities, by: Actor, name: str, *, with_policies:
 
 
 def update_group(identities: Identities, by: Actor, name: str, *, new_name: str = "", path: str = "") -> None:
-    """Give a group another name or path. A new name is written into the records of all members, in the same commit.
+    """Change a group's name or path. A rename updates the records of all members in the same commit.
 
     Raises: NoSuchEntity, EntityAlreadyExists, ValidationError, LimitExceeded (too many members for one commit).
     """
@@ -55,7 +55,7 @@ def update_group(identities: Identities, by: Actor, name: str, *, new_name: str 
         draft.add(changed)
         if group.members > IDENTITY_EDITS_MAX:
             raise LimitExceeded(f"A group with more than {IDENTITY_EDITS_MAX - 2} members cannot be renamed.")
-        # If somebody joins or leaves meanwhile, the group's own record changes, and this commit fails.
+        # If a user joins or leaves concurrently, the group's record changes too, so this commit fails.
         for member in members_of(identities, name):
             user = draft.find(User, member.name)
             if user is not None:
@@ -65,7 +65,7 @@ def update_group(identities: Identities, by: Actor, name: str, *, new_name: str 
 
 
 def enable_group(identities: Identities, by: Actor, name: str, *, is_enabled: bool) -> None:
-    """Raises: NoSuchEntity."""
+    """Enable or disable a group. Raises: NoSuchEntity."""
 
     def edit(draft: Draft) -> None:
         draft.put(replace(draft.need(Group, name), is_enabled=is_enabled))
@@ -74,7 +74,7 @@ def enable_group(identities: Identities, by: Actor, name: str, *, is_enabled: bo
 
 
 def add_member(identities: Identities, by: Actor, name: str, user_name: str) -> None:
-    """Add a user to a group. One who is in it already is no error. Raises: NoSuchEntity, LimitExceeded."""
+    """Add a user to a group, unless they are already a member. Raises: NoSuchEntity, LimitExceeded."""
 
     def edit(draft: Draft) -> None:
         draft.need(Group, name)
@@ -84,7 +84,7 @@ def add_member(identities: Identities, by: Actor, name: str, user_name: str) -> 
 
 
 def remove_member(identities: Identities, by: Actor, name: str, user_name: str) -> None:
-    """Remove a user from a group. One who is not in it is no error. Raises: NoSuchEntity."""
+    """Remove a user from a group, if they are a member. Raises: NoSuchEntity."""
 
     def edit(draft: Draft) -> None:
         draft.need(Group, name)
@@ -94,7 +94,7 @@ def remove_member(identities: Identities, by: Actor, name: str, user_name: str) 
 
 
 def join(draft: Draft, name: str, user_name: str) -> None:
-    """Let a user be in a group that there is. Raises: NoSuchEntity, LimitExceeded."""
+    """Add a user to an existing group within a transaction. Raises: NoSuchEntity, LimitExceeded."""
     user = draft.need(User, user_name)
     if name not in user.groups:
         if len(user.groups) >= GROUPS_MAX:
@@ -104,7 +104,7 @@ def join(draft: Draft, name: str, user_name: str) -> None:
 
 
 def leave(draft: Draft, name: str, user_name: str) -> None:
-    """Let a user be in a group no longer. Raises: NoSuchEntity."""
+    """Remove a user from a group within a transaction. Raises: NoSuchEntity."""
     user = draft.need(User, user_name)
     if name in user.groups:
         draft.count(Group, name, -1)
@@ -112,7 +112,7 @@ def leave(draft: Draft, name: str, user_name: str) -> None:
 
 
 def members_of(identities: Identities, name: str, after: str = "") -> Iterator[User]:
-    """Yield a group's users by name, from the first one after `after`. Reads all users."""
+    """Yield a group's members in name order, starting after the name `after`. This scans all users."""
     return (user for user in paced(identities.all(User, after, f'"{name}"')) if name in user.groups)
 
 

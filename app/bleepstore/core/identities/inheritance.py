@@ -1,4 +1,7 @@
-"""Credentials never grow: an access key inherits the policies and the expiry of the credentials that make or change it."""
+"""Prevents privilege escalation through access keys.
+
+An access key inherits the restricting policies and the expiry of the credentials that create or change it.
+"""
 
 from __future__ import annotations
 
@@ -13,19 +16,19 @@ from bleepstore.domain.identities import AccessKey, Actor, User
 from bleepstore.domain.identity_errors import LimitExceeded
 from bleepstore.domain.principals import PolicyLimits
 
-LIMITS_MAX: Final = 5  # of one access key. Each key that is made by a narrowed one can add another
+LIMITS_MAX: Final = 5  # restrictions per access key; each key created with a restricted key can add one
 
 _log = logging.getLogger("bleepstore.identities")
 
 
 def limited(key: AccessKey, by: Actor) -> AccessKey:
-    """Return the key with the limits of `by`'s credentials added to its own. Raises: LimitExceeded."""
+    """Return the key with the restrictions of the caller `by` added to its own. Raises: LimitExceeded."""
     limits = tuple(dict.fromkeys((*_limits_of(by), *key.limits)))
     if len(limits) > LIMITS_MAX:
         raise LimitExceeded(
             f"An access key has at most {LIMITS_MAX} policies, with those that it inherits. Sign with a less narrowed key."
         )
-    # A single text is stored as the key's own policy, where every client shows it.
+    # If the last restriction is a single policy document, store it as the key's own policy, which all clients display.
     has_text = bool(limits) and len(limits[-1]) == 1 and limits[-1][0].startswith("{")
     return replace(
         key,
@@ -36,9 +39,10 @@ def limited(key: AccessKey, by: Actor) -> AccessKey:
 
 
 def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
-    """Return a changed key as it is to be stored. Anybody may disable or relabel a key; other changes could give access.
+    """Check that the caller `by` may make this change to a key, and return the key to store.
 
-    These are refused for a key that can do more than `by`'s credentials: to narrow it instead would break its users.
+    Disabling or relabelling a key is always allowed. Any other change could grant access, so it is rejected if the key
+    is less restricted than the caller's credentials. Restricting the key instead would break its existing clients.
     Raises: AccessDenied, LimitExceeded.
     """
     is_kept = (after.sealed, after.limits, after.expires_ms) == (before.sealed, before.limits, before.expires_ms)
@@ -53,9 +57,10 @@ def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
 
 
 def switched(identities: Identities, user: User, by: Actor, *, is_enabled: bool) -> User:
-    """Return the user enabled or disabled. Enabling brings their keys back, so the rule of `changed` holds for each.
+    """Return the user with `is_enabled` set.
 
-    Raises: AccessDenied.
+    Enabling a user reactivates their access keys. Raises: AccessDenied if one of those keys is less restricted than the
+    credentials of the caller `by`.
     """
     for name in user.keys if is_enabled and not user.is_enabled else ():
         key = identities.find(AccessKey, name)
@@ -68,7 +73,7 @@ def switched(identities: Identities, user: User, by: Actor, *, is_enabled: bool)
 
 
 def report(key: str, by: Actor) -> None:
-    """Log it if an access key has inherited limits: IAM's and MinIO's clients do not show them."""
+    """Log a warning if a key inherited restrictions from the caller, because IAM and MinIO clients do not show them."""
     policies, expires_ms = len(_limits_of(by)), by.origin.expires_ms
     if policies or expires_ms is not None:
         expires = "never" if expires_ms is None else iso_date(expires_ms)
@@ -77,7 +82,7 @@ def report(key: str, by: Actor) -> None:
 
 
 def _is_wider(key: AccessKey, by: Actor) -> bool:
-    """Return whether `by`'s credentials have a policy or an expiry that the key lacks."""
+    """Return whether the caller's credentials have a restricting policy or an expiry that the key lacks."""
     ends_in_time = _earlier(key.expires_ms, by.origin.expires_ms) == key.expires_ms
     return not ends_in_time or not set(_limits_of(by)) <= set(key.limits)
 
@@ -87,7 +92,7 @@ def _limits_of(by: Actor) -> PolicyLimits:
 
 
 def _earlier(*moments_ms: int | None) -> int | None:
-    """None stands for never."""
+    """Return the earliest of the given times, where None means never."""
     return min((each for each in moments_ms if each is not None), default=None)
 
 

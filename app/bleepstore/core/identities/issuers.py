@@ -1,7 +1,7 @@
-"""The public keys of identity providers, fetched by OpenID Connect Discovery.
+"""Fetches and caches the public keys of identity providers through OpenID Connect Discovery.
 
-Nothing but the URLs of providers that an administrator has set is asked, and the URL of the keys that their answer names.
-The bearer token of the configured provider goes only to hosts that the configuration names.
+The server requests only provider URLs that an administrator has set, and the key URL that each provider's response
+names. The configured provider's bearer token is sent only to hosts named in the configuration.
 Source: OpenID Connect Discovery 1.0, sections 3 and 4; RFC 7517.
 """
 
@@ -26,19 +26,19 @@ from bleepstore.util.text_files import plain_path, read_secret
 from bleepstore.version import __version__
 
 KEYS_AGE_MAX_S: Final = 3_600.0
-RETRY_S: Final = 5.0  # the least time between two attempts
-SILENCE_MAX_S: Final = 5.0  # of a provider that does not answer
+RETRY_S: Final = 5.0  # minimum interval between two attempts
+SILENCE_MAX_S: Final = 5.0  # socket timeout for requests to a provider
 FETCH_MAX_S: Final = 10.0
 DOCUMENT_MAX_BYTES: Final = 512 << 10
 KEYS_MAX: Final = 100
-ISSUERS_MAX: Final = 100  # that a process remembers
-USER_AGENT: Final = f"BleepStore/{__version__}"  # firewalls such as Cloudflare's refuse that of urllib
+ISSUERS_MAX: Final = 100  # providers cached per process
+USER_AGENT: Final = f"BleepStore/{__version__}"  # firewalls such as Cloudflare's block urllib's default
 
 _log = logging.getLogger("bleepstore.identities")
 
 
 class Unreachable(Exception):
-    """A provider has not answered, or not as OpenID Connect says."""
+    """A provider did not respond, or its response does not conform to OpenID Connect."""
 
 
 @dataclass(slots=True)
@@ -50,29 +50,30 @@ class _Known:
     is_fetching: bool = False
 
     def has(self, key_id: str | None, now_s: float) -> bool:
-        """Return whether the keys are fresh and, unless `key_id` is None, include this one."""
+        """Return whether the cached keys are fresh and, unless `key_id` is None, include that key."""
         is_fresh = now_s - self.fetched_s < KEYS_AGE_MAX_S
         return is_fresh and (key_id is None or any(each.get("kid") == key_id for each in self.keys))
 
 
 class Issuers:
-    """What this process knows of identity providers, by the URL of their configuration."""
+    """This process's cache of identity providers' issuer names and keys, by discovery URL."""
 
     def __init__(self, now_s: Callable[[], float] = time.monotonic, *, configured: OpenId | None = None) -> None:
         self._now_s = now_s
         self._configured = configured
         self._known: dict[str, _Known] = {}
-        # Each provider is asked once at a time, so those that hang cannot take the threads of others.
+        # There is a thread for each provider and at most one fetch per provider, so one that hangs cannot block the
+        # others.
         self._offload = runtime.Threads(ISSUERS_MAX, FETCH_MAX_S).offload
 
     def issuer(self, url: str) -> str:
-        """Return the name that a provider gives to itself in its tokens. Raises: Unreachable."""
+        """Return the issuer name that a provider puts in its tokens. Raises: Unreachable."""
         return self._current(url, None).issuer
 
     def keys(self, url: str, key_id: str | None) -> tuple[Mapping[str, Any], ...]:
-        """Return the keys with this id, or all keys if it is None. Raises: Unreachable.
+        """Return the keys with this id, or all keys if `key_id` is None. Raises: Unreachable.
 
-        Providers change their keys, so an unknown id makes us ask again, but not more often than every RETRY_S.
+        Providers rotate their keys, so an unknown id triggers a new fetch, at most once every RETRY_S.
         """
         keys = self._current(url, key_id).keys
         return keys if key_id is None else tuple(each for each in keys if each.get("kid") == key_id)
@@ -88,7 +89,7 @@ class Issuers:
             return known
         if not known.is_fetching and now_s - known.tried_s >= RETRY_S:
             known.is_fetching = True
-            runtime.spawn(self._refresh, url, known)  # so that this request too can give up at the deadline
+            runtime.spawn(self._refresh, url, known)  # in the background, so that this request can time out too
         while known.is_fetching and self._now_s() < now_s + FETCH_MAX_S:
             runtime.sleep(0.02)
         if not known.has(None, self._now_s()):
@@ -107,7 +108,7 @@ class Issuers:
 
 
 def _fetch(url: str, configured: OpenId | None) -> tuple[str, tuple[Mapping[str, Any], ...]]:
-    """Return a provider's issuer and keys. `configured` is None for a stored provider. Raises: Unreachable."""
+    """Fetch a provider's issuer and keys. `configured` is None for a provider created through IAM. Raises: Unreachable."""
     until_s = time.monotonic() + FETCH_MAX_S
     configuration = _read_json(url, configured, until_s)
     issuer, keys_url = configuration.get("issuer"), configuration.get("jwks_uri")
@@ -125,11 +126,11 @@ def _fetch(url: str, configured: OpenId | None) -> tuple[str, tuple[Mapping[str,
 
 class _NoRedirects(urllib.request.HTTPRedirectHandler):
     def redirect_request(self, *_: object) -> None:
-        """Return None: a redirect is an error, so that a provider cannot send us elsewhere."""
+        """Treat a redirect as an error, so that a provider cannot direct the server to another address."""
 
 
 def _read_json(url: str, configured: OpenId | None, until_s: float) -> dict[str, Any]:
-    """Return a JSON object. Raises: Unreachable."""
+    """Fetch a URL and return its body as a JSON object. Raises: Unreachable."""
     try:
         request = urllib.request.Request(url, headers=_headers(url, configured))  # noqa: S310 - http or https
         opener = urllib.request.build_opener(_NoRedirects, urllib.request.HTTPSHandler(context=_tls(configured)))
@@ -152,13 +153,13 @@ def _read_json(url: str, configured: OpenId | None, until_s: float) -> dict[str,
 
 
 def _headers(url: str, configured: OpenId | None) -> dict[str, str]:
-    """Return the headers of a request. The token is read each time, because Kubernetes replaces it."""
+    """Return the request headers. The token file is read each time, because Kubernetes rotates the token."""
     headers = {"User-Agent": USER_AGENT}
     if configured is None or not configured.token_file:
         return headers
     if _origin(url) in (_origin(configured.config_url), _origin(configured.keys_url)):
         token = read_secret(configured.token_file)
-        if not (token.isascii() and token.isprintable()):  # http.client's error would quote it
+        if not (token.isascii() and token.isprintable()):  # http.client's error message would reveal the token
             raise Unreachable("auth.openid_token_file must hold a token on one line")
         headers["Authorization"] = f"Bearer {token}"
     return headers
@@ -170,10 +171,10 @@ def _origin(url: str) -> tuple[str, str]:
 
 
 def _tls(configured: OpenId | None) -> ssl.SSLContext | None:
-    """Return a context that trusts only the configured authorities, or None for the system's."""
+    """Return a TLS context that trusts only the configured CAs, or None to use the system's CAs."""
     if configured is None or not configured.ca_file:
         return None
-    # Not `create_default_context`: from Python 3.13 on, it refuses the certificates of older Kubernetes clusters.
+    # Avoid `create_default_context`: from Python 3.13 on, it rejects the certificates of older Kubernetes clusters.
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
         with plain_path(configured.ca_file) as path:

@@ -1,4 +1,4 @@
-"""Users as MinIO has them, each with an access key of his own name, and changes of several policies or members at once."""
+"""MinIO-style users, whose name is also their access key, and bulk changes to policies and group members."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Holder, 
 from bleepstore.domain.identity_errors import EntityAlreadyExists, LimitExceeded
 from bleepstore.runtime import paced
 
-# What a commit deletes or changes besides the user or group itself, so that it stays within IDENTITY_EDITS_MAX.
+# These batch sizes keep a commit within IDENTITY_EDITS_MAX. They do not count the user or group itself.
 KEYS_PER_COMMIT: Final = 15
 GROUPS_PER_COMMIT: Final = 10
 MEMBERS_PER_COMMIT: Final = 40
@@ -23,10 +23,10 @@ MEMBERS_PER_COMMIT: Final = 40
 def put_account(
     identities: Identities, by: Actor, name: str, secret: str, now_ms: int, *, is_enabled: bool = True
 ) -> None:
-    """Create a user with an access key of his own name, or give that key another secret.
+    """Create a user with an access key of the same name, or change that key's secret.
 
-    Raises: UnmodifiableEntity, EntityAlreadyExists (somebody else has such a key), LimitExceeded, ValidationError,
-    AccessDenied (the key, or another one that this would enable, can do more than `by`'s credentials).
+    Raises: UnmodifiableEntity, EntityAlreadyExists (the key belongs to another user), LimitExceeded, ValidationError,
+    AccessDenied (this key, or another that would be enabled, is less restricted than the caller's credentials).
     """
     users.check_key(name, secret)
     sealed, user_id = identities.key.seal(secret, name), new_id(Kind.USER)
@@ -54,10 +54,11 @@ def put_account(
 
 
 def delete_account(identities: Identities, by: Actor, name: str) -> None:
-    """Delete a user with all that belongs to him. Raises: NoSuchEntity, UnmodifiableEntity."""
+    """Delete a user with their access keys, memberships and policies. Raises: NoSuchEntity, UnmodifiableEntity."""
     user = identities.find(User, name)
     if user is not None and (len(user.keys) > KEYS_PER_COMMIT or len(user.groups) > GROUPS_PER_COMMIT):
-        # If this is cut short, he must neither keep some of his keys nor be rid of what a group denies.
+        # This takes several commits, so disable the user first. Otherwise an interruption could leave the user with
+        # working keys but without a group's Deny statements.
         users.enable_user(identities, by, name, is_enabled=False)
         for key in user.keys[KEYS_PER_COMMIT:]:
             users.delete_key(identities, by, key)
@@ -73,9 +74,9 @@ def change_policies(
     name: str,
     edit_names: Callable[[Sequence[str]], Iterable[str]],
 ) -> tuple[list[str], list[str]]:
-    """Replace the managed policies of an identity in one commit. Return the names of those that were added and removed.
+    """Replace an identity's managed policies in one commit. Return the names that were added and those removed.
 
-    `edit_names` takes the names of its policies and returns the new ones. Raises: NoSuchEntity, LimitExceeded.
+    `edit_names` receives the current policy names and returns the new ones. Raises: NoSuchEntity, LimitExceeded.
     """
 
     def edit(draft: Draft) -> tuple[list[str], list[str]]:
@@ -96,7 +97,7 @@ def change_policies(
 
 
 def add_members(identities: Identities, by: Actor, name: str, members: Sequence[str], now_ms: int) -> None:
-    """Add users to a group, which is created if there is none. Raises: NoSuchEntity, LimitExceeded, ValidationError."""
+    """Add users to a group, creating the group if necessary. Raises: NoSuchEntity, LimitExceeded, ValidationError."""
     group_id = new_id(Kind.GROUP)
 
     def edit(draft: Draft, some: Sequence[str]) -> None:
@@ -127,7 +128,7 @@ def _in_turns(
     members: Sequence[str],
     edit: Callable[..., None],
 ) -> None:
-    """Change a group by as many members as fit into a commit. All are looked up first, so that no name is wrong."""
+    """Apply `edit` to the members in batches, one commit each. Check first that all the users exist."""
     for member in paced(members):
         if member not in identities.fixed:
             identities.need(User, member)

@@ -1,4 +1,4 @@
-"""Managed policies, which several identities can have. The last versions of each are kept."""
+"""Managed policies, which can be attached to several identities. Each policy keeps its most recent versions."""
 
 from __future__ import annotations
 
@@ -40,7 +40,10 @@ def create_policy(
     tags: Tags = (),
     max_chars: int = IDENTITY_POLICY_MAX_CHARS,
 ) -> ManagedPolicy:
-    """Raises: EntityAlreadyExists (also for the name of a built-in policy), ValidationError, MalformedPolicyDocument."""
+    """Create a managed policy.
+
+    Raises: EntityAlreadyExists (also for the name of a built-in policy), ValidationError, MalformedPolicyDocument.
+    """
     version = PolicyVersion(1, now_ms, checked(text, max_chars))
     policy = ManagedPolicy(
         name=name, id=new_id(Kind.POLICY), path=path, description=description, created_ms=now_ms, updated_ms=now_ms,
@@ -48,7 +51,7 @@ def create_policy(
     )  # fmt: skip
 
     def edit(draft: Draft) -> ManagedPolicy:
-        if name in BUILT_IN:  # it would take the place of the built-in policy for all who have that
+        if name in BUILT_IN:  # it would override the built-in policy for every identity that has it
             raise EntityAlreadyExists(f"A policy called {name} comes with the server. Choose another name.")
         draft.add(policy)
         for other in _names_in(policy.arn):
@@ -73,7 +76,7 @@ def create_version(
 ) -> PolicyVersion:
     """Add a version to a policy.
 
-    `drops_oldest`: if there are too many, the oldest one that is not the default is deleted.
+    If the policy already has VERSIONS_MAX versions and `drops_oldest` is set, the oldest non-default one is deleted.
     Raises: NoSuchEntity, LimitExceeded, MalformedPolicyDocument.
     """
     text = checked(text, max_chars)
@@ -95,7 +98,7 @@ def create_version(
 
 
 def put_policy(identities: Identities, by: Actor, name: str, text: str, now_ms: int) -> None:
-    """Create a policy, or give it another text, for the admin APIs. Raises: as `create_policy`."""
+    """Create a policy or replace its document, for the admin APIs. Raises the same errors as `create_policy`."""
     max_chars = ADMIN_POLICY_MAX_CHARS
     if identities.find(ManagedPolicy, name) is None:
         create_policy(identities, by, name, text, now_ms, max_chars=max_chars)
@@ -110,7 +113,7 @@ def policy_by_arn(identities: Identities, arn: str) -> ManagedPolicy | None:
 
 
 def set_default_version(identities: Identities, by: Actor, name: str, number: int) -> None:
-    """Raises: NoSuchEntity."""
+    """Make a version the policy's default. Raises: NoSuchEntity."""
 
     def edit(draft: Draft) -> None:
         policy = draft.need(ManagedPolicy, name)
@@ -121,7 +124,7 @@ def set_default_version(identities: Identities, by: Actor, name: str, number: in
 
 
 def delete_version(identities: Identities, by: Actor, name: str, number: int) -> None:
-    """Raises: NoSuchEntity, DeleteConflict (it is the default version)."""
+    """Delete a version of a policy. Raises: NoSuchEntity, DeleteConflict (it is the default version)."""
 
     def edit(draft: Draft) -> None:
         policy = draft.need(ManagedPolicy, name)
@@ -134,15 +137,17 @@ def delete_version(identities: Identities, by: Actor, name: str, number: int) ->
 
 
 def delete_policy(identities: Identities, by: Actor, name: str, *, with_versions: bool = True) -> None:
-    """Delete a policy. One that had the name of a built-in policy makes that visible again.
+    """Delete a policy. If it overrode a built-in policy, the built-in one becomes visible again.
 
-    Raises: NoSuchEntity, DeleteConflict (an identity has it; or without `with_versions`, it has other versions).
+    Raises: NoSuchEntity, DeleteConflict (the policy is in use, or it has several versions and `with_versions` is
+    false).
     """
 
     def edit(draft: Draft) -> None:
         policy = draft.need(ManagedPolicy, name)
         if name in BUILT_IN:
-            # Its counts leave out those who had the built-in policy before it was replaced.
+            # The reference counts omit identities that attached the built-in policy before it was overridden, so scan
+            # instead.
             if holder := _first_holder(identities, name):
                 raise DeleteConflict(
                     f"Cannot delete a policy attached to entities: the {holder.kind} {holder.name} would get the "
@@ -158,22 +163,22 @@ def delete_policy(identities: Identities, by: Actor, name: str, *, with_versions
 
 
 def replaced_built_ins(identities: Identities) -> list[str]:
-    """Return the names of built-in policies that a stored one hides. Earlier releases allowed that."""
+    """Return the names of built-in policies that are overridden by a stored policy, which older releases allowed."""
     return [name for name in sorted(BUILT_IN) if identities.find(ManagedPolicy, name) is not None]
 
 
 def _names_in(arn: str) -> set[str]:
-    """Return the names that the policy with this ARN may have.
+    """Return the possible names of the policy with this ARN.
 
-    "policy/a/b" is b with the path /a/, or a/b. No policy has both a path and a slash in its name: only IAM's
-    CreatePolicy sets paths, and it refuses such names.
+    "policy/a/b" is either the policy b with the path /a/, or the policy a/b. No policy has both a path and a slash in
+    its name, because only IAM's CreatePolicy sets paths and it rejects such names.
     """
     path_and_name = arn.partition(":policy/")[2]
     return {name for name in (path_and_name, path_and_name.rpartition("/")[2]) if 0 < len(name) <= NAME_MAX_CHARS}
 
 
 def _first_holder(identities: Identities, policy: str) -> Record | None:
-    """Return an identity that has a managed policy or is limited by it, or None. Reads all identities."""
+    """Return an identity or access key that refers to a managed policy, or None. This scans all identities."""
     for kind in (User, Group, Role):
         for holder in paced(identities.all(kind, containing=policy)):
             if policy in holder.policies or (isinstance(holder, User | Role) and policy == holder.boundary):

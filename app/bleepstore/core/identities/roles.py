@@ -1,4 +1,4 @@
-"""Roles, which callers assume for a while, and the identity providers whose users may."""
+"""IAM roles, which callers assume temporarily, and the OpenID Connect providers whose users may assume them."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.conditions import Malformed
 from bleepstore.domain.types import Tags
 
-SESSION_MIN_S: Final = 3_600  # the least value of a role's longest session
+SESSION_MIN_S: Final = 3_600  # the lowest allowed MaxSessionDuration
 SESSION_MAX_S: Final = 43_200
 
 
@@ -32,7 +32,7 @@ def create_role(
     tags: Tags = (),
     boundary: str = "",
 ) -> Role:
-    """Raises: EntityAlreadyExists, ValidationError, MalformedPolicyDocument, NoSuchEntity (the boundary)."""
+    """Create a role. Raises: EntityAlreadyExists, ValidationError, MalformedPolicyDocument, NoSuchEntity (boundary)."""
     _check_session(session_max_s)
     role = Role(
         name=name, id=new_id(Kind.ROLE), path=path, created_ms=now_ms, tags=tags, trust=_trust(identities, trust),
@@ -51,7 +51,7 @@ def create_role(
 def update_role(
     identities: Identities, by: Actor, name: str, *, description: str | None = None, session_max_s: int | None = None
 ) -> None:
-    """Raises: NoSuchEntity, ValidationError."""
+    """Change a role's description or maximum session duration. Raises: NoSuchEntity, ValidationError."""
     if session_max_s is not None:
         _check_session(session_max_s)
 
@@ -69,7 +69,7 @@ def update_role(
 
 
 def update_trust(identities: Identities, by: Actor, name: str, trust: str) -> None:
-    """Raises: NoSuchEntity, MalformedPolicyDocument."""
+    """Replace a role's trust policy. Raises: NoSuchEntity, MalformedPolicyDocument."""
     text = _trust(identities, trust)
 
     def edit(draft: Draft) -> None:
@@ -79,7 +79,7 @@ def update_trust(identities: Identities, by: Actor, name: str, trust: str) -> No
 
 
 def delete_role(identities: Identities, by: Actor, name: str) -> None:
-    """Raises: NoSuchEntity, DeleteConflict (it has policies)."""
+    """Delete a role. Raises: NoSuchEntity, DeleteConflict (the role still has policies)."""
 
     def edit(draft: Draft) -> None:
         role = draft.need(Role, name)
@@ -98,7 +98,7 @@ def create_provider(identities: Identities, by: Actor, provider: Provider) -> No
 
 
 def update_provider(identities: Identities, by: Actor, name: str, edit: Callable[[Provider], Provider]) -> None:
-    """Replace a provider by what `edit` makes of it. Raises: NoSuchEntity."""
+    """Replace an OpenID Connect provider's record with the result of `edit`. Raises: NoSuchEntity."""
     change(
         identities,
         by,
@@ -109,7 +109,7 @@ def update_provider(identities: Identities, by: Actor, name: str, edit: Callable
 
 
 def delete_provider(identities: Identities, by: Actor, name: str) -> None:
-    """Raises: NoSuchEntity."""
+    """Delete an OpenID Connect provider. Raises: NoSuchEntity."""
     change(
         identities,
         by,

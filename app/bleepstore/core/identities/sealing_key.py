@@ -1,12 +1,12 @@
-"""The key that encrypts the secrets of users and session tokens.
+"""The identity key, which encrypts users' secret keys and session tokens.
 
-It is random, and the metadata keep it as the note "identity_key", encrypted with a text from the configuration:
+The key is random. It is stored in the system property "identity_key", encrypted with a passphrase from the
+configuration, so changing the passphrase does not require re-encrypting the secrets:
 
     {"salt": …, "rounds": …, "sealed": …, "id": …, "retired": [{"salt": …, "rounds": …, "sealed": …, "id": …}, …]}
 
-So the secrets need not be encrypted again when the configuration changes. The id is a hash of the random key: by it a
-process recognises its key after another server has encrypted it with another text. Retired keys are those that were
-replaced. They are kept because a server that was still running may have used them.
+The id is a hash of the key. It lets a process recognise its key after another server has re-encrypted it with a new
+passphrase. Replaced keys are kept as "retired", because a server that was still running may have used them.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from bleepstore.metadata.base import MetadataStore, attempts_at
 
 NOTE: Final = "identity_key"
 KEY_BYTES: Final = 32
-ROUNDS: Final = 200_000  # of PBKDF2: a tenth of a second for each process and key
+ROUNDS: Final = 200_000  # PBKDF2 iterations; they take about 0.1 s per process and key
 RETIRED_MAX: Final = 3
 
 _WAS_LITERAL: Final = (
@@ -40,7 +40,7 @@ _log = getLogger("bleepstore.identities")
 
 
 class IdentityKeyUnknown(S3Error):
-    """The configuration has neither the text with which the key was encrypted, nor says that it was another one."""
+    """Neither the configured passphrase nor a former one decrypts the identity key."""
 
     code, status = "InternalError", 500
     default = (
@@ -51,7 +51,7 @@ class IdentityKeyUnknown(S3Error):
 
 
 class _Entry(NamedTuple):
-    """One encrypted key of the note. Some releases write no `id`."""
+    """One encrypted key in the system property. Some releases do not write `id`."""
 
     salt: str
     rounds: int
@@ -60,9 +60,10 @@ class _Entry(NamedTuple):
 
 
 class IdentityKey:
-    """`configured` is the text that encrypts the key. If `former` encrypted it until now, it is encrypted anew.
+    """Encrypts and decrypts secrets with the store's identity key, which the passphrase `configured` protects.
 
-    `literal` are further former texts: those of the configuration file before ${NAME} was replaced in them.
+    If the key is still encrypted with the passphrase `former`, it is re-encrypted. `literal` lists further former
+    passphrases: the values in the configuration file before ${NAME} expansion.
     """
 
     def __init__(self, metadata: MetadataStore, configured: str, former: str = "", literal: Sequence[str] = ()) -> None:
@@ -70,33 +71,33 @@ class IdentityKey:
         self._configured = configured
         self._former = former
         self._literal = literal
-        self._note: str | None = None  # as it was last read
-        self._key: bytes | None = None  # the note's present key, if this process can open it
-        self._known: dict[str, bytes] = {}  # all that it has opened, by id
+        self._note: str | None = None  # the system property as last read
+        self._key: bytes | None = None  # the current key, if this process can decrypt it
+        self._known: dict[str, bytes] = {}  # every key that this process has decrypted, by id
         self._opening = Lock()
 
     def seal(self, text: str, purpose: str) -> str:
-        """Encrypt with the key that the store has now: another server may have replaced it. Raises: IdentityKeyUnknown."""
+        """Encrypt a secret with the current key, which another server may have replaced. Raises: IdentityKeyUnknown."""
         return self.seal_bytes(text.encode(), purpose)
 
     def seal_bytes(self, secret: bytes, purpose: str) -> str:
         return seal(self.open(), secret, purpose.encode())
 
     def unseal(self, sealed: str, purpose: str) -> str:
-        """Raises: WrongKey; IdentityKeyUnknown."""
+        """Decrypt the output of `seal` with the current key or a retired one. Raises: WrongKey, IdentityKeyUnknown."""
         return self.unseal_bytes(sealed, purpose).decode()
 
     def unseal_bytes(self, sealed: str, purpose: str) -> bytes:
         try:
             return self._unseal(sealed, purpose)
         except WrongKey:
-            self.open()  # for the first time, or another server has added a key
+            self.open()  # the key is not loaded yet, or another server has added one
         return self._unseal(sealed, purpose)
 
     def check(self) -> None:
-        """Open the key if there is one. Call this when a server starts.
+        """Decrypt the identity key, if the store has one. Call this at server startup.
 
-        If the key cannot be opened but has encrypted no access key, a new one replaces it.
+        If the key cannot be decrypted and no access keys are stored, it is replaced with a new key.
         Raises: IdentityKeyUnknown.
         """
         for _ in attempts_at("the identity key"):
@@ -114,7 +115,10 @@ class IdentityKey:
                 return
 
     def require_fit(self) -> None:
-        """Raise IdentityKeyUnknown if access keys are stored and no text opens the key. This changes nothing."""
+        """Raise IdentityKeyUnknown if access keys are stored and no passphrase decrypts the identity key.
+
+        Writes nothing.
+        """
         note = self._metadata.note(NOTE)
         if note is None or not self._metadata.identities(Kind.KEY, "", 1):
             return
@@ -122,10 +126,10 @@ class IdentityKey:
             raise IdentityKeyUnknown
 
     def open(self) -> bytes:
-        """Return the present key, or make one for a store that has none.
+        """Return the current identity key, creating it if the store has none.
 
-        This reads the note. If that is new to this process, it takes a tenth of a second, in a thread.
-        Raises: IdentityKeyUnknown.
+        Each call reads the system property. If its value is new to this process, decrypting it takes about 0.1 s in a
+        thread. Raises: IdentityKeyUnknown.
         """
         if not self._metadata.keeps_notes:
             raise ServiceUnavailable("This server's metadata engine keeps no keys.")
@@ -145,7 +149,7 @@ class IdentityKey:
         raise WrongKey
 
     def _open(self) -> None:
-        with self._opening:  # requests that come together at first derive the key once
+        with self._opening:  # so that concurrent first requests derive the key only once
             for _ in attempts_at("the identity key"):
                 text = self._metadata.note(NOTE)
                 if text is not None and text == self._note:
@@ -160,13 +164,13 @@ class IdentityKey:
                     is_changed = stored != [entry for entry, _ in opened]
                 new = _dump([entry for entry, _ in opened])
                 if not is_changed or self._metadata.put_note(NOTE, new, text):
-                    # A new dictionary, because `_unseal` may be walking the old one in another thread.
+                    # Build a new dictionary, because `_unseal` may be iterating over the old one in another thread.
                     self._known = {_id(each): each for _, each in opened if each is not None} | self._known
                     self._key = opened[0][1]
                     self._note = new if is_changed else text
 
     def _opened(self, entry: _Entry) -> tuple[_Entry, bytes | None]:
-        """Return an entry as it is to be stored, and its key unless no text opens it."""
+        """Return the entry to store, re-encrypted if necessary, and its key. The key is None if no passphrase works."""
         key = self._known.get(entry.id) or _unwrapped(entry, self._configured)
         if key is not None:
             return entry, key
@@ -180,7 +184,7 @@ class IdentityKey:
 
 
 def _load(note: str) -> list[_Entry]:
-    """Return the present key, and then the retired ones from the newest on."""
+    """Parse the system property. Return the current key's entry, followed by the retired ones, newest first."""
     try:
         found = json.loads(note)
         return [

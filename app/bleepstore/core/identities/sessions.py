@@ -1,4 +1,4 @@
-"""Temporary credentials. Their token holds everything about them, encrypted, so the store keeps nothing."""
+"""Temporary credentials. The encrypted session token holds all their state, so nothing is stored on the server."""
 
 from __future__ import annotations
 
@@ -16,25 +16,27 @@ from bleepstore.domain.principals import PolicyLimits
 from bleepstore.domain.types import Tags
 from bleepstore.keys.sealing import WrongKey
 
-TOKEN_MAX_CHARS: Final = 8_168  # with "X-Amz-Security-Token: ", the 8,190 bytes that a header may have
-SESSION_MAX_BYTES: Final = 16 << 10  # before compression. Each worker remembers thousands of sessions
-CARRIED_MAX_CHARS: Final = 2_048  # of an access key's policies. A token refers to the key for longer ones
-# A reference is "key/CREATED_MS/ACCESS_KEY". Release 0.2 takes it for the name of a missing policy, which allows nothing.
+TOKEN_MAX_CHARS: Final = 8_168  # together with "X-Amz-Security-Token: ", this reaches the header limit of 8,190 bytes
+SESSION_MAX_BYTES: Final = 16 << 10  # before compression; each worker caches thousands of sessions
+CARRIED_MAX_CHARS: Final = 2_048  # if an access key's policies are longer, the token refers to the key instead
+# A reference to an access key has the form "key/CREATED_MS/ACCESS_KEY". Release 0.2 reads it as the name of a missing
+# policy, which allows nothing.
 _REFERENCE: Final = "key/"
 _PURPOSE: Final = "session"
-# Begins a compressed token. Only those that would not fit otherwise are compressed: servers of release 0.3 refuse them.
+# The prefix of a compressed token. Release 0.3 rejects these, so a token is compressed only if it is otherwise too
+# long.
 _COMPRESSED: Final = "z."
 _COMPRESSED_PURPOSE: Final = "compressed session"
-# The token holds `Session.ties` among the condition keys, because servers of release 0.2 refuse a token with an unknown
-# field. No policy can read this key: those of conditions are in lower case.
+# `Session.ties` is stored among the condition keys, because release 0.2 rejects a token with an unknown field. Policies
+# cannot read this key, because they look up condition keys in lower case.
 _TIES: Final = "Ties"
 
 
 class Ties(NamedTuple):
-    """What ties a session to the identities and the access key that it came from. Tokens of release 0.2 have none.
+    """Links a session to the identities and access key that it came from. Tokens from release 0.2 do not have this.
 
-    `role_id` is the unique id of the session's role. The first `inherited` of the session's limits pass on to the next
-    session. The other fields are those of `Origin`.
+    `role_id` is the unique id of the session's role. `inherited` is the number of leading `Session.limits` that pass on
+    to any session created from this one. The other fields are the same as in `Origin`.
     """
 
     user: str
@@ -48,17 +50,17 @@ class Ties(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Session:
-    """Who the bearer of a token is.
+    """The contents of a session token. The fields that are set determine who the caller is:
 
-        user               the user himself
-        user and name      somebody to whom the user has given a part of his rights
-        role and name      whoever assumed the role, under this name
+        user               that user
+        user and name      a federated user, who has a subset of that user's permissions
+        role and name      a caller who assumed the role under this session name
         name and policies  a user of the configured identity provider, with these managed policies
 
-    `limits` narrow what the identity may do. Each is a set of policies: their texts, or names of managed ones. The
-    first may refer to an access key instead: see `packed`.
-    `values` are condition keys in lower case. `transitive` are those tags that a role assumed with these credentials has
-    as well.
+    `limits` restrict the caller's permissions. Each limit is a set of policy documents or managed policy names. The
+    first limit may instead refer to an access key (see `packed`).
+    `values` are condition keys in lower case. `transitive` lists the tags that carry over to a role assumed with these
+    credentials.
     """
 
     until_s: int
@@ -97,7 +99,10 @@ def issue(key: IdentityKey, session: Session) -> SessionCredentials:
 
 
 def read(key: IdentityKey, access_key: str, token: str) -> tuple[str, Session]:
-    """Return the secret key and the session of a token. Raises: InvalidToken (not ours, or of another access key)."""
+    """Decrypt a token and return its secret key and session.
+
+    Raises: InvalidToken if this store did not issue the token, or issued it for another access key.
+    """
     if len(token) > TOKEN_MAX_CHARS:
         raise InvalidToken
     try:
@@ -112,13 +117,13 @@ def read(key: IdentityKey, access_key: str, token: str) -> tuple[str, Session]:
 
 
 def packed(key: AccessKey) -> PolicyLimits:
-    """Return the limits of an access key for its sessions' tokens: a copy or, if that is too long, a reference."""
+    """Return an access key's limits for use in a session token: a copy, or a reference to the key if they are too long."""
     is_long = len(json.dumps(key.limits)) > CARRIED_MAX_CHARS
     return ((f"{_REFERENCE}{key.created_ms}/{key.name}",),) if is_long else key.limits
 
 
 def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) -> PolicyLimits | None:
-    """Return a token's limits with the key's current ones in place of a reference, or None if that key is gone."""
+    """Replace a key reference in a token's limits with that key's current limits. Return None if the key was deleted."""
     first = limits[0][0] if limits and limits[0] else ""
     if not first.startswith(_REFERENCE):
         return limits
@@ -128,7 +133,7 @@ def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) 
 
 
 def _opened(key: IdentityKey, token: str) -> bytes:
-    """Return the JSON in a token. Only what this store has sealed is decompressed. Raises: WrongKey."""
+    """Return the JSON in a token. Data is decompressed only after it has been authenticated. Raises: WrongKey."""
     if token.startswith(_COMPRESSED):
         return zlib.decompress(key.unseal_bytes(token.removeprefix(_COMPRESSED), _COMPRESSED_PURPOSE))
     return key.unseal_bytes(token, _PURPOSE)

@@ -1,4 +1,4 @@
-"""Changes of identities. Each is one commit, which fails if anything that it was based on has changed meanwhile."""
+"""Optimistic transactions on identities. Each change is one commit, which fails if a record that it read has changed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ ATTEMPTS_MAX: Final = 20
 TAGS_MAX: Final = 50
 NAME_MAX_CHARS: Final = 128
 _NAME = re.compile(r"[\w+=,.@-]+", re.ASCII)
-# Identity providers have groups such as "/staff/admins" and "org:admins". "key/" marks a reference in session tokens.
+# Identity providers use group names such as "/staff/admins" and "org:admins", so policy names allow "/" and ":". The
+# prefix "key/" is reserved for references in session tokens.
 _POLICY_NAME = re.compile(r"(?!key/)[\w+=,.@:/-]+(?<!/)", re.ASCII)
 _PATH = re.compile(r"/|/[!-~]{1,510}/")
 
@@ -33,7 +34,7 @@ R = TypeVar("R", bound=Record)
 
 
 class Draft:
-    """The records that one change reads and writes. What it has read must still be so when it is committed."""
+    """The records that one change reads and writes. The commit succeeds only if the records read are unchanged."""
 
     def __init__(self, identities: Identities) -> None:
         self.identities = identities
@@ -41,7 +42,7 @@ class Draft:
         self._now: dict[tuple[type[Record], str], Record | None] = {}
 
     def find(self, of: type[R], name: str) -> R | None:
-        """Return a record as this draft leaves it, or None."""
+        """Return a record, including this transaction's changes to it, or None."""
         place = (of, name)
         if place not in self._now:
             text = self._seen[place] = self.identities.metadata.identity(of.kind, name)
@@ -50,8 +51,8 @@ class Draft:
         return found
 
     def need(self, of: type[R], name: str) -> R:
-        """Return a record that is to be changed. Raises: NoSuchEntity, UnmodifiableEntity (it is not the store's own)."""
-        # The root user has a record too, which only holds his further access keys.
+        """Return a record for modification. Raises: NoSuchEntity, UnmodifiableEntity (a user from the configuration)."""
+        # The root user has a stored record too, but it holds only additional access keys.
         if of is User and (name == ROOT or name in self.identities.fixed):
             raise UnmodifiableEntity(
                 f"The user {name} is in the server's configuration, and can only be changed there."
@@ -62,7 +63,7 @@ class Draft:
         return found
 
     def add(self, record: Record) -> None:
-        """Add a new record. Raises: EntityAlreadyExists, ValidationError (its name, path or tags)."""
+        """Add a new record. Raises: EntityAlreadyExists, ValidationError (invalid name, path or tags)."""
         kind, name = record.kind, record.name
         _check(record)
         is_taken = isinstance(record, User) and (name == ROOT or name in self.identities.fixed)
@@ -75,7 +76,7 @@ class Draft:
         self._now[type(record), name] = record
 
     def put(self, record: Record) -> None:
-        """Replace a record that was read before."""
+        """Replace a record that this transaction has already read."""
         _check(record)
         self._now[type(record), record.name] = record
 
@@ -83,9 +84,9 @@ class Draft:
         self._now[type(record), record.name] = None
 
     def count(self, of: type[Group | ManagedPolicy], name: str, change: int) -> None:
-        """Count the identities that refer to a group or a policy of the store.
+        """Add `change` to the reference count of a group or a stored policy.
 
-        So nobody can delete it at the moment when another identity begins to refer to it.
+        The count prevents deleting the group or policy while a concurrent transaction adds a reference to it.
         """
         found = self.find(of, name)
         if isinstance(found, Group):
@@ -94,7 +95,7 @@ class Draft:
             self.put(replace(found, uses=found.uses + change))
 
     def count_boundary(self, policy: str, change: int) -> None:
-        """Like `count`, for the policy that limits a user or a role."""
+        """Add `change` to the number of users and roles that have this policy as their permissions boundary."""
         found = self.find(ManagedPolicy, policy)
         if found is not None:
             self.put(replace(found, boundaries=found.boundaries + change))
@@ -107,10 +108,11 @@ class Draft:
 
 
 def change(identities: Identities, by: Actor, action: str, target: str, edit: Callable[[Draft], T]) -> T:
-    """Make a change in one commit, log who made it, and return what `edit` returns. `edit` may be called several times.
+    """Run `edit` in a transaction, log the change and its author, and return the result. `edit` may be retried.
 
-    `action` is the name of the operation in the IAM API, `target` what it is about. Refused changes are logged too.
-    Raises: what `edit` raises, LimitExceeded, ConcurrentModification.
+    `action` is the operation's name in the IAM API, and `target` names the affected entity. Rejected changes are logged
+    too.
+    Raises: LimitExceeded, ConcurrentModification, and any error of `edit`.
     """
     try:
         result = _commit(identities, edit)
@@ -134,7 +136,7 @@ def _commit(identities: Identities, edit: Callable[[Draft], T]) -> T:
 
 
 def check_name(kind: str, name: str) -> None:
-    """Raises: ValidationError."""
+    """Raise ValidationError unless `name` is a valid IAM name."""
     if not _NAME.fullmatch(name) or len(name) > NAME_MAX_CHARS:
         raise ValidationError(
             f"The name of a {kind} has 1 to {NAME_MAX_CHARS} letters, digits and characters of _+=,.@-"
@@ -148,7 +150,7 @@ def _check(record: Record) -> None:
                 f"The name of a policy has 1 to {NAME_MAX_CHARS} letters, digits and characters of _+=,.@:/- and "
                 'neither begins with "key/" nor ends with "/".'
             )
-    elif not isinstance(record, AccessKey | Provider):  # their names have rules of their own
+    elif not isinstance(record, AccessKey | Provider):  # their names follow different rules
         check_name(record.kind, record.name)
     if not _PATH.fullmatch(record.path):
         raise ValidationError("A path begins and ends with a slash.")

@@ -13,8 +13,8 @@ from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Kind, Us
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded, NoSuchEntity, ValidationError
 from bleepstore.domain.types import Tags
 
-KEYS_MAX: Final = 40  # of a user; AWS allows 2, MinIO any number
-GROUPS_MAX: Final = 100  # of a user; AWS allows 10, MinIO any number
+KEYS_MAX: Final = 40  # per user; AWS allows 2, and MinIO has no limit
+GROUPS_MAX: Final = 100  # per user; AWS allows 10, and MinIO has no limit
 KEY_MAX_CHARS: Final = 128
 SECRET_MIN_CHARS: Final = 8
 
@@ -31,7 +31,7 @@ def create_user(
     policies: tuple[str, ...] = (),
     groups: tuple[str, ...] = (),
 ) -> User:
-    """Create a user who has these managed policies and is in these groups. Each may be named once.
+    """Create a user with the given managed policies and groups. Neither list may contain duplicates.
 
     Raises: EntityAlreadyExists, ValidationError, LimitExceeded, NoSuchEntity (the boundary, a policy or a group).
     """
@@ -59,7 +59,10 @@ def create_user(
 
 
 def delete_user(identities: Identities, by: Actor, name: str, *, with_all: bool = False) -> None:
-    """Delete a user. `with_all`: also what belongs to him. Raises: NoSuchEntity, DeleteConflict (something does)."""
+    """Delete a user. If `with_all` is set, also remove their access keys, group memberships and policies.
+
+    Raises: NoSuchEntity, DeleteConflict (the user has any of these, and `with_all` is not set).
+    """
 
     def edit(draft: Draft) -> None:
         user = draft.need(User, name)
@@ -81,7 +84,7 @@ def delete_user(identities: Identities, by: Actor, name: str, *, with_all: bool 
 
 
 def update_user(identities: Identities, by: Actor, name: str, *, new_name: str = "", path: str = "") -> None:
-    """Give a user another name or path. Raises: NoSuchEntity, EntityAlreadyExists, ValidationError."""
+    """Change a user's name or path. Raises: NoSuchEntity, EntityAlreadyExists, ValidationError."""
 
     def edit(draft: Draft) -> None:
         user = draft.need(User, name)
@@ -98,7 +101,11 @@ def update_user(identities: Identities, by: Actor, name: str, *, new_name: str =
 
 
 def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: bool) -> None:
-    """Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied (a key of the user can do more than `by`'s credentials)."""
+    """Enable or disable a user.
+
+    Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied (one of the user's keys is less restricted than the caller's
+    credentials).
+    """
 
     def edit(draft: Draft) -> None:
         draft.put(inheritance.switched(identities, draft.need(User, name), by, is_enabled=is_enabled))
@@ -107,7 +114,10 @@ def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: boo
 
 
 def revoke_sessions(identities: Identities, by: Actor, name: str) -> None:
-    """End all sessions that a user has begun, including those of roles. Any user, also ROOT. Raises: NoSuchEntity."""
+    """Revoke all sessions that a user has started, including role sessions. Raises: NoSuchEntity.
+
+    This also works for the root user and for users from the configuration.
+    """
 
     def edit(draft: Draft) -> None:
         configured = identities.root_user() if name == ROOT else identities.user(name)
@@ -137,9 +147,9 @@ def create_key(
     policy: str = "",
     expires_ms: int | None = None,
 ) -> tuple[AccessKey, str]:
-    """Create an access key for a user, ROOT included, and return it with its secret. The id and the secret may be given.
+    """Create an access key for a user or for ROOT, and return it with its secret.
 
-    The key inherits the limits of `by`'s credentials.
+    The id and secret are generated unless given. The key inherits the restrictions of the caller's credentials.
     Raises: NoSuchEntity, UnmodifiableEntity, EntityAlreadyExists, LimitExceeded, ValidationError,
     MalformedPolicyDocument.
     """
@@ -179,9 +189,9 @@ def update_key(
     expires_ms: int | None = None,
     never_expires: bool = False,
 ) -> None:
-    """Change what is given of an access key. A new policy also replaces the limits that the key has inherited.
+    """Update the given fields of an access key. A new policy also replaces the restrictions that the key inherited.
 
-    A change that could give access stays within the limits of `by`'s credentials.
+    A change that could grant access is subject to the restrictions of the caller's credentials.
     Raises: NoSuchEntity, AccessDenied, LimitExceeded, ValidationError, MalformedPolicyDocument.
     """
     if secret:
@@ -207,7 +217,7 @@ def update_key(
 
 
 def delete_key(identities: Identities, by: Actor, key_id: str) -> None:
-    """Raises: NoSuchEntity."""
+    """Delete an access key. Raises: NoSuchEntity."""
 
     def edit(draft: Draft) -> None:
         key = draft.need(AccessKey, key_id)
@@ -219,7 +229,7 @@ def delete_key(identities: Identities, by: Actor, key_id: str) -> None:
 
 
 def keys_of(identities: Identities, user_name: str) -> list[AccessKey]:
-    """Return a user's access keys that the store keeps, oldest first. Raises: NoSuchEntity."""
+    """Return a user's stored access keys, oldest first. Raises: NoSuchEntity."""
     user = identities.find(User, user_name)
     if user is None:
         if user_name != ROOT and user_name not in identities.fixed:
@@ -230,14 +240,17 @@ def keys_of(identities: Identities, user_name: str) -> list[AccessKey]:
 
 
 def _owner(draft: Draft, name: str) -> User:
-    """Return the user who has the keys. The root user gets a record for them. Raises: NoSuchEntity, UnmodifiableEntity."""
+    """Return the user record that lists the access keys, creating one for root if necessary.
+
+    Raises: NoSuchEntity, UnmodifiableEntity.
+    """
     if name == ROOT:
         return draft.find(User, ROOT) or User(name=ROOT)
     return draft.need(User, name)
 
 
 def check_key(key_id: str, secret: str) -> None:
-    """Raises: ValidationError if there can be no such access key."""
+    """Raise ValidationError if the access key id or the secret has an invalid length or invalid characters."""
     is_printable = key_id.isascii() and key_id.isprintable() and not set(" /,=") & set(key_id)
     if not 3 <= len(key_id) <= KEY_MAX_CHARS or not is_printable:
         raise ValidationError(
