@@ -1,4 +1,4 @@
-"""Master keys in AWS KMS, or in another service that speaks its protocol. Takes the package bleepstore[aws]."""
+"""Master keys in AWS KMS or a compatible service. Requires bleepstore[aws]."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from bleepstore.keys.base import (
 
 TIMEOUT_S: Final = 5
 ATTEMPTS_MAX: Final = 3
-# Besides every status from 500 on. AWS sends its throttling errors with 400.
+# These errors are transient, as is every 5xx status. The codes are needed because AWS reports throttling with 400.
 _PASSING_STATUSES: Final = frozenset({408, 429})
 _PASSING_CODES: Final = frozenset({
     "DependencyTimeoutException", "KMSInternalException", "KeyUnavailableException", "LimitExceededException",
@@ -35,7 +35,7 @@ class AwsKms(MasterKeys):
     is_remote = True
 
     def __init__(self, default_key_id: str, region: str, endpoint_url: str) -> None:
-        """Credentials come from boto3's chain. `endpoint_url` is empty for AWS. Raises: ImportError."""
+        """Create a client that uses boto3's credential chain. An empty `endpoint_url` selects AWS. Raises: ImportError."""
         import boto3
         from botocore.config import Config
 
@@ -56,7 +56,7 @@ class AwsKms(MasterKeys):
         return Wrapped(base64.b64encode(answer["CiphertextBlob"]).decode(), answer["KeyId"])
 
     def recognises(self, wrapped: Wrapped) -> bool:
-        return not wrapped.text.startswith(VAULT_PREFIX)  # the protocol leaves the form to the service
+        return not wrapped.text.startswith(VAULT_PREFIX)  # the protocol does not define a ciphertext format
 
     def unwrap(self, wrapped: Wrapped, context: str) -> bytes:
         blob = base64.b64decode(wrapped.text)

@@ -1,4 +1,4 @@
-"""The interface of what keeps master keys."""
+"""The interface that master key providers implement, and the errors that they raise."""
 
 from __future__ import annotations
 
@@ -8,70 +8,72 @@ from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 
-VAULT_PREFIX: Final = "vault:"  # of all that Vault and OpenBao wrap
+VAULT_PREFIX: Final = "vault:"  # begins every ciphertext from Vault and OpenBao
 
 _log = logging.getLogger("bleepstore.keys")
 
 
 class Wrapped(NamedTuple):
-    """A wrapped data key as text, and the name of the master key that wraps it."""
+    """A wrapped data key as a string, and the name of the master key that wrapped it."""
 
     text: str
     key_id: str
 
 
 class KeyUnavailable(S3Error):
-    """The master key is not there, or may not be used. The message names it."""
+    """The master key does not exist or may not be used. The message names the key."""
 
     code, status, default = "KMS.NotFoundException", 400, "The master key does not exist."
 
 
 class MasterKeys(ABC):
-    """Wraps and unwraps data keys. Safe in several threads.
+    """A provider of master keys, which wraps and unwraps data keys. Implementations must be thread-safe.
 
-    `is_remote`: the methods wait for a service, so they are called in threads and their answers are kept for a while.
-    They need timeouts of their own. An OSError that they raise counts as ServiceUnavailable.
-    `context` is additional data that must be the same for both methods.
+    Set `is_remote` if the methods call a service. They then run in threads, their results are cached for a limited
+    time, and they must enforce their own timeouts. An OSError that they raise is reported as ServiceUnavailable.
+
+    `context` is additional authenticated data: `unwrap` must receive the value that was passed to `wrap`.
     """
 
     is_remote = False
 
     @abstractmethod
     def wrap(self, data_key: bytes, key_id: str, context: str) -> Wrapped:
-        """Wrap a data key by the master key `key_id`, or by the default one if it is empty.
+        """Wrap a data key with the master key `key_id`, or with the default master key if `key_id` is empty.
 
         Raises: KeyUnavailable, ServiceUnavailable.
         """
 
     def recognises(self, wrapped: Wrapped) -> bool:
-        """Return whether a wrapped key has the form that `wrap` gives. Never waits. If in doubt, say yes.
+        """Return whether a wrapped key has the format that `wrap` produces. Must not block. If in doubt, return True.
 
-        Objects outlive the configuration that they were written with. `unwrap` is asked only for those recognised here.
+        An object may have been written under an earlier configuration, with another provider. `unwrap` is called only
+        for keys that this method accepts.
         """
         return True
 
     @abstractmethod
     def unwrap(self, wrapped: Wrapped, context: str) -> bytes:
-        """Raises: KeyUnavailable, ServiceUnavailable, InternalError (the wrapped key is damaged)."""
+        """Return the data key. Raises: KeyUnavailable, ServiceUnavailable, InternalError (the wrapped key is damaged)."""
 
 
 def unreachable(url: str, error: Exception) -> ServiceUnavailable:
-    """Log that a service has not answered, and return the error for the client."""
-    # Only the class: the text of such an error can quote a token.
+    """Log that a key service did not respond, and return the error for the client."""
+    # Log only the exception's class, because its message can contain a token.
     _log.warning("kms.unreachable", extra={"url": url, "reason": type(error).__name__})
     return ServiceUnavailable("The key management service does not answer. Please try again.")
 
 
 def failed(url: str, reason: str) -> ServiceUnavailable:
-    """Log that a service has answered with an error that may pass, and return the error for the client."""
+    """Log that a key service returned a transient error, and return the error for the client."""
     _log.warning("kms.failed", extra={"url": url, "reason": reason})
     return ServiceUnavailable("The key management service is busy. Please try again.")
 
 
 def credentials_refused(url: str, reason: str) -> ServiceUnavailable:
-    """Log that a service does not know this server, and return the error for the client.
+    """Log that a key service rejected this server's credentials, and return the error for the client.
 
-    The client has done nothing wrong, and credentials get renewed, so it should try again.
+    The error tells the client to retry, because the client is not at fault and the credentials may be renewed.
     """
     _log.error("kms.credentials_refused", extra={"url": url, "reason": reason})
     return ServiceUnavailable(f"The key management service does not accept this server's credentials: {reason}.")

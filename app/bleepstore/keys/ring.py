@@ -1,4 +1,4 @@
-"""Master keys from the configuration. The first one wraps new data keys, the others still unwrap theirs."""
+"""Master keys from the configuration. The first is the default for wrapping, and all of them can unwrap."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _WRAPPED: Final = re.compile(r"[A-Za-z0-9+/]{80}")  # base64 of a nonce, a data 
 
 class KeyRing(MasterKeys):
     def __init__(self, keys: Mapping[str, bytes]) -> None:
-        """`keys` are 32 bytes each, by name. The first one is the default."""
+        """`keys` maps names to 32-byte keys. The first key is the default."""
         self._keys = dict(keys)
         self.names: Sequence[str] = tuple(keys)
 
@@ -40,7 +40,7 @@ class KeyRing(MasterKeys):
         )
 
     def opened(self, wrapped: Wrapped, context: str) -> bytes | None:
-        """Return the data key, or None if no key opens it. All are tried, because a key may have been renamed."""
+        """Return the data key, or None if no master key unwraps it. Every key is tried, in case one was renamed."""
         for name in (wrapped.key_id, *self.names):
             data_key = self._opened_by(name, wrapped, context)
             if data_key is not None:
@@ -48,7 +48,7 @@ class KeyRing(MasterKeys):
         return None
 
     def is_by(self, wrapped: Wrapped, context: str) -> bool:
-        """Return whether a data key was wrapped by the very key that has its name now."""
+        """Return whether the master key currently named `wrapped.key_id` is the key that wrapped this data key."""
         return self._opened_by(wrapped.key_id, wrapped, context) is not None
 
     def _opened_by(self, name: str, wrapped: Wrapped, context: str) -> bytes | None:

@@ -1,4 +1,7 @@
-"""Authenticated encryption of a short secret by a key of 32 bytes: AES-256-GCM, as base64 of nonce and ciphertext."""
+"""Encrypts short secrets with AES-256-GCM and a 32-byte key. The output is the nonce and ciphertext in base64.
+
+The key ring, SSE-C, stored secret keys and session tokens all use this format, so it must not change.
+"""
 
 from __future__ import annotations
 
@@ -14,17 +17,17 @@ NONCE_BYTES: Final = 12
 
 
 class WrongKey(ValueError):
-    """The text was not sealed with this key and for this purpose, or it is damaged."""
+    """Decryption failed: the key or the associated data is wrong, or the ciphertext is damaged."""
 
 
 def seal(key: bytes, secret: bytes, bound: bytes | None = None) -> str:
-    """`bound` says what the secret is for. `unseal` needs the same."""
+    """Encrypt a secret. `bound` is associated data that states its purpose, and `unseal` needs the same value."""
     nonce = secrets.token_bytes(NONCE_BYTES)
     return base64.b64encode(nonce + AESGCM(key).encrypt(nonce, secret, bound)).decode()
 
 
 def unseal(key: bytes, sealed: str, bound: bytes | None = None) -> bytes:
-    """Raises: WrongKey."""
+    """Decrypt the output of `seal`. Raises: WrongKey."""
     try:
         text = base64.b64decode(sealed, validate=True)
         return AESGCM(key).decrypt(text[:NONCE_BYTES], text[NONCE_BYTES:], bound)

@@ -1,4 +1,4 @@
-"""Master keys in the transit engine of Vault or OpenBao. Takes the package bleepstore[vault]."""
+"""Master keys in the transit secrets engine of Vault or OpenBao. Requires bleepstore[vault]."""
 
 from __future__ import annotations
 
@@ -33,13 +33,14 @@ _NO_TOKEN: Final = "encryption.kms_token_file or VAULT_TOKEN must hold only Vaul
 
 
 class Transit(MasterKeys):
-    """A key's id is its name, or MOUNT/NAME if the engine is mounted elsewhere than at "transit"."""
+    """A client for the transit engine. A key id is NAME, or MOUNT/NAME if the engine is not mounted at "transit"."""
 
     is_remote = True
 
     def __init__(self, default_key_id: str, address: str, token_file: str) -> None:
-        """Without `address` and `token_file`, the variables of Vault's own tools count. `token_file` is read for each
-        request, because agents renew it. Raises: ImportError.
+        """Create a client. If `address` or `token_file` is empty, VAULT_ADDR or VAULT_TOKEN is used instead.
+
+        `token_file` is read for each request, because an agent may renew the token. Raises: ImportError.
         """
         import requests
 
@@ -68,7 +69,7 @@ class Transit(MasterKeys):
         return base64.b64decode(self._ask("decrypt", wrapped.key_id, asked)["plaintext"])
 
     def _ask(self, action: str, key_id: str, asked: dict[str, str]) -> dict[str, str]:
-        if not _KEY_ID.fullmatch(key_id):  # clients choose it, and it becomes a path
+        if not _KEY_ID.fullmatch(key_id):  # the client chooses the key id, and it becomes part of a URL path
             raise KeyUnavailable(KeyId=key_id)
         mount, _, name = key_id.rpartition("/")
         status, said = self._request("POST", f"{mount or MOUNT}/{action}/{name}", asked)
@@ -76,8 +77,8 @@ class Transit(MasterKeys):
             found: dict[str, str] = said["data"]
             return found
         if status in _DENIALS:
-            # Vault denies an invalid token just as it denies a key that the token may not use. Its default policy lets
-            # every valid token look itself up.
+            # Vault returns the same error for an invalid token as for a key that the token may not use. A self-lookup
+            # tells the two apart, because the default policy allows it for every valid token.
             token_status, _ = self._request("GET", "auth/token/lookup-self")
             if token_status in _DENIALS:
                 raise credentials_refused(self._address, _BAD_TOKEN)
@@ -87,7 +88,7 @@ class Transit(MasterKeys):
         raise failed(self._address, f"{status} {errors}")
 
     def _request(self, method: str, path: str, asked: dict[str, str] | None = None) -> tuple[int, dict[str, Any]]:
-        """Return the status and the document of Vault's response. Raises: ServiceUnavailable."""
+        """Send a request to Vault and return the response's status and JSON body. Raises: ServiceUnavailable."""
         try:
             answer = self._session.request(
                 method,
