@@ -1,6 +1,7 @@
-"""The store's operations and background work, as functions over a `Store`.
+"""The store's operations and background work, written as functions that take a `Store`.
 
-Nothing here knows HTTP. See DESIGN.md in this directory.
+This package knows nothing about HTTP. See DESIGN.md in this directory.
 
-May import `auth`, `keys`, `observe` and everything below them; from `metadata` and `storage`, only the interfaces.
+It may import `auth`, `keys`, `observe` and the layers below them. From `metadata` and `storage` it may import only the
+interfaces.
 """

@@ -1,4 +1,4 @@
-"""Background work that one process at a time does: steps that run in slices, for as long as the process holds a lease."""
+"""The base class for background tasks that run in one process at a time, in batches, under a lease."""
 
 from __future__ import annotations
 
@@ -18,15 +18,16 @@ from bleepstore.domain.errors import S3Error
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
 
-SLICE_PAUSE_S = 0.020  # between the slices of a step, because requests come first
+SLICE_PAUSE_S = 0.020  # between the batches of a step, so that requests take priority
 LEASE_TTL_MS = 60_000
 LEASE_EVERY_S = 20.0
 
 
 class Background:
-    """Runs `steps`, which a subclass sets. `name` is that of the lease; `holder` names this process in it.
+    """Runs the `steps` that a subclass defines while this process holds the lease called `name`.
 
-    The steps count what they do in `report`, a dataclass of numbers. Use by one thread or greenlet at a time.
+    `holder` identifies this process as the lease holder. The steps count their work in `report`, a dataclass of
+    counters. Use an instance from one thread or greenlet at a time.
     """
 
     steps: Sequence[Step]
@@ -52,10 +53,10 @@ class Background:
         self._sleep = sleep
         self._watch = watch
         self._clock = StoreClock(store)
-        self._is_ours = False  # whether this process holds the lease
+        self._is_ours = False
 
     def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
-        """Work as long as this process holds the lease; wait for it otherwise. A failing step is tried again later."""
+        """Run the steps while this process holds the lease, and otherwise wait for it. A failed step is retried later."""
         lease = Step("lease", self._take_lease, self.lease_every_s)
         while not stop():
             now_s = self._monotonic()
@@ -74,13 +75,13 @@ class Background:
                 self._sleep(SLICE_PAUSE_S)
 
     def _attempt(self, step: Step, now_s: float) -> bool:
-        """Run one slice of a step and schedule the next. Return the step's answer, or False if it failed."""
+        """Run one batch of a step and schedule the next. Return the step's result, or False if it failed."""
         if step.before is None:
             step.before, step.began_s = asdict(self._counts), now_s
         try:
             answer = step.run(self._look())
         except Exception as error:
-            # This loop must not end: the work has to be done once the fault is gone.
+            # Keep the loop alive, so that the work resumes once the fault is gone.
             wait_s = step.postpone(now_s)
             fields = {"step": step.name, "error": type(error).__name__, "retry_s": wait_s, "failures": step.failures}
             self._log.warning(f"{self._name}.failed", extra=fields, exc_info=True)
@@ -95,7 +96,7 @@ class Background:
         return answer
 
     def _finish(self, step: Step, before: dict[str, int]) -> None:
-        """Count a finished run of slices, and log what it did, if anything."""
+        """Update the metrics after a step's last batch, and log the counters that changed."""
         done = {name: count - before[name] for name, count in asdict(self._counts).items() if count != before[name]}
         if done:
             self._log.info(f"{self._name}.finished", extra={"step": step.name, **done})
@@ -106,7 +107,7 @@ class Background:
         step.before = None
 
     def _look(self) -> Moment:
-        """Return the present moment for a step."""
+        """Return the current time to pass to a step."""
         return self._clock.look()
 
     def _take_lease(self, now: Moment) -> bool:
@@ -117,9 +118,9 @@ class Background:
 
     @contextmanager
     def renewing(self) -> Iterator[None]:
-        """Return a context that renews the lease, for work that may take longer than the lease lasts.
+        """Keep renewing the lease while the `with` block runs. Use this for work that may outlast the lease.
 
-        If the lease expired, another process would begin the same work.
+        If the lease expired, another process would start the same work.
         """
         is_done = False
 
@@ -139,10 +140,10 @@ class Background:
             is_done = True
 
     def _attempted(self, now_s: float) -> None:
-        """Called after each attempt, whatever its result."""
+        """Called after every attempt at a step, whether or not it succeeded. Subclasses may override this."""
 
     def _lost(self) -> None:
-        """Called when another process holds the lease."""
+        """Called when another process holds the lease. Subclasses may override this."""
 
 
 __all__ = ["LEASE_EVERY_S", "LEASE_TTL_MS", "Background"]

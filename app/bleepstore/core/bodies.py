@@ -1,4 +1,4 @@
-"""Gives back what a body holds."""
+"""Releases the file descriptor or iterator of a response body."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bleepstore.domain.types import Body, FileSpan
 
 
 def close(body: Body) -> None:
-    """Close a body's file or iterator. For callers that do not send the body."""
+    """Close a body's file or iterator. Call this for a body that will not be sent."""
     if isinstance(body, FileSpan):
         os.close(body.fd)
     elif not isinstance(body, bytes):

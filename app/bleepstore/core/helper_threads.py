@@ -1,4 +1,4 @@
-"""Helper threads, which compute while their caller goes on: the MD5 of a large body while its next bytes arrive."""
+"""Helper threads that compute the MD5 of a large body while the calling thread receives its next chunk."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from bleepstore import runtime
 Chunk = bytes | memoryview
 Job = tuple[Callable[[Chunk], object], Chunk]
 
-HELPERS_MAX = 2  # per process; with more large bodies at once, every core is busy anyway
+HELPERS_MAX = 2  # per process; with more large bodies at once, all cores are busy anyway
 
 
 class Helpers:
-    """The helper threads of one process. They are started when they are first needed, so always after the fork."""
+    """The pool of helper threads of one process. Threads start on first use, and therefore always after the fork."""
 
     def __init__(self) -> None:
         self._free: list[Helper] = []
@@ -35,12 +35,12 @@ class Helpers:
         return helper
 
     def give_back(self, helper: Helper) -> None:
-        """Make a borrowed helper available again. Call its `join` first."""
+        """Return a borrowed helper to the pool. Call the helper's `join` first."""
         self._free.append(helper)
 
 
 class Helper:
-    """A thread that runs jobs in order. Use by one thread at a time."""
+    """A thread that runs jobs in order. Only one thread at a time may submit jobs to it."""
 
     def __init__(self) -> None:
         self._jobs: SimpleQueue[Job] = SimpleQueue()
@@ -53,7 +53,7 @@ class Helper:
         self._jobs.put((function, chunk))
 
     def join(self) -> None:
-        """Wait until all jobs have ended. Raises: the first exception that one of them raised."""
+        """Wait for all submitted jobs to finish. Raises: the first exception that a job raised."""
         failure = None
         while self._under_way:
             end = self._ends.get()
@@ -70,7 +70,7 @@ class Helper:
                 function(chunk)
             except BaseException as error:
                 end = error
-            # Keep no reference to the chunk: its memory is reused once `join` has returned.
+            # Drop the reference to the chunk, because its memory is reused once `join` returns.
             del function, chunk
             self._ends.put(end)
             del end

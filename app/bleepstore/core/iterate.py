@@ -1,4 +1,4 @@
-"""Everything in a bucket, page by page: its versions, and its unfinished uploads."""
+"""Iterates over all versions or unfinished multipart uploads of a bucket, one page at a time."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def versions_of(metadata: MetadataStore, bucket: str, prefix: str = "") -> Itera
 
 
 def uploads_of(metadata: MetadataStore, bucket: str) -> Iterator[Upload]:
-    """Yield a bucket's unfinished uploads."""
+    """Yield a bucket's unfinished multipart uploads."""
     after, after_id = "", None
     while True:
         page = metadata.list_uploads(UploadQuery(bucket, after=after, after_upload_id=after_id, limit=PAGE_ROWS))

@@ -1,4 +1,4 @@
-"""Look-ups that the request pipeline needs before it authorises a request."""
+"""Metadata lookups that the request pipeline needs before it can authorise a request."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from bleepstore.domain.types import Bucket, Lookup
 
 
 def bucket(store: Store, name: str) -> Bucket:
-    """Raises: NoSuchBucket."""
+    """Return the bucket with this name. Raises: NoSuchBucket."""
     return store.metadata.bucket(name)
 
 
 def version(store: Store, bucket_name: str, key: str, version_id: str | None, *, with_bytes: bool = False) -> Lookup:
-    """Return the bucket and a version of a key, as one snapshot saw them: the current one without a `version_id`.
+    """Return the bucket and one version of a key from a single snapshot. Without `version_id`, use the current version.
 
-    `with_bytes` includes the bytes of an inline version. Raises: NoSuchBucket.
+    If `with_bytes` is set, an inline version includes its bytes. Raises: NoSuchBucket.
     """
     return store.metadata.look_up(bucket_name, key, version_id, inline=with_bytes)

@@ -1,4 +1,4 @@
-"""The start of a server beside others that share its metadata."""
+"""Coordinates a server's startup with other servers that share its metadata."""
 
 from __future__ import annotations
 
@@ -11,14 +11,17 @@ from bleepstore.core.ownership.check import Place, PlaceForeign
 from bleepstore.metadata.base import MetadataStore
 
 LEASE: Final = "start"
-LEASE_TTL_MS: Final = 10_000  # so long a start that was killed delays the next one
+LEASE_TTL_MS: Final = 10_000  # the longest that a server killed during startup delays the next one
 POLL_S: Final = 0.25
-TURN_MAX_S: Final = 60.0  # after waiting so long, a server starts without its turn
-SILENCE_S: Final = 3 * TICK_S  # if nobody counts for so long, no other server runs
+TURN_MAX_S: Final = 60.0  # after waiting this long, a server starts without the lease
+SILENCE_S: Final = 3 * TICK_S  # if the tick counter does not change for this long, no other server is running
 
 
 class Peers:
-    """A context in which no other server starts. Otherwise two first starts could each take a disk of their own."""
+    """A context manager that holds the startup lease, so that only one server starts at a time.
+
+    Without it, two servers that start for the first time could each claim a different disk for the same store.
+    """
 
     def __init__(self, metadata: MetadataStore, now_ms: Callable[[], int], sleep: Callable[[float], object]) -> None:
         self._metadata = metadata
@@ -37,7 +40,7 @@ class Peers:
         self._lease(0)
 
     def are_running(self) -> bool:
-        """Return whether another server uses the metadata now. Waits for SILENCE_S if none does."""
+        """Return whether another running server uses the metadata. Returning False takes SILENCE_S."""
         ticks = Ticks(self._metadata)
         before = ticks.read()
         for _ in range(round(SILENCE_S / POLL_S)):
@@ -52,7 +55,7 @@ class Peers:
 
 
 def not_shared(place: Place, theirs: str) -> PlaceForeign:
-    """Return the refusal of a place that is not the one at `theirs`, which the running servers use."""
+    """Return the error for a storage location that differs from `theirs`, the location that the running servers use."""
     return PlaceForeign(
         "The storage is not the one that the other servers use.",
         f"another server is running with these metadata, and its storage ({theirs}) is not what this server finds at "

@@ -1,10 +1,10 @@
-"""Chooses the back end for a bucket's new bytes, if there are several. The first of these that exists is taken:
+"""Chooses the storage backend for new data when several are configured. The first match wins:
 
-0. the one that is the object's storage class;
-1. the one in the bucket's document "storage" ({"backend": name}), which a location constraint or a move has set;
-2. the first one, in the order of the configuration, with a pattern that matches the bucket's name;
-3. the one that is configured as the default;
-4. the main one.
+1. The backend that serves the object's storage class.
+2. The backend in the bucket's "storage" document ({"backend": name}), set by a location constraint or a bucket move.
+3. The first backend, in configuration order, that has a pattern matching the bucket's name.
+4. The backend that is configured as the default.
+5. The main backend.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ DOCUMENT = "storage"
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """The configured placement for a named back end. `patterns` are shell patterns for bucket names: *, ? and [seq].
+    """The placement settings of a named backend.
 
-    `location` is the location constraint that selects the back end. Its name is a storage class, and so is
-    `storage_class` if that is given.
+    `patterns` are shell patterns (*, ? and [seq]) for bucket names. `location` is the location constraint that selects
+    the backend. Both `name` and, if set, `storage_class` are storage classes that select it.
     """
 
     name: str
@@ -39,13 +39,13 @@ class Rule:
 
 class Placement:
     def __init__(self, storage: ObjectStorage, rules: Sequence[Rule]) -> None:
-        """`storage.members()` must have all back ends that `rules` name."""
+        """`storage.members()` must contain every backend that `rules` name."""
         self._members: Mapping[str, ObjectStorage] = storage.members()
         self._patterns = [
             (re.compile(translate(pattern)).match, rule.name) for rule in rules for pattern in rule.patterns
         ]
         self._locations = {rule.location: rule.name for rule in rules if rule.location}
-        self.classes = {rule.name: rule.name for rule in rules}  # back ends by storage class
+        self.classes = {rule.name: rule.name for rule in rules}  # storage class -> backend name
         self.classes |= {rule.storage_class: rule.name for rule in rules if rule.storage_class}
         self.default = next((rule.name for rule in rules if rule.is_default), MAIN)
 
@@ -54,20 +54,20 @@ class Placement:
         return list(self._members)
 
     def at_location(self, location: str) -> str | None:
-        """Return the back end that a location constraint selects, or None if it selects none."""
+        """Return the name of the backend that a location constraint selects, or None."""
         return self._locations.get(location)
 
     def name_for(self, bucket: Bucket) -> str:
-        """Return the name of a bucket's back end. A name from the bucket's document may no longer be configured."""
+        """Return the name of a bucket's backend. A name stored with the bucket may no longer be in the configuration."""
         text = bucket.documents.get(DOCUMENT)
         if text is not None:
             return _named_in(text)
         return next((name for matches, name in self._patterns if matches(bucket.name)), self.default)
 
     def storage_for(self, bucket: Bucket, storage_class: str = "") -> ObjectStorage:
-        """Return the back end for new bytes of this storage class: one of its own, or that of the bucket.
+        """Return the backend for new data: the storage class's own backend if it has one, otherwise the bucket's.
 
-        Raises: ServiceUnavailable if the bucket's back end is not configured.
+        Raises: ServiceUnavailable if the bucket's backend is not configured.
         """
         name = self.classes.get(storage_class) or self.name_for(bucket)
         storage = self._members.get(name)
@@ -77,7 +77,7 @@ class Placement:
 
 
 def document(name: str) -> str:
-    """Return the text of DOCUMENT for a bucket that is on this back end."""
+    """Return the bucket configuration document that assigns a bucket to this backend."""
     return json.dumps({"backend": name}, separators=(",", ":"))
 
 

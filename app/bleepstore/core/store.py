@@ -1,4 +1,4 @@
-"""The store on which all functions of `core` work: metadata engine, storage, clocks and the operator's limits."""
+"""The `Store` that all functions in `core` operate on: metadata engine, storage, clocks and configured limits."""
 
 from __future__ import annotations
 
@@ -29,32 +29,32 @@ COPY_MAX_BYTES = 5 << 30
 @dataclass(frozen=True, slots=True)
 class Limits:
     max_object_size_bytes: int = 53_687_091_200_000
-    inline_max_bytes: int = 65_536  # 0: every object is a blob
+    inline_max_bytes: int = 65_536  # 0 stores every object as a blob
     garbage_grace_s: int = 60
     orphan_grace_s: int = 3_600
     condemned_keep_s: int = 86_400
     upload_expiry_s: int = 7 * 86_400
-    lifecycle_day_s: int = 86_400  # a day of lifecycle rules; shorter in tests
-    orphan_keep_s: int = 0  # how long orphans stay in quarantine; 0: there is none
+    lifecycle_day_s: int = 86_400  # the length of a day in lifecycle rules; shorter in tests
+    orphan_keep_s: int = 0  # how long orphans stay in quarantine; 0 disables the quarantine
 
 
 class Directory(Protocol):
-    """The users whom a grant can name, by canonical user id, and their display names."""
+    """Looks up the users that an ACL grant can name, and their display names, by canonical user id."""
 
     def exists(self, user_id: str) -> bool: ...
 
     def display_name(self, user_id: str) -> str:
-        """Return a user's display name, or an empty string if there is no such user (any more)."""
+        """Return a user's display name, or an empty string if the user does not exist."""
 
     def is_user(self, id_or_name: str) -> bool: ...
 
 
 @dataclass(frozen=True, slots=True)
 class KnownUsers:
-    """The users of the configuration, and those whom the store keeps.
+    """A `Directory` of the users in the configuration and the users in the metadata store.
 
-    `names` are the display names by canonical user id. `is_kept` tells whether the store keeps a user of this name, or a
-    role for "role/NAME".
+    `names` maps canonical user ids to display names. `is_kept` returns whether the metadata store has a user with the
+    given name or, for "role/NAME", such a role.
     """
 
     names: Mapping[str, str] = field(default_factory=dict)
@@ -64,7 +64,7 @@ class KnownUsers:
         return user_id in self.names
 
     def display_name(self, user_id: str) -> str:
-        if user_id.startswith("arn:"):  # of a user whom the store keeps
+        if user_id.startswith("arn:"):  # a user in the metadata store
             return user_id.rpartition("/")[2]
         return self.names.get(user_id, "")
 
@@ -78,30 +78,36 @@ def no_identities() -> Identities:
 
 @dataclass(frozen=True, slots=True)
 class Store:
-    """`identities` gives the users whom the store keeps. Their code is loaded when it is first called."""
+    """The metadata engine, storage, clocks, keys and limits that an operation needs.
+
+    `identities` returns the stored users, groups and roles. Their code is imported on the first call.
+    """
 
     metadata: MetadataStore
     storage: ObjectStorage
     now_ms: Callable[[], int]
     limits: Limits = Limits()
-    region: str = "us-east-1"  # empty: each bucket may have any region
+    region: str = "us-east-1"  # if empty, each bucket may have any region
     directory: Directory = KnownUsers()
-    encrypted_at_rest: bool = False  # the operator declares that the disk or service below encrypts
+    encrypted_at_rest: bool = False  # the operator declares that the underlying disk or service encrypts data
     helpers: Helpers = field(default_factory=Helpers)
-    placement: Placement | None = None  # None: there is only one back end
-    monotonic: Callable[[], float] = time.monotonic  # seconds, by a clock that all processes of this machine share
+    placement: Placement | None = None  # None if there is only one backend
+    monotonic: Callable[[], float] = time.monotonic  # in seconds; shared by all processes on this machine
     custody: Custody = field(default_factory=Trusting)  # decides whether blobs may be deleted
     keys: Keys = field(default_factory=Keys)
-    access_logs: Spool | None = None  # None: there is no data directory for records that wait for their delivery
+    access_logs: Spool | None = None  # None if there is no data directory for the spool
     identities: Callable[[], Identities] = no_identities
-    local_clock: LocalClock | None = None  # behind `now_ms`; None: `now_ms` is a wall clock that is trusted
+    local_clock: LocalClock | None = None  # the source of `now_ms`; None if `now_ms` is a trusted wall clock
 
     def date_ms(self) -> int:
-        """Return a date that has certainly been reached. Use it to decide whether a lock has ended, never `now_ms`."""
+        """Return a time that has certainly been reached.
+
+        Use this, never `now_ms`, to decide whether a lock has expired.
+        """
         return self.now_ms() if self.local_clock is None else self.local_clock.date_ms()
 
     def storage_for(self, bucket: str, storage_class: str = "") -> ObjectStorage:
-        """Return the back end for a bucket's new bytes of this storage class. Call in the hub's thread.
+        """Return the backend for new data of this storage class in a bucket. Call this in the gevent hub's thread.
 
         Raises: NoSuchBucket, ServiceUnavailable.
         """
@@ -111,5 +117,5 @@ class Store:
 
     @property
     def own_classes(self) -> Collection[str]:
-        """The storage classes that have a back end of their own."""
+        """The storage classes that have their own backend."""
         return () if self.placement is None else self.placement.classes
