@@ -18,7 +18,7 @@ from bleepstore.domain.errors import S3Error
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
 
-SLICE_PAUSE_S = 0.020  # between the batches of a step, so that requests take priority
+BATCH_PAUSE_S = 0.020  # between the batches of a step, so that requests take priority
 LEASE_TTL_MS = 60_000
 LEASE_EVERY_S = 20.0
 
@@ -53,7 +53,7 @@ class Background:
         self._sleep = sleep
         self._watch = watch
         self._clock = StoreClock(store)
-        self._is_ours = False
+        self._holds_lease = False
 
     def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
         """Run the steps while this process holds the lease, and otherwise wait for it. A failed step is retried later."""
@@ -61,25 +61,25 @@ class Background:
         while not stop():
             now_s = self._monotonic()
             step = lease
-            if self._is_ours and now_s < lease.due_s:
+            if self._holds_lease and now_s < lease.due_s:
                 step = min(self.steps, key=lambda each: each.due_s)
             wait_s = min(step.due_s, lease.due_s) - now_s
             if wait_s > 0:
                 self._sleep(wait_s)
                 continue
-            answer = self._attempt(step, now_s)
+            result = self._attempt(step, now_s)
             self._attempted(now_s)
             if step is lease:
-                self._is_ours = answer
-            elif answer:
-                self._sleep(SLICE_PAUSE_S)
+                self._holds_lease = result
+            elif result:
+                self._sleep(BATCH_PAUSE_S)
 
     def _attempt(self, step: Step, now_s: float) -> bool:
         """Run one batch of a step and schedule the next. Return the step's result, or False if it failed."""
         if step.before is None:
             step.before, step.began_s = asdict(self._counts), now_s
         try:
-            answer = step.run(self._look())
+            result = step.run(self._look())
         except Exception as error:
             # Keep the loop alive, so that the work resumes once the fault is gone.
             wait_s = step.postpone(now_s)
@@ -90,10 +90,10 @@ class Background:
             return False
         step.failures = 0
         # Reschedule an unfinished step after all other due steps.
-        step.due_s = now_s if answer and step.name != "lease" else now_s + step.every_s
-        if not answer and step.name != "lease":
+        step.due_s = now_s if result and step.name != "lease" else now_s + step.every_s
+        if not result and step.name != "lease":
             self._finish(step, step.before)
-        return answer
+        return result
 
     def _finish(self, step: Step, before: dict[str, int]) -> None:
         """Update the metrics after a step's last batch, and log the counters that changed."""
@@ -111,10 +111,10 @@ class Background:
         return self._clock.look()
 
     def _take_lease(self, now: Moment) -> bool:
-        is_ours = self._store.metadata.lease(self._name, self._holder, now.steady_ms, LEASE_TTL_MS)
-        if not is_ours:
+        holds_lease = self._store.metadata.lease(self._name, self._holder, now.steady_ms, LEASE_TTL_MS)
+        if not holds_lease:
             self._lost()
-        return is_ours
+        return holds_lease
 
     @contextmanager
     def renewing(self) -> Iterator[None]:
@@ -132,7 +132,7 @@ class Background:
                 with suppress(S3Error):  # the next renewal may succeed
                     self._take_lease(self._clock.look())
 
-        if self._is_ours:
+        if self._holds_lease:
             runtime.spawn(renew)
         try:
             yield

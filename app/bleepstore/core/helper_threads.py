@@ -18,20 +18,20 @@ class Helpers:
 
     def __init__(self) -> None:
         self._free: list[Helper] = []
-        self._made = 0
+        self._started = 0
 
     def borrow(self) -> Helper | None:
         """Return an idle helper, or None if all are busy or the system cannot start another thread."""
         try:
             return self._free.pop()
         except IndexError:
-            if self._made >= HELPERS_MAX:
+            if self._started >= HELPERS_MAX:
                 return None
         try:
             helper = Helper()
         except RuntimeError:
             return None
-        self._made += 1
+        self._started += 1
         return helper
 
     def give_back(self, helper: Helper) -> None:
@@ -44,33 +44,33 @@ class Helper:
 
     def __init__(self) -> None:
         self._jobs: SimpleQueue[Job] = SimpleQueue()
-        self._ends: SimpleQueue[BaseException | None] = SimpleQueue()
-        self._under_way = 0
+        self._outcomes: SimpleQueue[BaseException | None] = SimpleQueue()
+        self._pending = 0
         runtime.start_thread(self._run)
 
     def begin(self, function: Callable[[Chunk], object], chunk: Chunk) -> None:
-        self._under_way += 1
+        self._pending += 1
         self._jobs.put((function, chunk))
 
     def join(self) -> None:
         """Wait for all submitted jobs to finish. Raises: the first exception that a job raised."""
         failure = None
-        while self._under_way:
-            end = self._ends.get()
-            self._under_way -= 1
-            failure = failure or end
+        while self._pending:
+            outcome = self._outcomes.get()
+            self._pending -= 1
+            failure = failure or outcome
         if failure is not None:
             raise failure
 
     def _run(self) -> None:
         while True:
             function, chunk = self._jobs.get()
-            end = None
+            outcome = None
             try:
                 function(chunk)
             except BaseException as error:
-                end = error
+                outcome = error
             # Drop the reference to the chunk, because its memory is reused once `join` returns.
             del function, chunk
-            self._ends.put(end)
-            del end
+            self._outcomes.put(outcome)
+            del outcome

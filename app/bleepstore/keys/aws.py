@@ -20,8 +20,8 @@ from bleepstore.keys.base import (
 TIMEOUT_S: Final = 5
 ATTEMPTS_MAX: Final = 3
 # These errors are transient, as is every 5xx status. The codes are needed because AWS reports throttling with 400.
-_PASSING_STATUSES: Final = frozenset({408, 429})
-_PASSING_CODES: Final = frozenset({
+_TRANSIENT_STATUSES: Final = frozenset({408, 429})
+_TRANSIENT_CODES: Final = frozenset({
     "DependencyTimeoutException", "KMSInternalException", "KeyUnavailableException", "LimitExceededException",
     "RequestLimitExceeded", "RequestTimeout", "RequestTimeoutException", "Throttling", "ThrottlingException",
     "TooManyRequestsException",
@@ -52,35 +52,35 @@ class AwsKms(MasterKeys):
 
     def wrap(self, data_key: bytes, key_id: str, context: str) -> Wrapped:
         name = key_id or self._default
-        answer = self._ask("encrypt", KeyId=name, Plaintext=data_key, EncryptionContext=context_pairs(context))
-        return Wrapped(base64.b64encode(answer["CiphertextBlob"]).decode(), answer["KeyId"])
+        response = self._call("encrypt", KeyId=name, Plaintext=data_key, EncryptionContext=context_pairs(context))
+        return Wrapped(base64.b64encode(response["CiphertextBlob"]).decode(), response["KeyId"])
 
     def recognises(self, wrapped: Wrapped) -> bool:
         return not wrapped.text.startswith(VAULT_PREFIX)  # the protocol does not define a ciphertext format
 
     def unwrap(self, wrapped: Wrapped, context: str) -> bytes:
         blob = base64.b64decode(wrapped.text)
-        answer = self._ask(
+        response = self._call(
             "decrypt", KeyId=wrapped.key_id, CiphertextBlob=blob, EncryptionContext=context_pairs(context)
         )
-        found: bytes = answer["Plaintext"]
+        found: bytes = response["Plaintext"]
         return found
 
-    def _ask(self, operation: str, **arguments: Any) -> Any:
+    def _call(self, operation: str, **arguments: Any) -> Any:
         from botocore.exceptions import BotoCoreError, ClientError
 
         url = self._client.meta.endpoint_url
         try:
             return getattr(self._client, operation)(**arguments)
         except ClientError as error:
-            said = error.response.get("Error", {})
-            code, status = said.get("Code"), error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
-            if status >= 500 or status in _PASSING_STATUSES or code in _PASSING_CODES:
+            details = error.response.get("Error", {})
+            code, status = details.get("Code"), error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
+            if status >= 500 or status in _TRANSIENT_STATUSES or code in _TRANSIENT_CODES:
                 raise failed(url, f"{status} {code}") from error
             if code in _CREDENTIAL_CODES:
                 raise credentials_refused(url, code) from error
             raise KeyUnavailable(
-                f"The key management service refused: {code}: {said.get('Message')}", KeyId=arguments["KeyId"]
+                f"The key management service refused: {code}: {details.get('Message')}", KeyId=arguments["KeyId"]
             ) from error
         except BotoCoreError as error:
             raise unreachable(url, error) from error

@@ -22,8 +22,8 @@ class KeyRing(MasterKeys):
     def wrap(self, data_key: bytes, key_id: str, context: str) -> Wrapped:
         name = key_id or self.names[0]
         if name not in self._keys:
-            raise _absent(name)
-        return Wrapped(seal(self._keys[name], data_key, _bound(name, context)), name)
+            raise _unknown_key(name)
+        return Wrapped(seal(self._keys[name], data_key, _associated_data(name, context)), name)
 
     def recognises(self, wrapped: Wrapped) -> bool:
         return _WRAPPED.fullmatch(wrapped.text) is not None
@@ -33,7 +33,7 @@ class KeyRing(MasterKeys):
         if data_key is not None:
             return data_key
         if wrapped.key_id not in self._keys:
-            raise _absent(wrapped.key_id)
+            raise _unknown_key(wrapped.key_id)
         raise InternalError(
             f"The master key {wrapped.key_id} is not the one that was used for this object. The operator can add that "
             "one to encryption.keys under another name."
@@ -47,23 +47,23 @@ class KeyRing(MasterKeys):
                 return data_key
         return None
 
-    def is_by(self, wrapped: Wrapped, context: str) -> bool:
+    def is_wrapped_by_named_key(self, wrapped: Wrapped, context: str) -> bool:
         """Return whether the master key currently named `wrapped.key_id` is the key that wrapped this data key."""
         return self._opened_by(wrapped.key_id, wrapped, context) is not None
 
     def _opened_by(self, name: str, wrapped: Wrapped, context: str) -> bytes | None:
         key = self._keys.get(name)
         try:
-            return None if key is None else unseal(key, wrapped.text, _bound(wrapped.key_id, context))
+            return None if key is None else unseal(key, wrapped.text, _associated_data(wrapped.key_id, context))
         except WrongKey:
             return None
 
 
-def _absent(name: str) -> KeyUnavailable:
+def _unknown_key(name: str) -> KeyUnavailable:
     return KeyUnavailable(f"There is no master key {name} in encryption.keys.", KeyId=name)
 
 
-def _bound(name: str, context: str) -> bytes:
+def _associated_data(name: str, context: str) -> bytes:
     return f"{name}\0{context}".encode()
 
 

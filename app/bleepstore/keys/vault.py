@@ -25,7 +25,7 @@ ADDRESS: Final = "https://127.0.0.1:8200"  # Vault's own default
 _KEY_ID: Final = re.compile(r"\w[\w.-]*(/\w[\w.-]*)*", re.ASCII)
 _TOKEN: Final = re.compile(r"[!-~]*")
 _DENIALS: Final = frozenset({401, 403})
-_REFUSALS: Final = _DENIALS | {400, 404, 405}
+_REJECTIONS: Final = _DENIALS | {400, 404, 405}
 _BAD_TOKEN: Final = (
     "Vault's token is wrong or has expired. The operator can renew it in encryption.kms_token_file or VAULT_TOKEN"
 )
@@ -59,22 +59,24 @@ class Transit(MasterKeys):
     def wrap(self, data_key: bytes, key_id: str, context: str) -> Wrapped:
         name = key_id or self._default
         plain = base64.b64encode(data_key).decode()
-        return Wrapped(self._ask("encrypt", name, {"plaintext": plain, "associated_data": context})["ciphertext"], name)
+        return Wrapped(
+            self._call("encrypt", name, {"plaintext": plain, "associated_data": context})["ciphertext"], name
+        )
 
     def recognises(self, wrapped: Wrapped) -> bool:
         return wrapped.text.startswith(VAULT_PREFIX)
 
     def unwrap(self, wrapped: Wrapped, context: str) -> bytes:
-        asked = {"ciphertext": wrapped.text, "associated_data": context}
-        return base64.b64decode(self._ask("decrypt", wrapped.key_id, asked)["plaintext"])
+        payload = {"ciphertext": wrapped.text, "associated_data": context}
+        return base64.b64decode(self._call("decrypt", wrapped.key_id, payload)["plaintext"])
 
-    def _ask(self, action: str, key_id: str, asked: dict[str, str]) -> dict[str, str]:
+    def _call(self, action: str, key_id: str, payload: dict[str, str]) -> dict[str, str]:
         if not _KEY_ID.fullmatch(key_id):  # the client chooses the key id, and it becomes part of a URL path
             raise KeyUnavailable(KeyId=key_id)
         mount, _, name = key_id.rpartition("/")
-        status, said = self._request("POST", f"{mount or MOUNT}/{action}/{name}", asked)
+        status, reply = self._request("POST", f"{mount or MOUNT}/{action}/{name}", payload)
         if status == 200:
-            found: dict[str, str] = said["data"]
+            found: dict[str, str] = reply["data"]
             return found
         if status in _DENIALS:
             # Vault returns the same error for an invalid token as for a key that the token may not use. A self-lookup
@@ -82,23 +84,23 @@ class Transit(MasterKeys):
             token_status, _ = self._request("GET", "auth/token/lookup-self")
             if token_status in _DENIALS:
                 raise credentials_refused(self._address, _BAD_TOKEN)
-        errors = "; ".join(" ".join(error.split()) for error in said.get("errors", ()))
-        if status in _REFUSALS:
+        errors = "; ".join(" ".join(error.split()) for error in reply.get("errors", ()))
+        if status in _REJECTIONS:
             raise KeyUnavailable(f"Vault refused the key {key_id}: {errors}", KeyId=key_id)
         raise failed(self._address, f"{status} {errors}")
 
-    def _request(self, method: str, path: str, asked: dict[str, str] | None = None) -> tuple[int, dict[str, Any]]:
+    def _request(self, method: str, path: str, payload: dict[str, str] | None = None) -> tuple[int, dict[str, Any]]:
         """Send a request to Vault and return the response's status and JSON body. Raises: ServiceUnavailable."""
         try:
-            answer = self._session.request(
+            response = self._session.request(
                 method,
                 f"{self._address}/v1/{path}",
-                json=asked,
+                json=payload,
                 headers={"X-Vault-Token": self._token()},
                 timeout=TIMEOUT_S,
                 verify=self._verify,
             )
-            return answer.status_code, answer.json()
+            return response.status_code, response.json()
         except (OSError, ValueError) as error:  # the exceptions of `requests` are OSErrors
             raise unreachable(self._address, error) from error
 

@@ -26,7 +26,7 @@ from bleepstore.domain.names import HOST_ID, check_key, new_op_id, new_request_i
 from bleepstore.domain.types import Bucket, Version
 
 UNIQUE_LENGTH = 16
-ITSELF = "AmazonS3"  # the requester that AWS logs for actions that the server itself takes
+SERVER_REQUESTER = "AmazonS3"  # the requester that AWS logs for actions that the server itself takes
 
 
 def configuration(bucket: Bucket) -> Configuration | None:
@@ -86,7 +86,7 @@ def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_i
         bucket.name,
         store.now_ms(),
         None,
-        ITSELF,
+        SERVER_REQUESTER,
         new_request_id(),
         operation,
         key,
@@ -105,26 +105,28 @@ def source_of(bucket: Bucket, text: str) -> Source:
     return Source(bucket.name, bucket.owner_id, bucket.region, text)
 
 
-def target_for(store: Store, source: Source, wanted: Configuration) -> Bucket:
+def target_for(store: Store, source: Source, config: Configuration) -> Bucket:
     """Return the target bucket, after checking that it can receive logs.
 
     Raises: InvalidTargetBucketForLogging, InternalError.
     """
-    name = wanted.target_bucket
+    name = config.target_bucket
     try:
         target = store.metadata.bucket(name)
     except NoSuchBucket:
-        raise _unusable("The target bucket for logging does not exist", name) from None
+        raise _invalid_target("The target bucket for logging does not exist", name) from None
     if target.owner_id != source.owner_id:
-        raise _unusable("The owner for the bucket to be logged and the target bucket must be the same.", name)
+        raise _invalid_target("The owner for the bucket to be logged and the target bucket must be the same.", name)
     lock = object_lock.configuration(target)
     if lock is not None and lock.retention is not None:
-        raise _unusable("The target bucket for logging must not have a default retention of Object Lock.", name)
+        raise _invalid_target("The target bucket for logging must not have a default retention of Object Lock.", name)
     if access.REQUEST_PAYMENT_DOCUMENT in target.documents:
-        raise _unusable("The target bucket for logging must not have Requester Pays enabled.", name)
+        raise _invalid_target("The target bucket for logging must not have Requester Pays enabled.", name)
     wish = encryption_for(store, target)
     if wish is not None and not store.keys.has(wish.kind):
-        raise _unusable("The target bucket for logging has a default encryption that this server has no key for.", name)
+        raise _invalid_target(
+            "The target bucket for logging has a default encryption that this server has no key for.", name
+        )
     return target
 
 
@@ -132,15 +134,15 @@ def encryption_for(store: Store, target: Bucket) -> Wish | None:
     return encryption.wish_for(store, target, None)
 
 
-def acl_for(target: Bucket, wanted: Configuration) -> Acl | None:
+def acl_for(target: Bucket, config: Configuration) -> Acl | None:
     """Return the ACL for new log objects. Public grants are omitted if the target bucket blocks public ACLs."""
-    if not wanted.grants or access.is_enforced(target):
+    if not config.grants or access.is_enforced(target):
         return None
-    acl = Acl(target.owner_id, (*private(target.owner_id).grants, *wanted.grants))
+    acl = Acl(target.owner_id, (*private(target.owner_id).grants, *config.grants))
     return acl.without_public_grants() if block_of(target.documents).blocks_public_acls else acl
 
 
-def _unusable(message: str, name: str) -> InvalidTargetBucketForLogging:
+def _invalid_target(message: str, name: str) -> InvalidTargetBucketForLogging:
     return InvalidTargetBucketForLogging(message, TargetBucket=name)
 
 

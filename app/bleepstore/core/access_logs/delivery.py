@@ -24,7 +24,7 @@ from typing import Final, NamedTuple
 from bleepstore import runtime
 from bleepstore.core.access_logs import spool as spools
 from bleepstore.core.access_logs.config import UNIQUE_LENGTH, acl_for, encryption_for, target_for
-from bleepstore.core.access_logs.spool import Spool, Waiting, WaitingFile
+from bleepstore.core.access_logs.spool import Spool, SpoolFile, Waiting
 from bleepstore.core.background import LEASE_EVERY_S, Background
 from bleepstore.core.clock.store_clock import Moment
 from bleepstore.core.gc.sweep_steps import Step, Watch
@@ -42,7 +42,7 @@ NAME: Final = "access_logs"
 KEEP_S: Final = 86_400.0
 RETRY_MAX_S: Final = 3_600.0
 BATCH_MAX_BYTES: Final = 8 << 20  # total size of the spool files that are read in one batch
-TICKS: Final = 20  # checks for new files per delivery interval
+CHECKS_PER_INTERVAL: Final = 20  # checks for new files per delivery interval
 SETTLE_MAX_S: Final = 1.0  # all workers seal their files at the same time; wait for the slowest
 ATTRIBUTES: Final = Attributes(headers=(("Content-Type", "text/plain"),))
 
@@ -87,11 +87,11 @@ class Deliverer(Background):
         self._spool = spool
         self._keep_ms = int(keep_s * 1_000)
         self._lock_fd = -1
-        self._retried: list[WaitingFile] = []  # files that remain in the current round of retries
+        self._to_retry: list[SpoolFile] = []  # files that remain in the current round of retries
         self._delivered_before = 0
         if watch is not None:
             spool.count_lost = partial(watch.did, "records_dropped")
-        every_s = spool.interval_s / TICKS
+        every_s = spool.interval_s / CHECKS_PER_INTERVAL
         self.lease_every_s = min(LEASE_EVERY_S, every_s)
         self._settle_ms = int(min(SETTLE_MAX_S, every_s) * 1_000)
         self._retry = Step("kept", self._deliver_kept, spool.interval_s)
@@ -123,35 +123,35 @@ class Deliverer(Background):
         files = [file for file in self._waiting() if not file.is_kept]
         if not files or 0 <= now.wall_ms - files[0].sealed_ms < self._settle_ms:
             return False
-        batch = _first(files)
+        batch = _first_batch(files)
         self._deliver(batch, now)
         return len(batch) < len(files)
 
     def _deliver_kept(self, now: Moment) -> bool:
         """Retry one batch of undelivered records. After a round that delivers nothing, double the retry interval."""
-        if not self._retried:
-            self._retried = [file for file in self._waiting() if file.is_kept]
+        if not self._to_retry:
+            self._to_retry = [file for file in self._waiting() if file.is_kept]
             self._delivered_before = self.report.records_delivered
-        batch = _first(self._retried)
+        batch = _first_batch(self._to_retry)
         if batch:
             self._deliver(batch, now)
-            del self._retried[: len(batch)]
-        if self._retried:
+            del self._to_retry[: len(batch)]
+        if self._to_retry:
             return True
-        is_fruitless = bool(batch) and self.report.records_delivered == self._delivered_before
-        self._retry.every_s = min(self._retry.every_s * 2, RETRY_MAX_S) if is_fruitless else self._spool.interval_s
+        delivered_nothing = bool(batch) and self.report.records_delivered == self._delivered_before
+        self._retry.every_s = min(self._retry.every_s * 2, RETRY_MAX_S) if delivered_nothing else self._spool.interval_s
         return False
 
-    def _waiting(self) -> list[WaitingFile]:
+    def _waiting(self) -> list[SpoolFile]:
         return runtime.offload(spools.waiting_files, self._spool.directory)
 
-    def _deliver(self, files: Sequence[WaitingFile], now: Moment) -> None:
+    def _deliver(self, files: Sequence[SpoolFile], now: Moment) -> None:
         kept: list[Waiting] = []
         for group in runtime.offload_scan(grouped, files):
             try:
                 self._store_object(group)
             except (S3Error, OSError) as error:
-                kept += self._postponed(group, now, error)
+                kept += self._retryable(group, now, error)
         if kept:
             runtime.offload(spools.keep, self._spool.directory, kept, files[0].sealed_ms)
         runtime.offload(_delete, files)
@@ -179,18 +179,20 @@ class Deliverer(Background):
         self.report.objects_delivered += 1
         self.report.records_delivered += len(records)
 
-    def _postponed(self, group: Group, now: Moment, error: Exception) -> list[Waiting]:
+    def _retryable(self, group: Group, now: Moment, error: Exception) -> list[Waiting]:
         """Log a failed delivery and return the records to retry later. Records that are too old are dropped."""
-        young = [record for record in group.records if now.wall_ms - record.time_ms < self._keep_ms]
+        retryable = [record for record in group.records if now.wall_ms - record.time_ms < self._keep_ms]
         details = error.fields if isinstance(error, S3Error) else {}
         fields = {"bucket": group.source.bucket, "reason": str(error), **details}
-        _log.warning("access_logs.undeliverable", extra={**fields, "records": len(group.records), "kept": len(young)})
-        if len(young) < len(group.records):
-            self._spool.lose(len(group.records) - len(young), f"{group.source.bucket}: {error}")
-        return young
+        _log.warning(
+            "access_logs.undeliverable", extra={**fields, "records": len(group.records), "kept": len(retryable)}
+        )
+        if len(retryable) < len(group.records):
+            self._spool.lose(len(group.records) - len(retryable), f"{group.source.bucket}: {error}")
+        return retryable
 
 
-def grouped(files: Sequence[WaitingFile]) -> list[Group]:
+def grouped(files: Sequence[SpoolFile]) -> list[Group]:
     """Read the files and group their records by log object. Each group keeps the order in which it was written."""
     groups: dict[tuple[Source, int], Group] = {}
     configurations: dict[Source, Configuration | None] = {}
@@ -212,7 +214,7 @@ def _configuration(source: Source) -> Configuration | None:
         return None  # written by a newer release
 
 
-def _first(files: Sequence[WaitingFile]) -> Sequence[WaitingFile]:
+def _first_batch(files: Sequence[SpoolFile]) -> Sequence[SpoolFile]:
     """Return the leading files that fit into BATCH_MAX_BYTES. The first file is included even if it is larger."""
     size_bytes = 0
     for count, file in enumerate(files):
@@ -226,7 +228,7 @@ def _text(records: Sequence[Waiting]) -> bytes:
     return "".join([f"{record.line}\n" for record in records]).encode("ascii")
 
 
-def _delete(files: Sequence[WaitingFile]) -> None:
+def _delete(files: Sequence[SpoolFile]) -> None:
     for file in files:
         with suppress(FileNotFoundError):
             os.unlink(file.path)

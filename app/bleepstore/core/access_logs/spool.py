@@ -44,8 +44,8 @@ DISK_SHARE: Final = 100  # the spool uses at most 1/100 of the disk, a fifth of 
 FILES_PER_SPOOL: Final = 8  # one file uses at most 1/8 of the spool's size limit
 FILE_MIN_BYTES: Final = 64 << 10
 UNFINISHED_KEEP_S: Final = 3_600.0
-COMPLAIN_EVERY_S: Final = 60.0
-LOOK_EVERY_S: Final = 5.0
+WARN_EVERY_S: Final = 60.0
+CHECK_INTERVAL_S: Final = 5.0
 
 OPEN, SEALED, LEFT, KEPT = ".open", ".sealed", ".left", ".kept"
 
@@ -92,12 +92,12 @@ class Spool:
         self._will_seal = False  # whether sealing is scheduled for the end of the interval
         self._begun: dict[str, Waiting] = {}  # records of responses in progress, by request id
         self._lost = 0
-        self._complained_s: float | None = None
+        self._warned_s: float | None = None
 
     def wait_until_used(self, sleep: Callable[[float], object]) -> None:
         """Wait until some process has spooled a record, in this or an earlier run of the server."""
         while not os.path.isdir(self.directory):
-            sleep(min(LOOK_EVERY_S, self.interval_s))
+            sleep(min(CHECK_INTERVAL_S, self.interval_s))
 
     def begin(self, record: Waiting) -> None:
         """Write a provisional record for a response that is starting. Call `add` when the response ends."""
@@ -128,8 +128,8 @@ class Spool:
         if self.count_lost is not None and records:
             self.count_lost(records)
         now_s = self._monotonic()
-        if self._complained_s is None or now_s - self._complained_s >= COMPLAIN_EVERY_S:
-            self._complained_s = now_s
+        if self._warned_s is None or now_s - self._warned_s >= WARN_EVERY_S:
+            self._warned_s = now_s
             fields = {"reason": str(reason), "lost": self._lost, "path": self.directory}
             _log.warning("access_logs.lost" if self._lost else "access_logs.failed", extra=fields)
 
@@ -239,7 +239,7 @@ def _lines(kind: str, records: Iterable[Waiting], sources: dict[Source, int]) ->
         yield f"{kind} {number} {record.time_ms} {record.request_id} {record.line}\n"
 
 
-class WaitingFile(NamedTuple):
+class SpoolFile(NamedTuple):
     path: str
     sealed_ms: int
     size_bytes: int
@@ -249,7 +249,7 @@ class WaitingFile(NamedTuple):
         return self.path.endswith(KEPT)
 
 
-def waiting_files(directory: str) -> list[WaitingFile]:
+def waiting_files(directory: str) -> list[SpoolFile]:
     """Return the files that are ready for delivery, oldest first. Open files of dead workers are renamed to .left."""
     found = []
     try:
@@ -259,14 +259,14 @@ def waiting_files(directory: str) -> list[WaitingFile]:
     for name in names:
         path = os.path.join(directory, name)
         if name.endswith(OPEN):
-            path = _taken_over(directory, path)
+            path = _recover(directory, path)
         elif not name.endswith((SEALED, LEFT, KEPT)):
             _remove_unfinished(path)
             continue
         with suppress(FileNotFoundError, ValueError):
             if path:
                 sealed_ms = int(os.path.basename(path).partition("-")[0])
-                found.append(WaitingFile(path, sealed_ms, os.stat(path).st_size))
+                found.append(SpoolFile(path, sealed_ms, os.stat(path).st_size))
     return sorted(found, key=lambda file: (file.sealed_ms, file.path))
 
 
@@ -279,7 +279,7 @@ def _remove_unfinished(path: str) -> None:
             os.unlink(path)
 
 
-def _taken_over(directory: str, path: str) -> str:
+def _recover(directory: str, path: str) -> str:
     """Rename the open file of a dead worker to .left and return the new path. Return "" if the worker is alive."""
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -342,8 +342,8 @@ def keep(directory: str, records: Sequence[Waiting], sealed_ms: int) -> None:
         raise
 
 
-def sealed_path(directory: str, moment_ms: int, ending: str) -> str:
-    return os.path.join(directory, f"{moment_ms:013d}-{secrets.token_hex(8)}{ending}")
+def sealed_path(directory: str, moment_ms: int, suffix: str) -> str:
+    return os.path.join(directory, f"{moment_ms:013d}-{secrets.token_hex(8)}{suffix}")
 
 
 def spool_max_bytes(directory: str) -> int:
@@ -351,4 +351,4 @@ def spool_max_bytes(directory: str) -> int:
     return min(SPOOL_MAX_BYTES, disk.f_blocks * disk.f_frsize // DISK_SHARE)
 
 
-__all__ = ["INTERVAL_S", "Spool", "Waiting", "WaitingFile", "keep", "read", "waiting_files"]
+__all__ = ["INTERVAL_S", "Spool", "Waiting", "SpoolFile", "keep", "read", "waiting_files"]

@@ -17,7 +17,7 @@ from typing import IO, Final, NamedTuple, Protocol
 from bleepstore import runtime
 from bleepstore.core import bodies
 from bleepstore.core.objects import read as content
-from bleepstore.core.objects.read import Chunks, Opened
+from bleepstore.core.objects.read import Chunks, OpenBody
 from bleepstore.core.store import Store
 from bleepstore.domain import archives
 from bleepstore.domain.archives import Member
@@ -25,7 +25,7 @@ from bleepstore.domain.digests import FULL_OBJECT
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable
 from bleepstore.domain.types import Body, Version
 
-WHOLE_MAX_BYTES: Final = 1 << 20  # larger objects are streamed in chunks
+SMALL_MAX_BYTES: Final = 1 << 20  # larger objects are streamed in chunks
 BATCH_MAX: Final = 128  # objects that are looked up and read together
 BATCH_MAX_BYTES: Final = 4 << 20  # a batch ends with the object that reaches this total
 READS_MAX: Final = 16  # concurrent reads per archive
@@ -68,16 +68,16 @@ def write(store: Store, keys: Iterable[str], find: Find, writer: Writer) -> Chun
     """
     archive = _Archive(store, find, writer)
     pieces = archive.pieces(keys)
-    return Chunks(Opened(next(pieces, b"")), _rest(archive, pieces))
+    return Chunks(OpenBody(next(pieces, b"")), _rest(archive, pieces))
 
 
-def _rest(archive: _Archive, pieces: Iterator[bytes]) -> Iterator[Opened]:
+def _rest(archive: _Archive, pieces: Iterator[bytes]) -> Iterator[OpenBody]:
     try:
         for piece in pieces:
-            yield Opened(piece)
+            yield OpenBody(piece)
     except S3Error as error:
         if not archive.is_within_file:
-            yield Opened(archive.incomplete(error))
+            yield OpenBody(archive.incomplete(error))
         raise
 
 
@@ -90,24 +90,24 @@ class _Archive:
 
     def pieces(self, keys: Iterable[str]) -> Iterator[bytes]:
         """Yield the archive's bytes. Raises: the error of the first object that fails."""
-        waiting: list[bytes] = []
+        pending: list[bytes] = []
         size_bytes = 0
         for batch in self._batches(keys):
             for found, read in self._read_all(batch):
                 if isinstance(read, S3Error):
                     raise read
                 if read is None:
-                    if waiting:
-                        yield b"".join(waiting)
-                        waiting, size_bytes = [], 0
+                    if pending:
+                        yield b"".join(pending)
+                        pending, size_bytes = [], 0
                     yield from self._large(found)
                     continue
-                waiting += self._small(found.version, read)
+                pending += self._small(found.version, read)
                 size_bytes += len(read) + archives.BLOCK_BYTES
                 if size_bytes >= PIECE_BYTES:
-                    yield b"".join(waiting)
-                    waiting, size_bytes = [], 0
-        yield b"".join(waiting)
+                    yield b"".join(pending)
+                    pending, size_bytes = [], 0
+        yield b"".join(pending)
         yield from self._writer.finish()
 
     def incomplete(self, error: S3Error) -> bytes:
@@ -133,8 +133,8 @@ class _Archive:
 
     def _read_all(self, batch: list[Found]) -> Iterator[Read]:
         """Yield each object with the result of `_read`. Objects that are not inline are read concurrently."""
-        elsewhere = [partial(self._read, found) for found in batch if not found.version.content.is_inline]
-        read = iter(runtime.gather(elsewhere, READS_MAX))
+        blob_reads = [partial(self._read, found) for found in batch if not found.version.content.is_inline]
+        read = iter(runtime.gather(blob_reads, READS_MAX))
         for found in batch:
             yield self._read(found) if found.version.content.is_inline else next(read)
 
@@ -204,7 +204,7 @@ Read = tuple[Found, bytes | S3Error | None]  # None: a large object, which is op
 
 
 def _is_large(found: Found) -> bool:
-    return found.version.size_bytes > WHOLE_MAX_BYTES
+    return found.version.size_bytes > SMALL_MAX_BYTES
 
 
 def _require_size(stored: Version | Member, size_bytes: int) -> None:
@@ -283,17 +283,17 @@ class _Directory:
     """Buffers a ZIP's central directory until the end of the archive, spilling to a temporary file when large."""
 
     def __init__(self) -> None:
-        self._latest = bytearray()
+        self._buffer = bytearray()
         self._file: IO[bytes] | None = None
         self.size_bytes = 0
 
     def add(self, record: bytes) -> None:
         """Append a directory record. Raises: ServiceUnavailable if the temporary file cannot be written."""
-        self._latest += record
+        self._buffer += record
         self.size_bytes += len(record)
-        if len(self._latest) >= DIRECTORY_IN_MEMORY_BYTES:
-            latest, self._latest = self._latest, bytearray()
-            runtime.offload(self._put_away, latest)
+        if len(self._buffer) >= DIRECTORY_IN_MEMORY_BYTES:
+            records, self._buffer = self._buffer, bytearray()
+            runtime.offload(self._spill, records)
 
     def read(self) -> Iterator[bytes]:
         if self._file is not None:
@@ -301,9 +301,9 @@ class _Directory:
             while piece := runtime.offload(self._file.read, DIRECTORY_IN_MEMORY_BYTES):
                 yield piece
             self._file.close()
-        yield bytes(self._latest)
+        yield bytes(self._buffer)
 
-    def _put_away(self, records: bytearray) -> None:
+    def _spill(self, records: bytearray) -> None:
         try:
             if self._file is None:
                 self._file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115 - it is closed with the archive

@@ -36,7 +36,7 @@ _THREADS: Final = runtime.Threads(2)
 
 # Returns the object to create for a tar entry, or None to skip the entry. Raises an S3 error if the entry cannot be
 # stored.
-Place = Callable[[File], NewObject | None]
+EntryMapper = Callable[[File], NewObject | None]
 
 
 class Unpacked(NamedTuple):
@@ -91,7 +91,7 @@ class Archive:
     def close(self) -> None:
         ingest.give_up(self._store, self._version.content.blob)
 
-    def check(self, place: Place, *, ignores_errors: bool) -> None:
+    def check(self, to_object: EntryMapper, *, ignores_errors: bool) -> None:
         """Read all headers and, unless `ignores_errors` is set, validate each entry. Call this before `unpack`.
 
         Raises: InvalidRequest, EntityTooLarge, and any error of `to_object`.
@@ -100,20 +100,20 @@ class Archive:
         for count, file in enumerate(self._headers(), 1):
             if count > FILES_MAX:
                 raise InvalidRequest(f"An archive may have at most {FILES_MAX} files.")
-            if not ignores_errors and place(file) is not None and file.size_bytes > max_bytes:
+            if not ignores_errors and to_object(file) is not None and file.size_bytes > max_bytes:
                 raise ingest.too_large(file.size_bytes, max_bytes)
             self._links.expect(file)
         if self._links and not ignores_errors:
             self._links.check(self._headers())
 
-    def unpack(self, place: Place, condition: Condition | None, *, ignores_errors: bool) -> Unpacked:
+    def unpack(self, to_object: EntryMapper, condition: Condition | None, *, ignores_errors: bool) -> Unpacked:
         """Store the files as objects. Files with the same name are stored in archive order.
 
         Unless `ignores_errors` is set, the first error is raised, with the number of objects stored so far.
         """
         stored = left_out = 0
         for files in self._groups(_Groups.contents):
-            for jobs in self._jobs(files, place, condition):
+            for jobs in self._jobs(files, to_object, condition):
                 errors = [
                     error for error in runtime.gather(jobs, self._store.metadata.writes_at_once) if error is not None
                 ]
@@ -124,15 +124,15 @@ class Archive:
                     raise errors[0]
         return Unpacked(self._version.etag, self._version.size_bytes, stored, left_out)
 
-    def _jobs(self, files: Files, place: Place, condition: Condition | None) -> Iterator[list[Job]]:
+    def _jobs(self, files: Files, to_object: EntryMapper, condition: Condition | None) -> Iterator[list[Job]]:
         """Yield lists of jobs that can run concurrently, because none writes a key that another writes or copies."""
         jobs: dict[str, Job] = {}
         copied: set[str] = set()
         for file, payload in runtime.paced(files):
             try:
-                new = place(file)
+                new = to_object(file)
             except S3Error as error:
-                jobs[f"\0{len(jobs)}"] = partial(_refuse, error)  # a dummy key that conflicts with no other job
+                jobs[f"\0{len(jobs)}"] = partial(_failed, error)  # a dummy key that conflicts with no other job
                 continue
             if new is None:
                 continue
@@ -148,7 +148,7 @@ class Archive:
                 write: Write = partial(objects.put_object, self._store, new, payload, condition)
             else:
                 write = self._links.copying(file, new, condition)
-            jobs[new.key] = partial(_attempt, new.key, self._links.noting(file, new.key, write))
+            jobs[new.key] = partial(_attempt, new.key, self._links.recording(file, new.key, write))
         yield list(jobs.values())
 
     def _headers(self) -> Iterator[File]:
@@ -199,7 +199,7 @@ class _Groups:
 
         The list is empty while skipping a large file.
         """
-        return None if self._is_ended else [(file, _NOTHING) for file in self._turn()]
+        return None if self._is_ended else [(file, _NOTHING) for file in self._next_batch()]
 
     def contents(self) -> Files | None:
         """Return the next small files with their data, or one large file to be streamed, or None at the end."""
@@ -209,14 +209,14 @@ class _Groups:
         if self._is_ended:
             return None
         files: Files = []
-        for file in self._turn():
+        for file in self._next_batch():
             if file.size_bytes > SMALL_MAX_BYTES:
                 self._next = file
                 break
             files.append((file, BytesPayload(self.reader.read_file())))
         return files
 
-    def _turn(self) -> Iterator[File]:
+    def _next_batch(self) -> Iterator[File]:
         """Yield the next entries, stopping after BATCH_MAX entries or YIELD_AFTER_BYTES of work."""
         reader = self.reader
         until_bytes = reader.work_bytes + TURN_BYTES
@@ -253,9 +253,9 @@ class _FilePayload:
         return self.is_ended
 
     def receive(self, max_bytes: int) -> bytes:
-        room = bytearray(min(max_bytes, self._left_bytes))
-        count = runtime.offload(self.read_into, memoryview(room))
-        return bytes(room[: count or 0])
+        buffer = bytearray(min(max_bytes, self._left_bytes))
+        count = runtime.offload(self.read_into, memoryview(buffer))
+        return bytes(buffer[: count or 0])
 
     def decode(self, received: bytes) -> bytes:
         return received
@@ -264,8 +264,8 @@ class _FilePayload:
         self._groups.require_client()
         return not self.is_ended
 
-    def read_into(self, room: memoryview) -> int | None:
-        count = self._groups.reader.read_into(room[:READ_MAX_BYTES])
+    def read_into(self, buffer: memoryview) -> int | None:
+        count = self._groups.reader.read_into(buffer[:READ_MAX_BYTES])
         self._left_bytes -= count
         return count or None
 
@@ -285,5 +285,5 @@ def _attempt(key: str, write: Write) -> S3Error | None:
     return None
 
 
-def _refuse(error: S3Error) -> S3Error:
+def _failed(error: S3Error) -> S3Error:
     return error

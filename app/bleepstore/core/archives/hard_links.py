@@ -54,12 +54,12 @@ class HardLinks:
 
     def check(self, files: Iterable[File]) -> None:
         """Check that each link points to an earlier file in the archive. Raises: InvalidRequest."""
-        met: set[bytes] = set()
+        seen: set[bytes] = set()
         for file in files:
-            if file.same_as is not None and _id(file.same_as) not in met:
-                raise _refusal(file, "which the archive does not have before it. Pack with tar --hard-dereference")
+            if file.same_as is not None and _id(file.same_as) not in seen:
+                raise _link_error(file, "which the archive does not have before it. Pack with tar --hard-dereference")
             if not file.is_folder and _id(file.name) in self._targets:
-                met.add(_id(file.name))
+                seen.add(_id(file.name))
 
     def key_of(self, link: File) -> str | None:
         """Return the key that a link is copied from, or None if the entry is not a link or its target was skipped."""
@@ -70,7 +70,7 @@ class HardLinks:
         """Return a function that stores a link as a copy. It must run after the link's target has been written."""
         return partial(self._copy, link, self._target(link), new, condition)
 
-    def noting(self, file: File, key: str, write: Write) -> Write:
+    def recording(self, file: File, key: str, write: Write) -> Write:
         """Wrap an entry's `write` so that it records the stored version, if links point to the entry.
 
         Call this in archive order.
@@ -79,22 +79,22 @@ class HardLinks:
             return write
         target = self._targets[_id(file.name)] = _Target(key)
 
-        def noted() -> Stored:
+        def record_write() -> Stored:
             stored = write()
             target.sequence = stored.published.sequence
             return stored
 
-        return noted
+        return record_write
 
     def _target(self, link: File) -> _Target | None:
         return None if link.same_as is None else self._targets[_id(link.same_as)]
 
     def _copy(self, link: File, target: _Target | None, new: NewObject, condition: Condition | None) -> Stored:
         if target is None or target.sequence is None:
-            raise _refusal(link, "which was not stored")
+            raise _link_error(link, "which was not stored")
         source = self._store.metadata.look_up(new.bucket, target.key, inline=True).version
         if source is None or source.sequence != target.sequence:
-            raise _refusal(link, "whose object has been replaced or deleted in the meantime. Send the archive again")
+            raise _link_error(link, "whose object has been replaced or deleted in the meantime. Send the archive again")
         data_key = None if new.data_key is None else new.data_key.key  # all objects from one archive share a data key
         return copy_object(self._store, new, source, condition, None, data_key)
 
@@ -104,5 +104,5 @@ def _id(name: str) -> bytes:
     return sha256(name.encode("utf-8", "surrogateescape")).digest()
 
 
-def _refusal(link: File, reason: str) -> InvalidRequest:
+def _link_error(link: File, reason: str) -> InvalidRequest:
     return InvalidRequest(f"{shown(link.name)} in the archive is a hard link to {shown(link.same_as or '')}, {reason}.")

@@ -36,14 +36,14 @@ _BLOCK: Final = tarfile.BLOCKSIZE
 _REGULAR: Final = (tarfile.REGTYPE, tarfile.AREGTYPE, tarfile.CONTTYPE)
 _PAX: Final = (tarfile.XHDTYPE, tarfile.SOLARIS_XHDTYPE)
 _LONG_NAMES: Final = {tarfile.GNUTYPE_LONGNAME: b"path", tarfile.GNUTYPE_LONGLINK: b"linkpath"}  # to pax keywords
-_ABOUT_ARCHIVE: Final = (tarfile.XGLTYPE, b"V")  # a pax global header and a GNU volume label; both are ignored
-_LISTED_FOLDER: Final = b"D"  # in GNU incremental archives, a directory whose data lists its files
+_IGNORED: Final = (tarfile.XGLTYPE, b"V")  # a pax global header and a GNU volume label; both are ignored
+_GNU_DUMPDIR: Final = b"D"  # in GNU incremental archives, a directory whose data lists its files
 
 _COMPRESSED: Final[tuple[tuple[bytes, Callable[[IO[bytes]], Any]], ...]] = (
     (b"\x1f\x8b", lambda file: gzip.GzipFile(fileobj=file)),
     (b"BZh", bz2.BZ2File),
 )
-_UNREADABLE: Final = (
+_UNSUPPORTED: Final = (
     (b"\x28\xb5\x2f\xfd", "Zstandard"),
     (b"\xfd7zXZ", "xz"),
     (b"\xff\x06\x00\x00", "Snappy or S2"),
@@ -83,7 +83,7 @@ class TarReader:
         with suppress(tarfile.HeaderError):
             _header(start)
             start = b""  # a plain tar begins with a file name, which could look like any magic number
-        for magic, name in _UNREADABLE:
+        for magic, name in _UNSUPPORTED:
             if start.startswith(magic):
                 raise S3NotImplemented(
                     f"The archive must be a tar, plain or compressed by gzip or bzip2. This one is {name}."
@@ -113,7 +113,7 @@ class TarReader:
         name = _text(records.get(b"path")) or info.name
         if info.type == tarfile.GNUTYPE_SPARSE:
             raise InvalidRequest(f"{shown(name)} in the archive is a sparse file. Pack it without --sparse.")
-        is_folder = info.isdir() or info.type == _LISTED_FOLDER
+        is_folder = info.isdir() or info.type == _GNU_DUMPDIR
         is_regular = info.type in _REGULAR and not any(key.startswith(b"GNU.sparse.") for key in records)
         if info.isreg() or info.type not in tarfile.SUPPORTED_TYPES:
             size_bytes = _number(records.get(b"size"), info.size)
@@ -145,7 +145,7 @@ class TarReader:
                 records.update(listed)
             elif info.type in _LONG_NAMES:
                 records[_LONG_NAMES[info.type]] = self._extended(info.size).partition(b"\0")[0]
-            elif info.type in _ABOUT_ARCHIVE:
+            elif info.type in _IGNORED:
                 self._extended(info.size)
             else:
                 return info, records
@@ -156,11 +156,11 @@ class TarReader:
         count, self._left_bytes = self._left_bytes, 0
         return self._read(count)
 
-    def read_into(self, room: memoryview) -> int:
+    def read_into(self, buffer: memoryview) -> int:
         """Read the current file's next bytes into `buffer` and return the count, which is 0 at the end of the file."""
-        count = min(len(room), self._left_bytes)
+        count = min(len(buffer), self._left_bytes)
         if count:
-            room[:count] = self._read(count)
+            buffer[:count] = self._read(count)
             self._left_bytes -= count
         return count
 
@@ -173,7 +173,7 @@ class TarReader:
         """
         until_bytes = self.work_bytes + max_bytes
         if self._is_ended:
-            while not self._can_skip and self._some(BUFFER_BYTES):
+            while not self._can_skip and self._read_some(BUFFER_BYTES):
                 if self.work_bytes >= until_bytes:
                     return False
             return True
@@ -197,24 +197,24 @@ class TarReader:
         return self._read(size_bytes + -size_bytes % _BLOCK)[:size_bytes]
 
     def _read(self, count: int) -> bytes:
-        pieces = []
+        chunks = []
         while count:
-            piece = self._some(count)
-            if not piece:
+            chunk = self._read_some(count)
+            if not chunk:
                 raise _damaged("it ends too early")
-            pieces.append(piece)
-            count -= len(piece)
-        return pieces[0] if len(pieces) == 1 else b"".join(pieces)
+            chunks.append(chunk)
+            count -= len(chunk)
+        return chunks[0] if len(chunks) == 1 else b"".join(chunks)
 
-    def _some(self, count: int) -> bytes:
+    def _read_some(self, count: int) -> bytes:
         self._raw.until_bytes = self._raw.read_bytes + count + COMPRESSED_MAX_BYTES
         try:
-            piece = self._file.read(count)
+            chunk = self._file.read(count)
         except (OSError, EOFError, zlib.error) as error:  # from the decompressor; raw streams raise S3 errors
             raise _damaged(str(error)) from None
-        self.read_bytes += len(piece)
+        self.read_bytes += len(chunk)
         self._require_room(0)
-        return piece
+        return chunk
 
     def _require_room(self, more_bytes: int) -> None:
         if self.read_bytes + more_bytes > self._max_bytes:
@@ -257,9 +257,9 @@ class _Span(_Raw):
     def tell(self) -> int:
         return self._at
 
-    def readinto(self, room: Any) -> int:
+    def readinto(self, buffer: Any) -> int:
         span = self._span
-        with memoryview(room) as view:
+        with memoryview(buffer) as view:
             count = max(0, min(len(view), span.length - self._at))
             try:
                 read = os.preadv(span.fd, [view[:count]], span.offset + self._at) if count else 0
@@ -279,10 +279,10 @@ class _Stream(_Raw):
         self._chunks = chunks
         self._rest = memoryview(b"")
 
-    def readinto(self, room: Any) -> int:
+    def readinto(self, buffer: Any) -> int:
         if not self._rest:
             self._rest = memoryview(next(self._chunks, b""))
-        with memoryview(room) as view:
+        with memoryview(buffer) as view:
             count = min(len(view), len(self._rest))
             view[:count] = self._rest[:count]
         self._rest = self._rest[count:]
@@ -319,9 +319,9 @@ def _text(value: bytes | None) -> str | None:
     return None if value is None else value.decode("utf-8", "surrogateescape")
 
 
-def _number(value: bytes | None, present: int) -> int:
+def _number(value: bytes | None, default: int) -> int:
     if value is None:
-        return present
+        return default
     if not value.isdigit() or len(value) > 18:
         raise _damaged("a size is wrong")
     return int(value)

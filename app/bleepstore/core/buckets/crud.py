@@ -66,62 +66,62 @@ class BucketWish:
     is_account_regional: bool = False  # whether the name is in the account-regional namespace
 
 
-def create_bucket(store: Store, wish: BucketWish) -> None:
+def create_bucket(store: Store, spec: BucketWish) -> None:
     """Create a bucket. If the caller already owns it, the bucket is left unchanged.
 
     Recreating one's own bucket succeeds in us-east-1 if no ACL is involved. In other regions it is an error.
     Raises: InvalidBucketName, InvalidLocationConstraint, IllegalLocationConstraintException, InvalidArgument,
     InvalidBucketAclWithObjectOwnership, InvalidTag, BadRequest, BucketAlreadyExists, BucketAlreadyOwnedByYou.
     """
-    check_bucket_name(wish.name)
-    backend = None if store.placement is None or not wish.location else store.placement.at_location(wish.location)
+    check_bucket_name(spec.name)
+    backend = None if store.placement is None or not spec.location else store.placement.at_location(spec.location)
     # A location that selects a backend must not become the bucket's region, because clients sign requests with the
     # region that GetBucketLocation returns.
-    region = _region_for(store.region, None if backend is not None else wish.location)
-    if wish.is_account_regional:
-        check_account_regional_name(wish.name, region)
-    if wish.ownership is not None:
-        _check_ownership(wish.ownership)
-    validate_tags(wish.tags, BUCKET_TAGS_MAX)
-    granted = wish.acl is not None and wish.acl != acls.private(wish.owner_id)
-    if wish.acl is not None:
-        check_grants(wish.acl, store.directory)
-    if granted and wish.ownership == access.BUCKET_OWNER_ENFORCED:
+    region = _region_for(store.region, None if backend is not None else spec.location)
+    if spec.is_account_regional:
+        check_account_regional_name(spec.name, region)
+    if spec.ownership is not None:
+        _check_ownership(spec.ownership)
+    validate_tags(spec.tags, BUCKET_TAGS_MAX)
+    granted = spec.acl is not None and spec.acl != acls.private(spec.owner_id)
+    if spec.acl is not None:
+        check_grants(spec.acl, store.directory)
+    if granted and spec.ownership == access.BUCKET_OWNER_ENFORCED:
         raise InvalidBucketAclWithObjectOwnership
-    documents = _documents(wish)
+    documents = _documents(spec)
     if backend is not None:
         documents[placement.DOCUMENT] = placement.document(backend)
     versioning = Versioning.UNVERSIONED
-    if wish.has_object_lock:
+    if spec.has_object_lock:
         object_lock.require_engine(store)
         versioning = Versioning.ENABLED
-    new = NewBucket(wish.name, wish.owner_id, region, store.now_ms(), documents, versioning)
+    new = NewBucket(spec.name, spec.owner_id, region, store.now_ms(), documents, versioning)
     try:
         store.metadata.create_bucket(new, new_op_id())
     except BucketAlreadyOwnedByYou:
-        bucket = _still_there(store, wish.name)
-        if bucket.region != FIRST_REGION or (wish.has_object_lock and DOCUMENT not in bucket.documents):
+        bucket = _existing_bucket(store, spec.name)
+        if bucket.region != FIRST_REGION or (spec.has_object_lock and DOCUMENT not in bucket.documents):
             raise
         if granted or access.ACL_DOCUMENT in bucket.documents:
-            raise BucketAlreadyExists(BucketName=wish.name) from None
+            raise BucketAlreadyExists(BucketName=spec.name) from None
 
 
-def _documents(wish: BucketWish) -> dict[str, str]:
+def _documents(spec: BucketWish) -> dict[str, str]:
     documents: dict[str, str] = {}
-    if wish.acl is not None and wish.acl != acls.private(wish.owner_id):
-        documents[access.ACL_DOCUMENT] = acls.dump(wish.acl)
-    if wish.ownership is not None:
-        documents[access.OWNERSHIP_DOCUMENT] = wish.ownership
-    if wish.tags:
-        documents[TAGGING_DOCUMENT] = _dump_tags(wish.tags)
-    if wish.policy is not None:
-        documents[access.POLICY_DOCUMENT] = wish.policy
-    if wish.has_object_lock:
+    if spec.acl is not None and spec.acl != acls.private(spec.owner_id):
+        documents[access.ACL_DOCUMENT] = acls.dump(spec.acl)
+    if spec.ownership is not None:
+        documents[access.OWNERSHIP_DOCUMENT] = spec.ownership
+    if spec.tags:
+        documents[TAGGING_DOCUMENT] = _dump_tags(spec.tags)
+    if spec.policy is not None:
+        documents[access.POLICY_DOCUMENT] = spec.policy
+    if spec.has_object_lock:
         documents[DOCUMENT] = dump_configuration(Configuration())
     return documents
 
 
-def _still_there(store: Store, name: str) -> Bucket:
+def _existing_bucket(store: Store, name: str) -> Bucket:
     try:
         return store.metadata.bucket(name)
     except NoSuchBucket:

@@ -13,7 +13,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Versioning
 
 
-class DefaultWish(Protocol):
+class DefaultBucket(Protocol):
     """A bucket to create at startup. `access` names a canned anonymous policy (see `policy.canned`), or is empty."""
 
     @property
@@ -26,7 +26,7 @@ class DefaultWish(Protocol):
     def is_locked(self) -> bool: ...
 
 
-def ensure(store: Store, wishes: Iterable[DefaultWish], owner_id: str) -> None:
+def ensure(store: Store, specs: Iterable[DefaultBucket], owner_id: str) -> None:
     """Create any missing buckets. This is safe to repeat, to interrupt and to run in several processes at once.
 
     Existing buckets are kept, regardless of their owner. Versioning is enabled on them only if it was never set,
@@ -34,16 +34,16 @@ def ensure(store: Store, wishes: Iterable[DefaultWish], owner_id: str) -> None:
     policy stays deleted.
     Raises: any error of `create_bucket`, except those for an existing bucket.
     """
-    for wish in wishes:
-        name = wish.name
+    for spec in specs:
+        name = spec.name
         try:
             versioning = store.metadata.bucket(name).versioning
         except NoSuchBucket:
             versioning = Versioning.UNVERSIONED
-            policy = bucket_policy.canned(wish.access, name) if wish.access else None
+            policy = bucket_policy.canned(spec.access, name) if spec.access else None
             try:
-                create_bucket(store, BucketWish(name, owner_id, policy=policy, has_object_lock=wish.is_locked))
+                create_bucket(store, BucketWish(name, owner_id, policy=policy, has_object_lock=spec.is_locked))
             except (BucketAlreadyOwnedByYou, BucketAlreadyExists):
                 pass  # another process has just created it
-        if wish.is_versioned and not wish.is_locked and versioning is Versioning.UNVERSIONED:
+        if spec.is_versioned and not spec.is_locked and versioning is Versioning.UNVERSIONED:
             store.metadata.set_versioning(name, Versioning.ENABLED, new_op_id())

@@ -20,7 +20,7 @@ from bleepstore.domain.object_lock import DOCUMENT, Configuration, Lock, LockCha
 from bleepstore.domain.types import Bucket, Version, VersionChange, Versioning
 
 CHANGE_ATTEMPTS_MAX = 10
-LAG_TOLD_S = 5  # the ObjectLocked message mentions the lag if the store's date is this far behind
+LAG_REPORTED_MIN_S = 5  # the ObjectLocked message mentions the lag if the store's date is this far behind
 
 
 def configuration(bucket: Bucket) -> Configuration | None:
@@ -94,11 +94,11 @@ def refusal(now_ms: int, date_ms: int) -> ObjectLocked:
     If the store's date lags behind the server's clock, the message says so, because the retention may appear to have
     expired already.
     """
-    behind_s = (now_ms - date_ms) // 1_000
-    if not date_ms or behind_s < LAG_TOLD_S:
+    lag_s = (now_ms - date_ms) // 1_000
+    if not date_ms or lag_s < LAG_REPORTED_MIN_S:
         return ObjectLocked()
     return ObjectLocked(
-        f"{ObjectLocked.default} Retentions end by the store's date, which is {behind_s} s behind the server's clock: "
+        f"{ObjectLocked.default} Retentions end by the store's date, which is {lag_s} s behind the server's clock: "
         "see `bleepstore clock`."
     )
 

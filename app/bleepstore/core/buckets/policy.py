@@ -15,13 +15,13 @@ from bleepstore.runtime import Pace
 from bleepstore.util.text_files import decoded
 
 # Canned anonymous-access policies, by name. Each is a pair: the actions allowed on the bucket, and on its objects.
-_SHOWS = ("s3:GetBucketLocation", "s3:ListBucket")
+_LISTINGS = ("s3:GetBucketLocation", "s3:ListBucket")
 _UPLOADS = ("s3:GetBucketLocation", "s3:ListBucketMultipartUploads")
 _WRITES = ("s3:AbortMultipartUpload", "s3:DeleteObject", "s3:ListMultipartUploadParts", "s3:PutObject")
 _CANNED = {
-    "download": (_SHOWS, ("s3:GetObject",)),
+    "download": (_LISTINGS, ("s3:GetObject",)),
     "upload": (_UPLOADS, _WRITES),
-    "public": ((*_SHOWS, "s3:ListBucketMultipartUploads"), (*_WRITES, "s3:GetObject")),
+    "public": ((*_LISTINGS, "s3:ListBucketMultipartUploads"), (*_WRITES, "s3:GetObject")),
 }
 
 

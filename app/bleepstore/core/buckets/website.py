@@ -11,7 +11,7 @@ from bleepstore.domain.errors import InternalError
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
 
-REMEMBERED_MAX = 256  # parsed configurations; every website request needs one
+CACHED_MAX = 256  # parsed configurations; every website request needs one
 
 
 def configuration(bucket: Bucket) -> Configuration | None:
@@ -25,7 +25,7 @@ def configuration(bucket: Bucket) -> Configuration | None:
         raise InternalError("The bucket's website configuration cannot be read.") from error
 
 
-_load = lru_cache(maxsize=REMEMBERED_MAX)(website.load)
+_load = lru_cache(maxsize=CACHED_MAX)(website.load)
 
 
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:

@@ -33,7 +33,7 @@ READ_FRAMES: Final = CHUNK_MAX_BYTES // FRAME_BYTES  # frames that a reader decr
 LEAD_BYTES: Final = 16_384
 _SEALED_FRAME: Final = FRAME_BYTES + TAG_BYTES
 
-_ROOMS: Final = Buffers()  # writers collect plaintext here, so that its MD5 can be computed while it is encrypted
+_BUFFERS: Final = Buffers()  # writers collect plaintext here, so that its MD5 can be computed while it is encrypted
 
 Buffer = bytes | bytearray | memoryview
 
@@ -103,8 +103,8 @@ def _frames(body: Body, length: int) -> Iterator[Buffer]:
             yield frame[: os.preadv(body.fd, [frame[: length - at]], body.offset + at)]
         return
     rest = b""
-    for piece in (body,) if isinstance(body, bytes) else body:
-        view = memoryview(piece)
+    for chunk in (body,) if isinstance(body, bytes) else body:
+        view = memoryview(chunk)
         if rest:
             missing = _SEALED_FRAME - len(rest)
             rest, view = rest + view[:missing], view[missing:]
@@ -122,20 +122,20 @@ def _frames(body: Body, length: int) -> Iterator[Buffer]:
 class SealedStorage:
     """Wraps a backend to encrypt one new blob. `seal` is set when the blob is committed."""
 
-    def __init__(self, below: ObjectStorage, data_key: bytes) -> None:
-        self.threads: runtime.Threads = below.threads
+    def __init__(self, inner: ObjectStorage, data_key: bytes) -> None:
+        self.threads: runtime.Threads = inner.threads
         self.seal: Seal | None = None
-        self._below = below
+        self._inner = inner
         self._data_key = data_key
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
         hint = None if size_hint is None else sealed_bytes(size_hint)
-        return _Writer(self._below.create(hint), self, self._data_key)
+        return _Writer(self._inner.create(hint), self, self._data_key)
 
 
 class _Writer(BlobWriter):
-    def __init__(self, below: BlobWriter, storage: SealedStorage, data_key: bytes) -> None:
-        self._below = below
+    def __init__(self, inner: BlobWriter, storage: SealedStorage, data_key: bytes) -> None:
+        self._inner = inner
         self._storage = storage
         self._salt = secrets.token_bytes(SALT_BYTES)
         self._cipher = Cipher(data_key, self._salt)
@@ -148,7 +148,7 @@ class _Writer(BlobWriter):
     def room(self) -> memoryview:
         buffer = self._buffer
         if buffer is None:
-            buffer = self._buffer = _ROOMS.take()
+            buffer = self._buffer = _BUFFERS.take()
             self._filled = len(self._rest)
             buffer[: self._filled] = self._rest
         return buffer[self._filled :]
@@ -168,49 +168,49 @@ class _Writer(BlobWriter):
             left = left[count:]
 
     def pause(self) -> None:
-        self._let_go(self._filled - self._filled % FRAME_BYTES)
-        self._below.pause()
+        self._flush_and_release(self._filled - self._filled % FRAME_BYTES)
+        self._inner.pause()
 
     def commit(self) -> BlobRef:
         self.room()
-        self._let_go(self._filled)
-        ref = self._below.commit()
+        self._flush_and_release(self._filled)
+        ref = self._inner.commit()
         self._storage.seal = Seal(base64.b64encode(self._salt).decode(), self._digests.checksum(CRC))
         return ref
 
     def discard(self) -> None:
         buffer, self._buffer = self._buffer, None
         if buffer is not None:
-            _ROOMS.lose(buffer)  # do not reuse it: a thread may still be filling it
-        self._below.discard()
+            _BUFFERS.lose(buffer)  # do not reuse it: a thread may still be filling it
+        self._inner.discard()
 
     def _flush(self, buffer: memoryview, count: int) -> None:
         """Encrypt and write the first `count` bytes of the buffer, and move the remainder to the front."""
         for at in range(0, count, FRAME_BYTES):
             frame = buffer[at : min(at + FRAME_BYTES, count)]
             length = len(frame) + TAG_BYTES
-            room = self._below.room()
+            room = self._inner.room()
             fits = len(room) >= length
             sealed = room[:length] if fits else memoryview(bytearray(length))
             self._cipher.seal(self._frames, frame, sealed)
             self._frames += 1
             self._digests.update_others(sealed)
             if fits:
-                self._below.wrote(length)
+                self._inner.wrote(length)
             else:
-                self._below.write(sealed)
+                self._inner.write(sealed)
         rest = self._filled - count
         buffer[:rest] = buffer[count : self._filled]
         self._filled = rest
 
-    def _let_go(self, count: int) -> None:
+    def _flush_and_release(self, count: int) -> None:
         """Encrypt and write the first `count` bytes of the buffer, save the remainder, and release the buffer."""
         buffer = self._buffer
         if buffer is None:
             return
         self._flush(buffer, count)
         self._rest, self._buffer = bytes(buffer[: self._filled]), None
-        _ROOMS.give_back(buffer)
+        _BUFFERS.give_back(buffer)
 
 
 def opened(
@@ -229,14 +229,14 @@ def opened(
     skip = start - first * FRAME_BYTES
     body = storage.read(ref, at, sealed_length)
     if length > CHUNK_MAX_BYTES:
-        return _Opened(body, sealed_length, cipher, first, skip, length)
+        return _DecryptingReader(body, sealed_length, cipher, first, skip, length)
     try:
         return cipher.open(_frames(body, sealed_length), first, plain_bytes(sealed_length))[skip : skip + length]
     finally:
         close(body)
 
 
-class _Opened:
+class _DecryptingReader:
     """An iterator that decrypts `sealed_length` encrypted bytes, starting at frame `number`.
 
     It drops the first `skip` bytes of plaintext and yields the next `length` bytes.

@@ -32,8 +32,8 @@ from bleepstore.domain.names import key_name
 if TYPE_CHECKING:
     from bleepstore.keys.base import MasterKeys, Wrapped
 
-KEPT_MAX: Final = 1_000
-KEPT_S: Final = 300.0  # short, so that disabling a master key in the service soon takes effect here
+CACHED_MAX: Final = 1_000
+CACHE_TTL_S: Final = 300.0  # short, so that disabling a master key in the service soon takes effect here
 THREAD_WAIT_MAX_S: Final = 10.0  # how long a call waits for a thread when all of a service's threads are busy
 _NO_KEYS: Final = (
     "This server has no master keys, so it cannot encrypt or decrypt objects. The operator can set encryption.keys."
@@ -42,7 +42,7 @@ _NO_KEYS: Final = (
 T = TypeVar("T")
 
 
-class Kept(NamedTuple):
+class _CachedKey(NamedTuple):
     data_key: bytes
     until_s: float
 
@@ -70,7 +70,7 @@ class Keys:
         self._threads = {id(each): runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S) for each in self._all}
         self.by_default = by_default
         self._monotonic = monotonic
-        self._kept: OrderedDict[tuple[str, str, str], Kept] = OrderedDict()
+        self._cache: OrderedDict[tuple[str, str, str], _CachedKey] = OrderedDict()
 
     def has(self, kind: str) -> bool:
         return kind == SSE_C or self._of_kind[kind] is not None
@@ -85,43 +85,43 @@ class Keys:
     def wrap(self, data_key: bytes, wish: Wish) -> DataKey:
         """Wrap an existing data key for the requested kind of encryption. Raises the same errors as `make`."""
         if wish.kind == SSE_C:
-            return DataKey(data_key, Encryption(SSE_C, _by_customer(wish.customer_key, data_key)))
-        masters = self._of_kind[wish.kind]
-        if masters is None:
+            return DataKey(data_key, Encryption(SSE_C, _wrap_sse_c(wish.customer_key, data_key)))
+        provider = self._of_kind[wish.kind]
+        if provider is None:
             raise S3NotImplemented(_NO_KEYS)
-        wrapped = self._called(masters, partial(masters.wrap, data_key, key_name(wish.key_id), wish.context))
-        if masters.is_remote:
-            self._keep(wrapped, wish.context, data_key)
+        wrapped = self._call(provider, partial(provider.wrap, data_key, key_name(wish.key_id), wish.context))
+        if provider.is_remote:
+            self._add_to_cache(wrapped, wish.context, data_key)
         return DataKey(data_key, Encryption(wish.kind, wrapped.text, wrapped.key_id, wish.context))
 
-    def unwrap(self, described: Encryption, customer_key: bytes = b"") -> bytes:
+    def unwrap(self, encryption: Encryption, customer_key: bytes = b"") -> bytes:
         """Return the data key of an object.
 
         Raises: AccessDenied (wrong SSE-C key), KeyUnavailable, ServiceUnavailable, SlowDown, InternalError.
         """
-        if described.kind == SSE_C:
-            return _of_customer(customer_key, described.wrapped_key)
+        if encryption.kind == SSE_C:
+            return _unwrap_sse_c(customer_key, encryption.wrapped_key)
         from bleepstore.keys.base import KeyUnavailable, Wrapped
 
         if not self._all:
             raise S3NotImplemented(_NO_KEYS)
-        wrapped, context = Wrapped(described.wrapped_key, described.key_id), described.context
-        kept = self._kept.get((*wrapped, context))
-        if kept is not None and kept.until_s > self._monotonic():
-            return kept.data_key
+        wrapped, context = Wrapped(encryption.wrapped_key, encryption.key_id), encryption.context
+        cached = self._cache.get((*wrapped, context))
+        if cached is not None and cached.until_s > self._monotonic():
+            return cached.data_key
         failure: S3Error | None = None
-        for masters in self._all:
-            if not masters.recognises(wrapped):
+        for provider in self._all:
+            if not provider.recognises(wrapped):
                 continue
             try:
-                data_key = self._called(masters, partial(masters.unwrap, wrapped, context))
+                data_key = self._call(provider, partial(provider.unwrap, wrapped, context))
             except (ServiceUnavailable, SlowDown) as error:
                 failure = error  # takes precedence: this provider may have the key, so the client should retry
             except (KeyUnavailable, InternalError) as error:
                 failure = failure or error
             else:
-                if masters.is_remote:
-                    self._keep(wrapped, context, data_key)
+                if provider.is_remote:
+                    self._add_to_cache(wrapped, context, data_key)
                 return data_key
         raise failure or KeyUnavailable(
             f"The master key {wrapped.key_id} belongs to a key ring or service that this server does not have. The "
@@ -129,30 +129,30 @@ class Keys:
             KeyId=wrapped.key_id,
         )
 
-    def _called(self, masters: MasterKeys, function: Callable[[], T]) -> T:
+    def _call(self, provider: MasterKeys, function: Callable[[], T]) -> T:
         """Call a method of a master key provider, in a thread if the provider is a remote service."""
-        if not masters.is_remote:
+        if not provider.is_remote:
             return function()
         try:
-            return self._threads[id(masters)].offload(function)
+            return self._threads[id(provider)].offload(function)
         except OSError as error:  # a timeout or broken connection that a third-party provider did not handle
             from bleepstore.keys.base import unreachable
 
-            raise unreachable(type(masters).__name__, error) from error
+            raise unreachable(type(provider).__name__, error) from error
 
-    def _keep(self, wrapped: Wrapped, context: str, data_key: bytes) -> None:
-        self._kept[(*wrapped, context)] = Kept(data_key, self._monotonic() + KEPT_S)
-        while len(self._kept) > KEPT_MAX:
-            self._kept.popitem(last=False)
+    def _add_to_cache(self, wrapped: Wrapped, context: str, data_key: bytes) -> None:
+        self._cache[(*wrapped, context)] = _CachedKey(data_key, self._monotonic() + CACHE_TTL_S)
+        while len(self._cache) > CACHED_MAX:
+            self._cache.popitem(last=False)
 
 
-def _by_customer(customer_key: bytes, data_key: bytes) -> str:
+def _wrap_sse_c(customer_key: bytes, data_key: bytes) -> str:
     from bleepstore.keys.sealing import seal
 
     return seal(customer_key, data_key)
 
 
-def _of_customer(customer_key: bytes, wrapped_key: str) -> bytes:
+def _unwrap_sse_c(customer_key: bytes, wrapped_key: str) -> bytes:
     """Unwrap a data key with an SSE-C key. Raises: AccessDenied if it is the wrong key."""
     from bleepstore.keys.sealing import WrongKey, unseal
 

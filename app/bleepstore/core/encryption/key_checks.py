@@ -54,11 +54,13 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
         text = metadata.note(NOTE)
         checks = _load(text)
         unproven = [
-            name for name in ring.names if name not in checks or not ring.is_by(Wrapped(checks[name], name), "")
+            name
+            for name in ring.names
+            if name not in checks or not ring.is_wrapped_by_named_key(Wrapped(checks[name], name), "")
         ]
         if not unproven:
             return
-        _ask_objects(metadata, ring, set(unproven), set(unproven) & checks.keys(), may_read_all=may_read_all)
+        _check_against_objects(metadata, ring, set(unproven), set(unproven) & checks.keys(), may_read_all=may_read_all)
         new = {name: ring.wrap(secrets.token_bytes(KEY_BYTES), name, "").text for name in unproven}
         if not records or metadata.put_note(NOTE, _dump(checks, new), text):
             return
@@ -72,7 +74,7 @@ def take_over(metadata: MetadataStore, exported: str) -> None:
             return
 
 
-def _ask_objects(
+def _check_against_objects(
     metadata: MetadataStore,
     ring: KeyRing,
     names: set[str],
@@ -86,24 +88,24 @@ def _ask_objects(
     """
     proven: set[str] = set()
     lacking: set[str] = set()
-    for count, described in enumerate(_encryptions(metadata)):
+    for count, encryption in enumerate(_encryptions(metadata)):
         if count >= SAMPLE_ROWS and (contradicted <= proven or not may_read_all):
             break
         if count == SAMPLE_ROWS:
-            _say(f"the master key {', '.join(sorted(contradicted - proven))} seems wrong; searching for its objects")
-        if described is None or described.kind == SSE_C or described.key_id not in names:
+            _warn(f"the master key {', '.join(sorted(contradicted - proven))} seems wrong; searching for its objects")
+        if encryption is None or encryption.kind == SSE_C or encryption.key_id not in names:
             continue
-        wrapped = Wrapped(described.wrapped_key, described.key_id)
-        if ring.is_by(wrapped, described.context):
+        wrapped = Wrapped(encryption.wrapped_key, encryption.key_id)
+        if ring.is_wrapped_by_named_key(wrapped, encryption.context):
             proven.add(wrapped.key_id)
         elif ring.recognises(wrapped):  # otherwise it was wrapped by a KMS key with the same name
             contradicted.add(wrapped.key_id)
-            if wrapped.key_id not in lacking and ring.opened(wrapped, described.context) is None:
+            if wrapped.key_id not in lacking and ring.opened(wrapped, encryption.context) is None:
                 lacking.add(wrapped.key_id)
     if contradicted - proven:
         raise WrongMasterKey(contradicted - proven)
     for name in sorted(lacking):
-        _say(
+        _warn(
             f"two master keys were used under the name {name}, and the objects of the other one cannot be read. Add that "
             "key to encryption.keys under a new name."
         )
@@ -118,7 +120,7 @@ def _encryptions(metadata: MetadataStore) -> Iterator[Encryption | None]:
         after = versions[-1].sequence
 
 
-def _say(text: str) -> None:
+def _warn(text: str) -> None:
     """Write a warning to stderr. Like recovery, this check runs before logging is configured."""
     sys.stderr.write(f"bleepstore: {text}\n")
 

@@ -26,10 +26,10 @@ def configuration_in_force(store: Store, bucket: Bucket) -> Configuration | None
 
     Raises: InternalError if the configuration cannot be parsed.
     """
-    of_server = (
+    server_default = (
         Configuration(SSE_S3, has_bucket_key=False) if store.keys.by_default or store.encrypted_at_rest else None
     )
-    return configuration(bucket) or of_server
+    return configuration(bucket) or server_default
 
 
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
@@ -46,25 +46,25 @@ def delete_configuration(store: Store, bucket: Bucket) -> None:
     store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
 
 
-def wish_for(store: Store, bucket: Bucket, asked: Wish | None) -> Wish | None:
+def wish_for(store: Store, bucket: Bucket, requested: Wish | None) -> Wish | None:
     """Return the encryption for a new object, or None for no encryption.
 
     The client's request takes precedence, then the bucket's configuration, then the server's default.
     Raises: AccessDenied if the bucket blocks the requested kind of encryption.
     """
     found = configuration(bucket)
-    wish = asked
+    wish = requested
     if found is None:
-        wish = asked or (Wish(SSE_S3) if store.keys.by_default else None)
-    elif asked is None:
+        wish = requested or (Wish(SSE_S3) if store.keys.by_default else None)
+    elif requested is None:
         wish = Wish(found.kind, found.key_id)
-    elif asked.kind in found.blocked:
-        raise AccessDenied(f"The bucket's encryption configuration blocks {asked.kind}.")
-    elif asked.kind == found.kind == SSE_KMS and not asked.key_id:
-        wish = asked._replace(key_id=found.key_id)
+    elif requested.kind in found.blocked:
+        raise AccessDenied(f"The bucket's encryption configuration blocks {requested.kind}.")
+    elif requested.kind == found.kind == SSE_KMS and not requested.key_id:
+        wish = requested._replace(key_id=found.key_id)
     # A server without master keys accepts SSE-S3 if the operator has declared that the storage is encrypted at rest.
-    is_below = wish == Wish(SSE_S3) and store.encrypted_at_rest and not store.keys.has(SSE_S3)
-    return None if is_below else wish
+    is_left_to_storage = wish == Wish(SSE_S3) and store.encrypted_at_rest and not store.keys.has(SSE_S3)
+    return None if is_left_to_storage else wish
 
 
 def is_md5(described: Encryption | None) -> bool:

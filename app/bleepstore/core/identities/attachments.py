@@ -21,13 +21,13 @@ INLINE_STORED_MAX_CHARS: Final = 131_072  # the same total including whitespace
 def attach_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str) -> None:
     """Attach a managed policy to an identity, unless it is already attached. Raises: NoSuchEntity, LimitExceeded."""
 
-    def edit(draft: Draft) -> None:
-        holder = draft.need(of, name)
+    def edit(txn: Draft) -> None:
+        holder = txn.need(of, name)
         if policy not in holder.policies:
-            use_policy(draft, policy)
+            use_policy(txn, policy)
             if len(holder.policies) >= POLICIES_MAX:
                 raise LimitExceeded(f"A {of.kind} has at most {POLICIES_MAX} managed policies.")
-            draft.put(replace(holder, policies=(*holder.policies, policy)))
+            txn.put(replace(holder, policies=(*holder.policies, policy)))
 
     change(identities, by, f"Attach{of.kind.title()}Policy", f"{of.kind}/{name} {policy}", edit)
 
@@ -35,12 +35,12 @@ def attach_policy(identities: Identities, by: Actor, of: type[Holder], name: str
 def detach_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str) -> None:
     """Detach a managed policy. Raises: NoSuchEntity if the identity does not exist or does not have the policy."""
 
-    def edit(draft: Draft) -> None:
-        holder = draft.need(of, name)
+    def edit(txn: Draft) -> None:
+        holder = txn.need(of, name)
         if policy not in holder.policies:
             raise NoSuchEntity(f"The {of.kind} {name} does not have the policy {policy}.")
-        draft.count(ManagedPolicy, policy, -1)
-        draft.put(replace(holder, policies=tuple(each for each in holder.policies if each != policy)))
+        txn.count(ManagedPolicy, policy, -1)
+        txn.put(replace(holder, policies=tuple(each for each in holder.policies if each != policy)))
 
     change(identities, by, f"Detach{of.kind.title()}Policy", f"{of.kind}/{name} {policy}", edit)
 
@@ -54,11 +54,11 @@ def put_inline_policy(identities: Identities, by: Actor, of: type[Holder], name:
     _check_inline_size(of, [text])
     text = checked(text, INLINE_MAX_CHARS)
 
-    def edit(draft: Draft) -> None:
-        holder = draft.need(of, name)
+    def edit(txn: Draft) -> None:
+        holder = txn.need(of, name)
         inline = {**holder.inline, policy: text}
         _check_inline_size(of, inline.values())
-        draft.put(replace(holder, inline=inline))
+        txn.put(replace(holder, inline=inline))
 
     change(identities, by, f"Put{of.kind.title()}Policy", f"{of.kind}/{name} {policy}", edit)
 
@@ -76,12 +76,12 @@ def _check_inline_size(of: type[Holder], texts: Iterable[str]) -> None:
 def delete_inline_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str) -> None:
     """Delete an inline policy. Raises: NoSuchEntity."""
 
-    def edit(draft: Draft) -> None:
-        holder = draft.need(of, name)
+    def edit(txn: Draft) -> None:
+        holder = txn.need(of, name)
         if policy not in holder.inline:
             raise NoSuchEntity(f"The {of.kind} {name} has no inline policy {policy}.")
         inline = {each: text for each, text in holder.inline.items() if each != policy}
-        draft.put(replace(holder, inline=inline))
+        txn.put(replace(holder, inline=inline))
 
     change(identities, by, f"Delete{of.kind.title()}Policy", f"{of.kind}/{name} {policy}", edit)
 
@@ -89,15 +89,15 @@ def delete_inline_policy(identities: Identities, by: Actor, of: type[Holder], na
 def set_boundary(identities: Identities, by: Actor, of: type[User | Role], name: str, policy: str) -> None:
     """Set the permissions boundary of a user or role. An empty `policy` removes it. Raises: NoSuchEntity."""
 
-    def edit(draft: Draft) -> None:
-        holder = draft.need(of, name)
+    def edit(txn: Draft) -> None:
+        holder = txn.need(of, name)
         if holder.boundary == policy:
             return
         if policy:
-            use_boundary(draft, policy)
+            use_boundary(txn, policy)
         if holder.boundary:
-            draft.count_boundary(holder.boundary, -1)
-        draft.put(replace(holder, boundary=policy))
+            txn.count_boundary(holder.boundary, -1)
+        txn.put(replace(holder, boundary=policy))
 
     action = f"{'Put' if policy else 'Delete'}{of.kind.title()}PermissionsBoundary"
     change(identities, by, action, f"{of.kind}/{name} {policy}", edit)
@@ -108,10 +108,10 @@ def tag(identities: Identities, by: Actor, of: type[Record], name: str, tags: It
     added = tuple(tags)
     replaced = {key.lower() for key, _ in added}
 
-    def edit(draft: Draft) -> None:
-        record = draft.need(of, name)
+    def edit(txn: Draft) -> None:
+        record = txn.need(of, name)
         kept = tuple(each for each in record.tags if each[0].lower() not in replaced)
-        draft.put(replace(record, tags=(*kept, *added)))
+        txn.put(replace(record, tags=(*kept, *added)))
 
     change(identities, by, f"Tag{of.kind.title()}", f"{of.kind}/{name}", edit)
 
@@ -120,36 +120,36 @@ def untag(identities: Identities, by: Actor, of: type[Record], name: str, keys: 
     """Remove tags. Raises: NoSuchEntity."""
     gone = {key.lower() for key in keys}
 
-    def edit(draft: Draft) -> None:
-        record = draft.need(of, name)
-        draft.put(replace(record, tags=tuple(each for each in record.tags if each[0].lower() not in gone)))
+    def edit(txn: Draft) -> None:
+        record = txn.need(of, name)
+        txn.put(replace(record, tags=tuple(each for each in record.tags if each[0].lower() not in gone)))
 
     change(identities, by, f"Untag{of.kind.title()}", f"{of.kind}/{name}", edit)
 
 
-def use_policy(draft: Draft, name: str) -> None:
+def use_policy(txn: Draft, name: str) -> None:
     """Increment a managed policy's attachment count. Raises: NoSuchEntity if the policy does not exist."""
-    _need_policy(draft, name)
-    draft.count(ManagedPolicy, name, 1)
+    _need_policy(txn, name)
+    txn.count(ManagedPolicy, name, 1)
 
 
-def use_boundary(draft: Draft, name: str) -> None:
+def use_boundary(txn: Draft, name: str) -> None:
     """Increment the count of identities that use a managed policy as their boundary. Raises: NoSuchEntity."""
-    _need_policy(draft, name)
-    draft.count_boundary(name, 1)
+    _need_policy(txn, name)
+    txn.count_boundary(name, 1)
 
 
-def _need_policy(draft: Draft, name: str) -> None:
-    if draft.find(ManagedPolicy, name) is None and draft.identities.policy(name) is None:
+def _need_policy(txn: Draft, name: str) -> None:
+    if txn.find(ManagedPolicy, name) is None and txn.identities.policy(name) is None:
         raise NoSuchEntity(f"Policy {name} does not exist or is not attachable.")
 
 
-def release(draft: Draft, holder: Holder) -> None:
+def release(txn: Draft, holder: Holder) -> None:
     """Decrement the reference counts of the policies and the boundary of an identity that is being deleted."""
     for policy in holder.policies:
-        draft.count(ManagedPolicy, policy, -1)
+        txn.count(ManagedPolicy, policy, -1)
     if isinstance(holder, User | Role) and holder.boundary:
-        draft.count_boundary(holder.boundary, -1)
+        txn.count_boundary(holder.boundary, -1)
 
 
 def checked(text: str, max_chars: int = identity_policies.IDENTITY_POLICY_MAX_CHARS) -> str:

@@ -50,7 +50,7 @@ from bleepstore.runtime import paced
 if TYPE_CHECKING:
     from bleepstore.core.identities.issuers import Issuers
 
-KNOWN_MAX: Final = 16_384  # access keys and session tokens cached per process
+CACHED_MAX: Final = 16_384  # access keys and session tokens cached per process
 REFUSED_MAX: Final = 1_024  # unusable access keys cached per process
 PAGE: Final = 1_000
 READS_MAX: Final = 5  # attempts to read an identity whose records keep changing
@@ -112,11 +112,11 @@ class Identities:
         Unusable keys are cached too. The response time therefore does not distinguish them from valid keys, and a
         client that keeps sending one causes no metadata reads.
         """
-        found = self._remembered(access_key, "")
+        found = self._cached(access_key, "")
         if found is None and access_key not in self._refused:
             generation = self._generation
-            found = self._whole(lambda: self._read(access_key))
-            self._remember(access_key, "", found, generation)
+            found = self._read_consistently(lambda: self._read(access_key))
+            self._add_to_cache(access_key, "", found, generation)
         if found is None:
             return None
         credential, until_s = found
@@ -136,15 +136,15 @@ class Identities:
 
     def session(self, access_key: str, token: str, now_s: float) -> Credential:
         """Return the credential for a session token. Raises: InvalidToken, ExpiredToken, SessionEnded."""
-        found = self._remembered(access_key, token)
+        found = self._cached(access_key, token)
         if found is None:
             generation = self._generation
             secret_key, session = sessions.read(self.key, access_key, token)
-            principal = self._whole(lambda: self._of_session(session, access_key))
+            principal = self._read_consistently(lambda: self._of_session(session, access_key))
             if principal is None:
                 raise SessionEnded(AWSAccessKeyId=access_key)
             found = Credential(access_key, secret_key, principal), session.until_s
-            self._remember(access_key, token, found, generation)
+            self._add_to_cache(access_key, token, found, generation)
         credential, until_s = found
         if now_s >= until_s:
             raise ExpiredToken
@@ -170,7 +170,7 @@ class Identities:
     def secret_of(self, key: AccessKey) -> str:
         return self.key.unseal(key.sealed, key.name)
 
-    def _whole(self, read: Callable[[], T]) -> T:
+    def _read_consistently(self, read: Callable[[], T]) -> T:
         """Call `read`, which reads several records, and repeat the call if any identity changed in the meantime.
 
         Otherwise it could see a state that never existed, such as a new permission without the denial that was added
@@ -182,14 +182,16 @@ class Identities:
                 return found
         return read()
 
-    def _remembered(self, access_key: str, token: str) -> tuple[Credential, float] | None:
+    def _cached(self, access_key: str, token: str) -> tuple[Credential, float] | None:
         generation = self.metadata.identities_generation()
         if generation != self._generation:
             self._known, self._refused = {}, set()
             self._generation = generation
         return self._known.get((access_key, token))
 
-    def _remember(self, access_key: str, token: str, found: tuple[Credential, float] | None, generation: int) -> None:
+    def _add_to_cache(
+        self, access_key: str, token: str, found: tuple[Credential, float] | None, generation: int
+    ) -> None:
         """Cache a result that was read at `generation`, unless the identities were being changed or have changed since."""
         if generation & 1 or generation != self._generation:
             return
@@ -198,7 +200,7 @@ class Identities:
                 self._refused.pop()
             self._refused.add(access_key)
             return
-        if len(self._known) >= KNOWN_MAX:
+        if len(self._known) >= CACHED_MAX:
             del self._known[next(iter(self._known))]
         self._known[access_key, token] = found
 
@@ -210,20 +212,22 @@ class Identities:
         values: Mapping[str, tuple[str, ...]] | None = None,
     ) -> Principal | None:
         """Return the principal for a user, or None. `limits` and `values` have the same meaning as in `Session`."""
-        narrowed = self._limits(limits)
-        outside = self.root if name == ROOT else self.fixed[name].principal if name in self.fixed else None
-        if outside is not None:
-            caller = Principal(outside.id, name, access_key, is_root=outside.is_root, values=values)
-            if not narrowed:
+        restrictions = self._limits(limits)
+        configured = self.root if name == ROOT else self.fixed[name].principal if name in self.fixed else None
+        if configured is not None:
+            caller = Principal(configured.id, name, access_key, is_root=configured.is_root, values=values)
+            if not restrictions:
                 return caller
-            arn = f"{ARN_PREFIX}{ROOT if outside.is_root else f'user/{name}'}"
-            return replace(caller, member=Member(arn, outside, Rights(None, narrowed), name, values=values or {}))
+            arn = f"{ARN_PREFIX}{ROOT if configured.is_root else f'user/{name}'}"
+            return replace(
+                caller, member=Member(arn, configured, Rights(None, restrictions), name, values=values or {})
+            )
         user = self.find(User, name)
         if user is None or not user.is_enabled:
             return None
         policies = list(self.policies_of_user(user))
         if user.boundary:
-            narrowed.append(self._named([user.boundary]))
+            restrictions.append(self._named([user.boundary]))
         own = {
             "aws:username": (name,),
             "aws:userid": (user.id,),
@@ -235,7 +239,7 @@ class Identities:
             self.root.id,
             name,
             access_key,
-            member=Member(user.arn, self.root, Rights(policies, narrowed), name, values=own),
+            member=Member(user.arn, self.root, Rights(policies, restrictions), name, values=own),
         )
 
     def _of_session(self, session: Session, access_key: str) -> Principal | None:
@@ -243,7 +247,7 @@ class Identities:
         if origin is None:
             return None
         limits = (*origin.limits, *origin.role_limits)
-        principal = self._bearer(replace(session, limits=limits), origin.user, access_key)
+        principal = self._session_principal(replace(session, limits=limits), origin.user, access_key)
         return None if principal is None else replace(principal, origin=origin)
 
     def _origin(self, ties: Ties, limits: PolicyLimits) -> Origin | None:
@@ -276,13 +280,13 @@ class Identities:
         if session.user != ROOT and any(name.startswith(_TAG) for name in session.values):
             return None  # a federated user's tags, which were never checked against sts:TagSession
         origin, user = self.origin_of(session.user), self.find(User, session.user)
-        if origin is None or (user is not None and _is_younger(user, session)):
+        if origin is None or (user is not None and _was_created_after(user, session)):
             return None
         if self.find(UserSessions, origin.user_id) is not None:
             return None  # revoked or renamed
         return origin._replace(limits=session.limits, packed_limits=session.limits, may_call_iam=False)
 
-    def _bearer(self, session: Session, user: str, access_key: str) -> Principal | None:
+    def _session_principal(self, session: Session, user: str, access_key: str) -> Principal | None:
         """Return the principal for a session. `user` is the current name of the user who started the session."""
         values = {
             **session.values,
@@ -297,7 +301,9 @@ class Identities:
             member = Member("", self.root, Rights(self._named(session.policies), limits), values=values)
             return _federated(Principal(self.root.id, session.name, access_key, member=member), session.name)
         role = self.find(Role, session.role)
-        if role is None or (_is_younger(role, session) if session.ties is None else role.id != session.ties.role_id):
+        if role is None or (
+            _was_created_after(role, session) if session.ties is None else role.id != session.ties.role_id
+        ):
             return None
         if role.boundary:
             limits.append(self._named([role.boundary]))
@@ -385,15 +391,15 @@ class Identities:
 
     def root_user(self) -> User:
         """Return the root user, with both the configured access key and any stored ones."""
-        kept = self.find(User, ROOT)
-        keys = (self.root.access_key, *(kept.keys if kept else ()))
+        stored = self.find(User, ROOT)
+        keys = (self.root.access_key, *(stored.keys if stored else ()))
         return User(name=ROOT, id=self.root.id, keys=keys, is_fixed=True)
 
     def users(self, after: str = "") -> Iterator[User]:
         """Yield the configured and stored users in name order, excluding the root user."""
         fixed = (self.user(name) for name in sorted(self.fixed) if name > after and name != ROOT)
-        kept = (user for user in paced(self.all(User, after)) if user.name != ROOT and user.name not in self.fixed)
-        return merge((user for user in fixed if user is not None), kept, key=attrgetter("name"))
+        stored = (user for user in paced(self.all(User, after)) if user.name != ROOT and user.name not in self.fixed)
+        return merge((user for user in fixed if user is not None), stored, key=attrgetter("name"))
 
     def user(self, name: str) -> User | None:
         """Return a configured or stored user, or None."""
@@ -419,7 +425,7 @@ def tag_values(tags: Tags) -> dict[str, tuple[str, ...]]:
     return {f"{_TAG}{name.lower()}": (value,) for name, value in tags}
 
 
-def _is_younger(record: Record, session: Session) -> bool:
+def _was_created_after(record: Record, session: Session) -> bool:
     return record.created_ms // 1000 > session.issued_s
 
 

@@ -18,9 +18,9 @@ from bleepstore.runtime import paced
 def create_group(identities: Identities, by: Actor, name: str, now_ms: int, *, path: str = "/") -> Group:
     """Create a group. Raises: EntityAlreadyExists, ValidationError."""
 
-    def edit(draft: Draft) -> Group:
+    def edit(txn: Draft) -> Group:
         group = Group(name=name, id=new_id(Kind.GROUP), path=path, created_ms=now_ms)
-        draft.add(group)
+        txn.add(group)
         return group
 
     return change(identities, by, "CreateGroup", f"group/{name}", edit)
@@ -29,12 +29,12 @@ def create_group(identities: Identities, by: Actor, name: str, now_ms: int, *, p
 def delete_group(identities: Identities, by: Actor, name: str, *, with_policies: bool = False) -> None:
     """Delete an empty group. Raises: NoSuchEntity, DeleteConflict (it has members, or policies unless `with_policies`)."""
 
-    def edit(draft: Draft) -> None:
-        group = draft.need(Group, name)
+    def edit(txn: Draft) -> None:
+        group = txn.need(Group, name)
         if group.members or (not with_policies and (group.policies or group.inline)):
             raise DeleteConflict("Cannot delete entity, must remove its users and policies first.")
-        attachments.release(draft, group)
-        draft.drop(group)
+        attachments.release(txn, group)
+        txn.drop(group)
 
     change(identities, by, "DeleteGroup", f"group/{name}", edit)
 
@@ -45,21 +45,21 @@ def update_group(identities: Identities, by: Actor, name: str, *, new_name: str 
     Raises: NoSuchEntity, EntityAlreadyExists, ValidationError, LimitExceeded (too many members for one commit).
     """
 
-    def edit(draft: Draft) -> None:
-        group = draft.need(Group, name)
+    def edit(txn: Draft) -> None:
+        group = txn.need(Group, name)
         changed = replace(group, name=new_name or name, path=path or group.path)
         if changed.name == name:
-            draft.put(changed)
+            txn.put(changed)
             return
-        draft.drop(group)
-        draft.add(changed)
+        txn.drop(group)
+        txn.add(changed)
         if group.members > IDENTITY_EDITS_MAX:
             raise LimitExceeded(f"A group with more than {IDENTITY_EDITS_MAX - 2} members cannot be renamed.")
         # If a user joins or leaves concurrently, the group's record changes too, so this commit fails.
         for member in members_of(identities, name):
-            user = draft.find(User, member.name)
+            user = txn.find(User, member.name)
             if user is not None:
-                draft.put(replace(user, groups=tuple(changed.name if each == name else each for each in user.groups)))
+                txn.put(replace(user, groups=tuple(changed.name if each == name else each for each in user.groups)))
 
     change(identities, by, "UpdateGroup", f"group/{name} {new_name}".rstrip(), edit)
 
@@ -67,8 +67,8 @@ def update_group(identities: Identities, by: Actor, name: str, *, new_name: str 
 def enable_group(identities: Identities, by: Actor, name: str, *, is_enabled: bool) -> None:
     """Enable or disable a group. Raises: NoSuchEntity."""
 
-    def edit(draft: Draft) -> None:
-        draft.put(replace(draft.need(Group, name), is_enabled=is_enabled))
+    def edit(txn: Draft) -> None:
+        txn.put(replace(txn.need(Group, name), is_enabled=is_enabled))
 
     change(identities, by, "EnableGroup" if is_enabled else "DisableGroup", f"group/{name}", edit)
 
@@ -76,9 +76,9 @@ def enable_group(identities: Identities, by: Actor, name: str, *, is_enabled: bo
 def add_member(identities: Identities, by: Actor, name: str, user_name: str) -> None:
     """Add a user to a group, unless they are already a member. Raises: NoSuchEntity, LimitExceeded."""
 
-    def edit(draft: Draft) -> None:
-        draft.need(Group, name)
-        join(draft, name, user_name)
+    def edit(txn: Draft) -> None:
+        txn.need(Group, name)
+        join(txn, name, user_name)
 
     change(identities, by, "AddUserToGroup", f"group/{name} {user_name}", edit)
 
@@ -86,29 +86,29 @@ def add_member(identities: Identities, by: Actor, name: str, user_name: str) -> 
 def remove_member(identities: Identities, by: Actor, name: str, user_name: str) -> None:
     """Remove a user from a group, if they are a member. Raises: NoSuchEntity."""
 
-    def edit(draft: Draft) -> None:
-        draft.need(Group, name)
-        leave(draft, name, user_name)
+    def edit(txn: Draft) -> None:
+        txn.need(Group, name)
+        leave(txn, name, user_name)
 
     change(identities, by, "RemoveUserFromGroup", f"group/{name} {user_name}", edit)
 
 
-def join(draft: Draft, name: str, user_name: str) -> None:
+def join(txn: Draft, name: str, user_name: str) -> None:
     """Add a user to an existing group within a transaction. Raises: NoSuchEntity, LimitExceeded."""
-    user = draft.need(User, user_name)
+    user = txn.need(User, user_name)
     if name not in user.groups:
         if len(user.groups) >= GROUPS_MAX:
             raise LimitExceeded(f"A user is in at most {GROUPS_MAX} groups.")
-        draft.count(Group, name, 1)
-        draft.put(replace(user, groups=(*user.groups, name)))
+        txn.count(Group, name, 1)
+        txn.put(replace(user, groups=(*user.groups, name)))
 
 
-def leave(draft: Draft, name: str, user_name: str) -> None:
+def leave(txn: Draft, name: str, user_name: str) -> None:
     """Remove a user from a group within a transaction. Raises: NoSuchEntity."""
-    user = draft.need(User, user_name)
+    user = txn.need(User, user_name)
     if name in user.groups:
-        draft.count(Group, name, -1)
-        draft.put(replace(user, groups=tuple(each for each in user.groups if each != name)))
+        txn.count(Group, name, -1)
+        txn.put(replace(user, groups=tuple(each for each in user.groups if each != name)))
 
 
 def members_of(identities: Identities, name: str, after: str = "") -> Iterator[User]:

@@ -45,10 +45,10 @@ def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
     is less restricted than the caller's credentials. Restricting the key instead would break its existing clients.
     Raises: AccessDenied, LimitExceeded.
     """
-    is_kept = (after.sealed, after.limits, after.expires_ms) == (before.sealed, before.limits, before.expires_ms)
-    if is_kept and (before.is_enabled or not after.is_enabled):
+    is_unchanged = (after.sealed, after.limits, after.expires_ms) == (before.sealed, before.limits, before.expires_ms)
+    if is_unchanged and (before.is_enabled or not after.is_enabled):
         return after
-    if _is_wider(before, by):
+    if _is_less_restricted(before, by):
         raise AccessDenied(
             f"These credentials have a policy or an expiry that the access key {before.name} lacks, so they can only "
             "disable, relabel or delete it. Sign with a key that has neither."
@@ -64,7 +64,7 @@ def switched(identities: Identities, user: User, by: Actor, *, is_enabled: bool)
     """
     for name in user.keys if is_enabled and not user.is_enabled else ():
         key = identities.find(AccessKey, name)
-        if key is not None and key.is_enabled and _is_wider(key, by):
+        if key is not None and key.is_enabled and _is_less_restricted(key, by):
             raise AccessDenied(
                 f"These credentials have a policy or an expiry that an access key of {user.name} lacks, so they cannot "
                 "enable that user. Sign with a key that has neither."
@@ -81,7 +81,7 @@ def report(key: str, by: Actor) -> None:
         _log.warning("access_key.limits_inherited", extra=fields)
 
 
-def _is_wider(key: AccessKey, by: Actor) -> bool:
+def _is_less_restricted(key: AccessKey, by: Actor) -> bool:
     """Return whether the caller's credentials have a restricting policy or an expiry that the key lacks."""
     ends_in_time = _earlier(key.expires_ms, by.origin.expires_ms) == key.expires_ms
     return not ends_in_time or not set(_limits_of(by)) <= set(key.limits)

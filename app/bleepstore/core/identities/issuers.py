@@ -42,7 +42,7 @@ class Unreachable(Exception):
 
 
 @dataclass(slots=True)
-class _Known:
+class _CachedIssuer:
     issuer: str = ""
     keys: tuple[Mapping[str, Any], ...] = ()
     fetched_s: float = float("-inf")
@@ -61,7 +61,7 @@ class Issuers:
     def __init__(self, now_s: Callable[[], float] = time.monotonic, *, configured: OpenId | None = None) -> None:
         self._now_s = now_s
         self._configured = configured
-        self._known: dict[str, _Known] = {}
+        self._cache: dict[str, _CachedIssuer] = {}
         # There is a thread for each provider and at most one fetch per provider, so one that hangs cannot block the
         # others.
         self._offload = runtime.Threads(ISSUERS_MAX, FETCH_MAX_S).offload
@@ -78,33 +78,33 @@ class Issuers:
         keys = self._current(url, key_id).keys
         return keys if key_id is None else tuple(each for each in keys if each.get("kid") == key_id)
 
-    def _current(self, url: str, key_id: str | None) -> _Known:
-        known = self._known.get(url)
-        if known is None:
-            if len(self._known) >= ISSUERS_MAX:
-                del self._known[next(iter(self._known))]
-            known = self._known[url] = _Known()
+    def _current(self, url: str, key_id: str | None) -> _CachedIssuer:
+        cached = self._cache.get(url)
+        if cached is None:
+            if len(self._cache) >= ISSUERS_MAX:
+                del self._cache[next(iter(self._cache))]
+            cached = self._cache[url] = _CachedIssuer()
         now_s = self._now_s()
-        if known.has(key_id, now_s):
-            return known
-        if not known.is_fetching and now_s - known.tried_s >= RETRY_S:
-            known.is_fetching = True
-            runtime.spawn(self._refresh, url, known)  # in the background, so that this request can time out too
-        while known.is_fetching and self._now_s() < now_s + FETCH_MAX_S:
+        if cached.has(key_id, now_s):
+            return cached
+        if not cached.is_fetching and now_s - cached.tried_s >= RETRY_S:
+            cached.is_fetching = True
+            runtime.spawn(self._refresh, url, cached)  # in the background, so that this request can time out too
+        while cached.is_fetching and self._now_s() < now_s + FETCH_MAX_S:
             runtime.sleep(0.02)
-        if not known.has(None, self._now_s()):
+        if not cached.has(None, self._now_s()):
             raise Unreachable
-        return known
+        return cached
 
-    def _refresh(self, url: str, known: _Known) -> None:
+    def _refresh(self, url: str, cached: _CachedIssuer) -> None:
         configured = self._configured if self._configured and self._configured.config_url == url else None
         try:
-            known.issuer, known.keys = self._offload(_fetch, url, configured)
-            known.fetched_s = self._now_s()
+            cached.issuer, cached.keys = self._offload(_fetch, url, configured)
+            cached.fetched_s = self._now_s()
         except (Unreachable, SlowDown) as error:
             _log.warning("openid.unreachable", extra={"url": url, "reason": str(error)})
         finally:
-            known.tried_s, known.is_fetching = self._now_s(), False
+            cached.tried_s, cached.is_fetching = self._now_s(), False
 
 
 def _fetch(url: str, configured: OpenId | None) -> tuple[str, tuple[Mapping[str, Any], ...]]:
@@ -134,10 +134,10 @@ def _read_json(url: str, configured: OpenId | None, until_s: float) -> dict[str,
     try:
         request = urllib.request.Request(url, headers=_headers(url, configured))  # noqa: S310 - http or https
         opener = urllib.request.build_opener(_NoRedirects, urllib.request.HTTPSHandler(context=_tls(configured)))
-        with opener.open(request, timeout=SILENCE_MAX_S) as answer:
+        with opener.open(request, timeout=SILENCE_MAX_S) as response:
             text = bytearray()
-            while piece := answer.read1(64 << 10):
-                text += piece
+            while chunk := response.read1(64 << 10):
+                text += chunk
                 if len(text) > DOCUMENT_MAX_BYTES:
                     raise Unreachable(f"the answer is longer than {DOCUMENT_MAX_BYTES} bytes")
                 if time.monotonic() > until_s:

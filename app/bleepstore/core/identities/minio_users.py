@@ -31,23 +31,23 @@ def put_account(
     users.check_key(name, secret)
     sealed, user_id = identities.key.seal(secret, name), new_id(Kind.USER)
 
-    def edit(draft: Draft) -> None:
+    def edit(txn: Draft) -> None:
         is_configured = name == ROOT or name in identities.fixed
-        user = draft.need(User, name) if is_configured else draft.find(User, name)
+        user = txn.need(User, name) if is_configured else txn.find(User, name)
         if user is None:
             user = User(name=name, id=user_id, created_ms=now_ms)
-            draft.add(user)
-        key = draft.find(AccessKey, name)
+            txn.add(user)
+        key = txn.find(AccessKey, name)
         if key is None:
             if len(user.keys) >= users.KEYS_MAX:
                 raise LimitExceeded(f"A user has at most {users.KEYS_MAX} access keys.")
             key = inheritance.limited(AccessKey(name=name, user=name, created_ms=now_ms), by)
-            draft.add(key)
+            txn.add(key)
             user = replace(user, keys=(*user.keys, name))
         elif key.user != name:
             raise EntityAlreadyExists(f"{name} is already an access key of the user {key.user}.")
-        draft.put(inheritance.changed(key, replace(key, sealed=sealed, is_enabled=True), by))
-        draft.put(inheritance.switched(identities, user, by, is_enabled=is_enabled))
+        txn.put(inheritance.changed(key, replace(key, sealed=sealed, is_enabled=True), by))
+        txn.put(inheritance.switched(identities, user, by, is_enabled=is_enabled))
 
     change(identities, by, "PutUser", f"user/{name}", edit)
     inheritance.report(name, by)
@@ -79,18 +79,18 @@ def change_policies(
     `edit_names` receives the current policy names and returns the new ones. Raises: NoSuchEntity, LimitExceeded.
     """
 
-    def edit(draft: Draft) -> tuple[list[str], list[str]]:
-        holder = draft.need(of, name)
+    def edit(txn: Draft) -> tuple[list[str], list[str]]:
+        holder = txn.need(of, name)
         wanted = tuple(dict.fromkeys(edit_names(holder.policies)))
         added = [each for each in wanted if each not in holder.policies]
         removed = [each for each in holder.policies if each not in wanted]
         if len(wanted) > attachments.POLICIES_MAX:
             raise LimitExceeded(f"A {of.kind} has at most {attachments.POLICIES_MAX} managed policies.")
         for policy in added:
-            attachments.use_policy(draft, policy)
+            attachments.use_policy(txn, policy)
         for policy in removed:
-            draft.count(ManagedPolicy, policy, -1)
-        draft.put(replace(holder, policies=wanted))
+            txn.count(ManagedPolicy, policy, -1)
+        txn.put(replace(holder, policies=wanted))
         return added, removed
 
     return change(identities, by, f"Set{of.kind.title()}Policies", f"{of.kind}/{name}", edit)
@@ -100,27 +100,27 @@ def add_members(identities: Identities, by: Actor, name: str, members: Sequence[
     """Add users to a group, creating the group if necessary. Raises: NoSuchEntity, LimitExceeded, ValidationError."""
     group_id = new_id(Kind.GROUP)
 
-    def edit(draft: Draft, some: Sequence[str]) -> None:
-        if draft.find(Group, name) is None:
-            draft.add(Group(name=name, id=group_id, created_ms=now_ms))
-        for member in some:
-            groups.join(draft, name, member)
+    def edit(txn: Draft, batch: Sequence[str]) -> None:
+        if txn.find(Group, name) is None:
+            txn.add(Group(name=name, id=group_id, created_ms=now_ms))
+        for member in batch:
+            groups.join(txn, name, member)
 
-    _in_turns(identities, by, "AddUsersToGroup", name, members, edit)
+    _in_batches(identities, by, "AddUsersToGroup", name, members, edit)
 
 
 def remove_members(identities: Identities, by: Actor, name: str, members: Sequence[str]) -> None:
     """Remove users from a group. Raises: NoSuchEntity."""
 
-    def edit(draft: Draft, some: Sequence[str]) -> None:
-        draft.need(Group, name)
-        for member in some:
-            groups.leave(draft, name, member)
+    def edit(txn: Draft, batch: Sequence[str]) -> None:
+        txn.need(Group, name)
+        for member in batch:
+            groups.leave(txn, name, member)
 
-    _in_turns(identities, by, "RemoveUsersFromGroup", name, members, edit)
+    _in_batches(identities, by, "RemoveUsersFromGroup", name, members, edit)
 
 
-def _in_turns(
+def _in_batches(
     identities: Identities,
     by: Actor,
     action: str,
@@ -133,9 +133,9 @@ def _in_turns(
         if member not in identities.fixed:
             identities.need(User, member)
     for at in range(0, max(len(members), 1), MEMBERS_PER_COMMIT):
-        some = members[at : at + MEMBERS_PER_COMMIT]
-        target = f"group/{name} {' '.join(some)}".rstrip()
-        change(identities, by, action, target, partial(edit, some=some))
+        batch = members[at : at + MEMBERS_PER_COMMIT]
+        target = f"group/{name} {' '.join(batch)}".rstrip()
+        change(identities, by, action, target, partial(edit, batch=batch))
 
 
 __all__ = [

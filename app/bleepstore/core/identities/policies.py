@@ -50,12 +50,12 @@ def create_policy(
         versions=(version,), tags=tags,
     )  # fmt: skip
 
-    def edit(draft: Draft) -> ManagedPolicy:
+    def edit(txn: Draft) -> ManagedPolicy:
         if name in BUILT_IN:  # it would override the built-in policy for every identity that has it
             raise EntityAlreadyExists(f"A policy called {name} comes with the server. Choose another name.")
-        draft.add(policy)
+        txn.add(policy)
         for other in _names_in(policy.arn):
-            found = draft.find(ManagedPolicy, other)
+            found = txn.find(ManagedPolicy, other)
             if other != name and found is not None and found.arn == policy.arn:
                 raise EntityAlreadyExists(f"The policy {other} already has the ARN {policy.arn}. Choose another name.")
         return policy
@@ -81,8 +81,8 @@ def create_version(
     """
     text = checked(text, max_chars)
 
-    def edit(draft: Draft) -> PolicyVersion:
-        policy = draft.need(ManagedPolicy, name)
+    def edit(txn: Draft) -> PolicyVersion:
+        policy = txn.need(ManagedPolicy, name)
         versions = policy.versions
         if len(versions) >= VERSIONS_MAX:
             if not drops_oldest:
@@ -91,7 +91,7 @@ def create_version(
             versions = tuple(each for each in versions if each != oldest)
         new = PolicyVersion(policy.newest + 1, now_ms, text)
         default = new.number if is_default else policy.default
-        draft.put(replace(policy, versions=(*versions, new), newest=new.number, default=default, updated_ms=now_ms))
+        txn.put(replace(policy, versions=(*versions, new), newest=new.number, default=default, updated_ms=now_ms))
         return new
 
     return change(identities, by, "CreatePolicyVersion", f"policy/{name}", edit)
@@ -115,10 +115,10 @@ def policy_by_arn(identities: Identities, arn: str) -> ManagedPolicy | None:
 def set_default_version(identities: Identities, by: Actor, name: str, number: int) -> None:
     """Make a version the policy's default. Raises: NoSuchEntity."""
 
-    def edit(draft: Draft) -> None:
-        policy = draft.need(ManagedPolicy, name)
+    def edit(txn: Draft) -> None:
+        policy = txn.need(ManagedPolicy, name)
         _need_version(policy, number)
-        draft.put(replace(policy, default=number))
+        txn.put(replace(policy, default=number))
 
     change(identities, by, "SetDefaultPolicyVersion", f"policy/{name} v{number}", edit)
 
@@ -126,12 +126,12 @@ def set_default_version(identities: Identities, by: Actor, name: str, number: in
 def delete_version(identities: Identities, by: Actor, name: str, number: int) -> None:
     """Delete a version of a policy. Raises: NoSuchEntity, DeleteConflict (it is the default version)."""
 
-    def edit(draft: Draft) -> None:
-        policy = draft.need(ManagedPolicy, name)
+    def edit(txn: Draft) -> None:
+        policy = txn.need(ManagedPolicy, name)
         _need_version(policy, number)
         if number == policy.default:
             raise DeleteConflict("Cannot delete the default version of a policy.")
-        draft.put(replace(policy, versions=tuple(each for each in policy.versions if each.number != number)))
+        txn.put(replace(policy, versions=tuple(each for each in policy.versions if each.number != number)))
 
     change(identities, by, "DeletePolicyVersion", f"policy/{name} v{number}", edit)
 
@@ -143,8 +143,8 @@ def delete_policy(identities: Identities, by: Actor, name: str, *, with_versions
     false).
     """
 
-    def edit(draft: Draft) -> None:
-        policy = draft.need(ManagedPolicy, name)
+    def edit(txn: Draft) -> None:
+        policy = txn.need(ManagedPolicy, name)
         if name in BUILT_IN:
             # The reference counts omit identities that attached the built-in policy before it was overridden, so scan
             # instead.
@@ -157,7 +157,7 @@ def delete_policy(identities: Identities, by: Actor, name: str, *, with_versions
             raise DeleteConflict("Cannot delete a policy attached to entities.")
         if len(policy.versions) > 1 and not with_versions:
             raise DeleteConflict("This policy has more than one version. Delete the others first.")
-        draft.drop(policy)
+        txn.drop(policy)
 
     change(identities, by, "DeletePolicy", f"policy/{name}", edit)
 

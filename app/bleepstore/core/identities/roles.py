@@ -39,10 +39,10 @@ def create_role(
         description=description, session_max_s=session_max_s, boundary=boundary,
     )  # fmt: skip
 
-    def edit(draft: Draft) -> Role:
+    def edit(txn: Draft) -> Role:
         if boundary:
-            attachments.use_boundary(draft, boundary)
-        draft.add(role)
+            attachments.use_boundary(txn, boundary)
+        txn.add(role)
         return role
 
     return change(identities, by, "CreateRole", f"role/{name}", edit)
@@ -55,9 +55,9 @@ def update_role(
     if session_max_s is not None:
         _check_session(session_max_s)
 
-    def edit(draft: Draft) -> None:
-        role = draft.need(Role, name)
-        draft.put(
+    def edit(txn: Draft) -> None:
+        role = txn.need(Role, name)
+        txn.put(
             replace(
                 role,
                 description=role.description if description is None else description,
@@ -72,8 +72,8 @@ def update_trust(identities: Identities, by: Actor, name: str, trust: str) -> No
     """Replace a role's trust policy. Raises: NoSuchEntity, MalformedPolicyDocument."""
     text = _trust(identities, trust)
 
-    def edit(draft: Draft) -> None:
-        draft.put(replace(draft.need(Role, name), trust=text))
+    def edit(txn: Draft) -> None:
+        txn.put(replace(txn.need(Role, name), trust=text))
 
     change(identities, by, "UpdateAssumeRolePolicy", f"role/{name}", edit)
 
@@ -81,12 +81,12 @@ def update_trust(identities: Identities, by: Actor, name: str, trust: str) -> No
 def delete_role(identities: Identities, by: Actor, name: str) -> None:
     """Delete a role. Raises: NoSuchEntity, DeleteConflict (the role still has policies)."""
 
-    def edit(draft: Draft) -> None:
-        role = draft.need(Role, name)
+    def edit(txn: Draft) -> None:
+        role = txn.need(Role, name)
         if role.policies or role.inline:
             raise DeleteConflict("Cannot delete entity, must detach all policies first.")
-        attachments.release(draft, role)
-        draft.drop(role)
+        attachments.release(txn, role)
+        txn.drop(role)
 
     change(identities, by, "DeleteRole", f"role/{name}", edit)
 
@@ -94,7 +94,7 @@ def delete_role(identities: Identities, by: Actor, name: str) -> None:
 def create_provider(identities: Identities, by: Actor, provider: Provider) -> None:
     """Add an OpenID Connect provider. Raises: EntityAlreadyExists, ValidationError."""
     target = f"provider/{provider.name}"
-    change(identities, by, "CreateOpenIDConnectProvider", target, lambda draft: draft.add(provider))
+    change(identities, by, "CreateOpenIDConnectProvider", target, lambda txn: txn.add(provider))
 
 
 def update_provider(identities: Identities, by: Actor, name: str, edit: Callable[[Provider], Provider]) -> None:
@@ -104,7 +104,7 @@ def update_provider(identities: Identities, by: Actor, name: str, edit: Callable
         by,
         "UpdateOpenIDConnectProvider",
         f"provider/{name}",
-        lambda draft: draft.put(edit(draft.need(Provider, name))),
+        lambda txn: txn.put(edit(txn.need(Provider, name))),
     )
 
 
@@ -115,7 +115,7 @@ def delete_provider(identities: Identities, by: Actor, name: str) -> None:
         by,
         "DeleteOpenIDConnectProvider",
         f"provider/{name}",
-        lambda draft: draft.drop(draft.need(Provider, name)),
+        lambda txn: txn.drop(txn.need(Provider, name)),
     )
 
 

@@ -86,10 +86,10 @@ def issue(key: IdentityKey, session: Session) -> SessionCredentials:
     """Return new credentials for a session. Raises: PackedPolicyTooLarge."""
     access_key, secret_key = random_id(SESSION_KEY_PREFIX, 16), new_secret()
     defaults = asdict(Session(until_s=0, issued_s=0))
-    said = {name: value for name, value in asdict(session).items() if value != defaults[name]}
-    if "ties" in said:
-        said.setdefault("values", {})[_TIES] = said.pop("ties")
-    text = json.dumps([access_key, secret_key, said], separators=(",", ":"))
+    fields = {name: value for name, value in asdict(session).items() if value != defaults[name]}
+    if "ties" in fields:
+        fields.setdefault("values", {})[_TIES] = fields.pop("ties")
+    text = json.dumps([access_key, secret_key, fields], separators=(",", ":"))
     token = key.seal(text, _PURPOSE)
     if len(token) > TOKEN_MAX_CHARS and len(text) <= SESSION_MAX_BYTES:
         token = _COMPRESSED + key.seal_bytes(zlib.compress(text.encode()), _COMPRESSED_PURPOSE)
@@ -106,14 +106,14 @@ def read(key: IdentityKey, access_key: str, token: str) -> tuple[str, Session]:
     if len(token) > TOKEN_MAX_CHARS:
         raise InvalidToken
     try:
-        its_key, secret_key, said = json.loads(_opened(key, token))
+        token_key, secret_key, fields = json.loads(_opened(key, token))
     except WrongKey:
         raise InvalidToken from None
-    if its_key != access_key:
+    if token_key != access_key:
         raise InvalidToken
-    values = {name: tuple(each) for name, each in said.pop("values", {}).items()}
+    values = {name: tuple(each) for name, each in fields.pop("values", {}).items()}
     ties = Ties(*values.pop(_TIES)) if _TIES in values else None
-    return secret_key, Session(**{name: frozen(value) for name, value in said.items()}, values=values, ties=ties)
+    return secret_key, Session(**{name: frozen(value) for name, value in fields.items()}, values=values, ties=ties)
 
 
 def packed(key: AccessKey) -> PolicyLimits:

@@ -39,15 +39,15 @@ class Draft:
     def __init__(self, identities: Identities) -> None:
         self.identities = identities
         self._seen: dict[tuple[type[Record], str], str | None] = {}
-        self._now: dict[tuple[type[Record], str], Record | None] = {}
+        self._current: dict[tuple[type[Record], str], Record | None] = {}
 
     def find(self, of: type[R], name: str) -> R | None:
         """Return a record, including this transaction's changes to it, or None."""
-        place = (of, name)
-        if place not in self._now:
-            text = self._seen[place] = self.identities.metadata.identity(of.kind, name)
-            self._now[place] = None if text is None else of.load(text)
-        found: R | None = self._now[place]  # type: ignore[assignment]  # a record has the kind of its place
+        record_key = (of, name)
+        if record_key not in self._current:
+            text = self._seen[record_key] = self.identities.metadata.identity(of.kind, name)
+            self._current[record_key] = None if text is None else of.load(text)
+        found: R | None = self._current[record_key]  # type: ignore[assignment]  # a record has the kind of its place
         return found
 
     def need(self, of: type[R], name: str) -> R:
@@ -73,15 +73,15 @@ class Draft:
             )
         if is_taken or self.find(type(record), name) is not None:
             raise EntityAlreadyExists(f"The {kind} with name {name} already exists.")
-        self._now[type(record), name] = record
+        self._current[type(record), name] = record
 
     def put(self, record: Record) -> None:
         """Replace a record that this transaction has already read."""
         _check(record)
-        self._now[type(record), record.name] = record
+        self._current[type(record), record.name] = record
 
     def drop(self, record: Record) -> None:
-        self._now[type(record), record.name] = None
+        self._current[type(record), record.name] = None
 
     def count(self, of: type[Group | ManagedPolicy], name: str, change: int) -> None:
         """Add `change` to the reference count of a group or a stored policy.
@@ -102,7 +102,7 @@ class Draft:
 
     def edits(self) -> list[IdentityEdit]:
         return [
-            IdentityEdit(of.kind, name, seen, None if (record := self._now[of, name]) is None else record.dump())
+            IdentityEdit(of.kind, name, seen, None if (record := self._current[of, name]) is None else record.dump())
             for (of, name), seen in self._seen.items()
         ]
 
@@ -125,9 +125,9 @@ def change(identities: Identities, by: Actor, action: str, target: str, edit: Ca
 
 def _commit(identities: Identities, edit: Callable[[Draft], T]) -> T:
     for _ in range(ATTEMPTS_MAX):
-        draft = Draft(identities)
-        result = edit(draft)
-        edits = draft.edits()
+        txn = Draft(identities)
+        result = edit(txn)
+        edits = txn.edits()
         if len(edits) > IDENTITY_EDITS_MAX:
             raise LimitExceeded(f"This would change more than {IDENTITY_EDITS_MAX} identities at once.")
         if identities.metadata.change_identities(edits):

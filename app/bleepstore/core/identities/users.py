@@ -40,19 +40,19 @@ def create_user(
             f"A user has at most {attachments.POLICIES_MAX} managed policies and is in at most {GROUPS_MAX} groups."
         )
 
-    def edit(draft: Draft) -> User:
+    def edit(txn: Draft) -> User:
         if boundary:
-            attachments.use_boundary(draft, boundary)
+            attachments.use_boundary(txn, boundary)
         for policy in policies:
-            attachments.use_policy(draft, policy)
+            attachments.use_policy(txn, policy)
         for group in groups:
-            draft.need(Group, group)
-            draft.count(Group, group, 1)
+            txn.need(Group, group)
+            txn.count(Group, group, 1)
         user = User(
             name=name, id=new_id(Kind.USER), path=path, created_ms=now_ms, tags=tags, boundary=boundary,
             policies=policies, groups=groups,
         )  # fmt: skip
-        draft.add(user)
+        txn.add(user)
         return user
 
     return change(identities, by, "CreateUser", f"user/{name}", edit)
@@ -64,8 +64,8 @@ def delete_user(identities: Identities, by: Actor, name: str, *, with_all: bool 
     Raises: NoSuchEntity, DeleteConflict (the user has any of these, and `with_all` is not set).
     """
 
-    def edit(draft: Draft) -> None:
-        user = draft.need(User, name)
+    def edit(txn: Draft) -> None:
+        user = txn.need(User, name)
         if not with_all:
             for belongings, what in (
                 (user.keys, "access keys"), (user.groups, "groups"), (user.policies, "policies"), (user.inline, "policies"),
@@ -73,12 +73,12 @@ def delete_user(identities: Identities, by: Actor, name: str, *, with_all: bool 
                 if belongings:
                     raise DeleteConflict(f"Cannot delete entity, must remove its {what} first.")
         for group in user.groups:
-            draft.count(Group, group, -1)
+            txn.count(Group, group, -1)
         for key in user.keys:
-            draft.drop(draft.need(AccessKey, key))
-        attachments.release(draft, user)
-        draft.drop(_sessions_of(draft, user))
-        draft.drop(user)
+            txn.drop(txn.need(AccessKey, key))
+        attachments.release(txn, user)
+        txn.drop(_sessions_of(txn, user))
+        txn.drop(user)
 
     change(identities, by, "DeleteUser", f"user/{name}", edit)
 
@@ -86,16 +86,16 @@ def delete_user(identities: Identities, by: Actor, name: str, *, with_all: bool 
 def update_user(identities: Identities, by: Actor, name: str, *, new_name: str = "", path: str = "") -> None:
     """Change a user's name or path. Raises: NoSuchEntity, EntityAlreadyExists, ValidationError."""
 
-    def edit(draft: Draft) -> None:
-        user = draft.need(User, name)
+    def edit(txn: Draft) -> None:
+        user = txn.need(User, name)
         if new_name and new_name != name:
-            draft.drop(user)
-            draft.add(replace(user, name=new_name, path=path or user.path))
-            draft.put(replace(_sessions_of(draft, user), renamed_to=new_name))
+            txn.drop(user)
+            txn.add(replace(user, name=new_name, path=path or user.path))
+            txn.put(replace(_sessions_of(txn, user), renamed_to=new_name))
             for key in user.keys:
-                draft.put(replace(draft.need(AccessKey, key), user=new_name))
+                txn.put(replace(txn.need(AccessKey, key), user=new_name))
         else:
-            draft.put(replace(user, path=path or user.path))
+            txn.put(replace(user, path=path or user.path))
 
     change(identities, by, "UpdateUser", f"user/{name} {new_name}".rstrip(), edit)
 
@@ -107,8 +107,8 @@ def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: boo
     credentials).
     """
 
-    def edit(draft: Draft) -> None:
-        draft.put(inheritance.switched(identities, draft.need(User, name), by, is_enabled=is_enabled))
+    def edit(txn: Draft) -> None:
+        txn.put(inheritance.switched(identities, txn.need(User, name), by, is_enabled=is_enabled))
 
     change(identities, by, "EnableUser" if is_enabled else "DisableUser", f"user/{name}", edit)
 
@@ -119,16 +119,16 @@ def revoke_sessions(identities: Identities, by: Actor, name: str) -> None:
     This also works for the root user and for users from the configuration.
     """
 
-    def edit(draft: Draft) -> None:
+    def edit(txn: Draft) -> None:
         configured = identities.root_user() if name == ROOT else identities.user(name)
-        user = configured if configured is not None and configured.is_fixed else draft.need(User, name)
-        draft.put(replace(_sessions_of(draft, user), revocation=secrets.token_urlsafe(12)))
+        user = configured if configured is not None and configured.is_fixed else txn.need(User, name)
+        txn.put(replace(_sessions_of(txn, user), revocation=secrets.token_urlsafe(12)))
 
     change(identities, by, "RevokeSessions", f"user/{name}", edit)
 
 
-def _sessions_of(draft: Draft, user: User) -> UserSessions:
-    return draft.find(UserSessions, user.id) or UserSessions(name=user.id)
+def _sessions_of(txn: Draft, user: User) -> UserSessions:
+    return txn.find(UserSessions, user.id) or UserSessions(name=user.id)
 
 
 # -- access keys -------------------------------------------------------------------------------------------------
@@ -158,8 +158,8 @@ def create_key(
     sealed = identities.key.seal(new, new_key)
     narrowed = attachments.checked(policy) if policy else ""
 
-    def edit(draft: Draft) -> AccessKey:
-        user = _owner(draft, user_name)
+    def edit(txn: Draft) -> AccessKey:
+        user = _owner(txn, user_name)
         if len(user.keys) >= KEYS_MAX:
             raise LimitExceeded(f"A user has at most {KEYS_MAX} access keys.")
         key = AccessKey(
@@ -167,8 +167,8 @@ def create_key(
             description=description, policy=narrowed,
         )  # fmt: skip
         key = inheritance.limited(key, by)
-        draft.add(key)
-        draft.put(replace(user, keys=(*user.keys, new_key)))
+        txn.add(key)
+        txn.put(replace(user, keys=(*user.keys, new_key)))
         return key
 
     made = change(identities, by, "CreateAccessKey", f"user/{user_name} {new_key}", edit)
@@ -199,8 +199,8 @@ def update_key(
     sealed = identities.key.seal(secret, key_id) if secret else ""
     narrowed = attachments.checked(policy) if policy else policy
 
-    def edit(draft: Draft) -> None:
-        key = draft.need(AccessKey, key_id)
+    def edit(txn: Draft) -> None:
+        key = txn.need(AccessKey, key_id)
         changed = replace(
             key,
             is_enabled=key.is_enabled if is_enabled is None else is_enabled,
@@ -211,7 +211,7 @@ def update_key(
             inherited=key.inherited if narrowed is None else (),
             expires_ms=None if never_expires else key.expires_ms if expires_ms is None else expires_ms,
         )
-        draft.put(inheritance.changed(key, changed, by))
+        txn.put(inheritance.changed(key, changed, by))
 
     change(identities, by, "UpdateAccessKey", key_id, edit)
 
@@ -219,11 +219,11 @@ def update_key(
 def delete_key(identities: Identities, by: Actor, key_id: str) -> None:
     """Delete an access key. Raises: NoSuchEntity."""
 
-    def edit(draft: Draft) -> None:
-        key = draft.need(AccessKey, key_id)
-        user = _owner(draft, key.user)
-        draft.drop(key)
-        draft.put(replace(user, keys=tuple(each for each in user.keys if each != key_id)))
+    def edit(txn: Draft) -> None:
+        key = txn.need(AccessKey, key_id)
+        user = _owner(txn, key.user)
+        txn.drop(key)
+        txn.put(replace(user, keys=tuple(each for each in user.keys if each != key_id)))
 
     change(identities, by, "DeleteAccessKey", key_id, edit)
 
@@ -239,14 +239,14 @@ def keys_of(identities: Identities, user_name: str) -> list[AccessKey]:
     return [key for key in found if key is not None]
 
 
-def _owner(draft: Draft, name: str) -> User:
+def _owner(txn: Draft, name: str) -> User:
     """Return the user record that lists the access keys, creating one for root if necessary.
 
     Raises: NoSuchEntity, UnmodifiableEntity.
     """
     if name == ROOT:
-        return draft.find(User, ROOT) or User(name=ROOT)
-    return draft.need(User, name)
+        return txn.find(User, ROOT) or User(name=ROOT)
+    return txn.need(User, name)
 
 
 def check_key(key_id: str, secret: str) -> None:

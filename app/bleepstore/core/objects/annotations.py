@@ -15,7 +15,7 @@ from bleepstore.domain.errors import NoSuchAnnotation, NoSuchVersion
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Checksum, Version
 
-AT_ONCE_MAX_BYTES = 65_536  # larger payloads are processed in a thread
+ON_HUB_MAX_BYTES = 65_536  # larger payloads are processed in a thread
 
 
 def put(
@@ -27,10 +27,10 @@ def put(
     Raises: UnsupportedMediaType, AnnotationLimitExceeded, NoSuchBucket.
     """
     now_ms = store.now_ms()
-    if len(payload) > AT_ONCE_MAX_BYTES:
-        new, stored = runtime.offload(_described, version, name, payload, algorithm, data_key, now_ms)
+    if len(payload) > ON_HUB_MAX_BYTES:
+        new, stored = runtime.offload(_new_annotation, version, name, payload, algorithm, data_key, now_ms)
     else:
-        new, stored = _described(version, name, payload, algorithm, data_key, now_ms)
+        new, stored = _new_annotation(version, name, payload, algorithm, data_key, now_ms)
     # If the version was deleted concurrently, report success, as if the annotation had been added just before.
     with suppress(NoSuchVersion):
         store.metadata.put_annotation(version, new, stored, new_op_id())
@@ -47,7 +47,7 @@ def get(store: Store, version: Version, name: str, data_key: bytes | None) -> tu
         return annotation, stored
     from bleepstore.core.encryption.cipher import open_inline  # imported lazily: most servers encrypt nothing
 
-    if len(stored) > AT_ONCE_MAX_BYTES:
+    if len(stored) > ON_HUB_MAX_BYTES:
         return annotation, runtime.offload(open_inline, data_key, annotation.seal, stored)
     return annotation, open_inline(data_key, annotation.seal, stored)
 
@@ -99,7 +99,7 @@ def _sealed(annotation: Annotation, payload: bytes, data_key: bytes | None) -> t
     return annotation._replace(seal=seal), stored
 
 
-def _described(
+def _new_annotation(
     version: Version, name: str, payload: bytes, algorithm: str | None, data_key: bytes | None, now_ms: int
 ) -> tuple[Annotation, bytes]:
     """Build a new annotation and return it with its stored payload. Raises: UnsupportedMediaType if it is not UTF-8."""

@@ -50,7 +50,7 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.base import OutcomeUnknown
 
 ATTEMPTS_MAX = 5  # attempts to publish a part while its upload is changing concurrently
-PARTS_AT_ONCE = 32  # part rows written concurrently when a multipart object gets its own upload
+CONCURRENT_PARTS_MAX = 32  # part rows written concurrently when a multipart object gets its own upload
 PARTS_PAGE = 1_000
 
 
@@ -247,7 +247,7 @@ def _own_upload(store: Store, version: Version, data_key: bytes | None) -> Base:
         store.metadata.put_part(upload.bucket, upload.key, upload.upload_id, part, new_op_id())
 
     try:
-        runtime.gather([partial(put, part) for part in parts], PARTS_AT_ONCE)
+        runtime.gather([partial(put, part) for part in parts], CONCURRENT_PARTS_MAX)
     except S3Error:
         _abort(store, version, upload.upload_id)
         raise

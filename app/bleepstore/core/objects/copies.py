@@ -54,33 +54,33 @@ def copy_object(
         storage = store.storage_for(new.bucket, new.attributes.storage_class)
         if not _is_on(store, storage, source.content):
             return _stream(store, storage, new, source, condition, algorithm, source_key)
-    described = None if new.data_key is None else new.data_key.encryption
+    encryption = None if new.data_key is None else new.data_key.encryption
     manifest = source.content.manifest
     if manifest is not None and manifest.parts_count >= PART_NUMBER_MAX:
         # Only appends can give such a small object so many parts. Merge them into one blob, so that the copy can be
         # appended to again.
         storage = store.storage_for(new.bucket, new.attributes.storage_class)
         return _stream(store, storage, new, source, condition, algorithm, source_key)
-    if (described is None) != (source.encryption is None) or _must_be_md5(described, source):
+    if (encryption is None) != (source.encryption is None) or _must_be_md5(encryption, source):
         storage = store.storage_for(new.bucket, new.attributes.storage_class)
         return _stream(store, storage, new, source, condition, algorithm, source_key)
     checksum = source.checksum
     if algorithm is not None and (checksum is None or checksum.algorithm != algorithm):
         checksum = _compute(store, source, algorithm, source_key)
     etag = source.etag
-    if described is not None and source.encryption is not None:
-        described = described._replace(seal=source.encryption.seal)
-        if source.content.manifest is None and not is_md5(described):
+    if encryption is not None and source.encryption is not None:
+        encryption = encryption._replace(seal=source.encryption.seal)
+        if source.content.manifest is None and not is_md5(encryption):
             etag = secrets.token_hex(16)
     published = publish(
-        store, new, source.size_bytes, etag, source.content, checksum, condition, described, is_fresh=False
+        store, new, source.size_bytes, etag, source.content, checksum, condition, encryption, is_fresh=False
     )
     return Stored(published, etag, source.size_bytes, checksum)
 
 
-def _must_be_md5(described: Encryption | None, source: Version) -> bool:
+def _must_be_md5(encryption: Encryption | None, source: Version) -> bool:
     """Return whether the copy needs an MD5 as its ETag while the source's ETag is not one."""
-    return source.content.manifest is None and is_md5(described) and not is_md5(source.encryption)
+    return source.content.manifest is None and is_md5(encryption) and not is_md5(source.encryption)
 
 
 def _is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
@@ -121,11 +121,15 @@ def _stream(
         )
     finally:
         payload.close()
-    checksum, was = received.checksum, source.checksum
-    is_other = was is not None and (was.algorithm, was.type) == (checksum.algorithm, checksum.type) and was != checksum
+    checksum, stored = received.checksum, source.checksum
+    is_mismatch = (
+        stored is not None
+        and (stored.algorithm, stored.type) == (checksum.algorithm, checksum.type)
+        and stored != checksum
+    )
     is_comparable = source.content.blob is not None and is_md5(source.encryption)
-    is_other = is_other or (is_comparable and source.etag != received.md5_hex)
-    if is_other or received.size_bytes != source.size_bytes:
+    is_mismatch = is_mismatch or (is_comparable and source.etag != received.md5_hex)
+    if is_mismatch or received.size_bytes != source.size_bytes:
         ingest.give_up(store, received.content.blob)
         raise InternalError("The bytes of the copy source are not those that were stored.")
     return publish_received(store, new, received, condition)
@@ -135,8 +139,8 @@ def _compute(store: Store, version: Version, algorithm: str, data_key: bytes | N
     digests = Digests((algorithm,), sha256=False)
     payload = SourcePayload(store, version, 0, version.size_bytes, data_key)
     try:
-        while piece := payload.receive(CHUNK_MAX_BYTES):
-            runtime.offload(digests.update, piece)
+        while chunk := payload.receive(CHUNK_MAX_BYTES):
+            runtime.offload(digests.update, chunk)
     finally:
         payload.close()
     return Checksum(algorithm, digests.checksum(algorithm))

@@ -22,7 +22,7 @@ from bleepstore.storage.base import BlobWriter, ObjectStorage
 if TYPE_CHECKING:
     from bleepstore.core.encryption.cipher import SealedStorage
 
-HELPED_MIN_BYTES = 8 << 20  # for bodies of this size or more, a helper thread computes the MD5
+HELPER_MIN_BYTES = 8 << 20  # for bodies of this size or more, a helper thread computes the MD5
 TURN_BYTES = 8 << 20  # read from one client before the thread may serve another
 
 
@@ -57,24 +57,28 @@ def take_in(
     if declared is not None and declared > max_bytes:
         raise too_large(declared, max_bytes)
     expected = payload.expected
-    kept = algorithm or expected.checksum_algorithm or DEFAULT_ALGORITHM
+    stored_algorithm = algorithm or expected.checksum_algorithm or DEFAULT_ALGORITHM
     sent = expected.checksum_algorithm
-    digests = Digests((kept,) if sent is None else (kept, sent), sha256=expected.payload_sha256 is not None)
+    digests = Digests(
+        (stored_algorithm,) if sent is None else (stored_algorithm, sent), sha256=expected.payload_sha256 is not None
+    )
 
-    pieces: list[bytes] = []
+    chunks: list[bytes] = []
     may_be_small = inline_max_bytes > 0 and (declared is None or declared <= inline_max_bytes)
-    if may_be_small and _receive_small(payload, digests, pieces, inline_max_bytes):
+    if may_be_small and _receive_small(payload, digests, chunks, inline_max_bytes):
         checked = verify(expected, digests, payload.finish())
-        inline, seal = pieces[0] if len(pieces) == 1 else b"".join(pieces), None
+        inline, seal = chunks[0] if len(chunks) == 1 else b"".join(chunks), None
         if data_key is not None:
             from bleepstore.core.encryption.cipher import seal_inline
 
             inline, seal = seal_inline(data_key, inline)
-        return _intake(digests, Content(None, None, True, inline), kept, checked, seal)
+        return _received_body(digests, Content(None, None, True, inline), stored_algorithm, checked, seal)
     sealed = None if data_key is None else _sealed(storage, data_key)
-    reception = _Reception(store.helpers, sealed or storage, payload, digests, pieces, max_bytes)
-    blob, checked = reception.run()
-    return _intake(digests, Content(blob=blob), kept, checked, None if sealed is None else sealed.seal)
+    receiver = _BlobReceiver(store.helpers, sealed or storage, payload, digests, chunks, max_bytes)
+    blob, checked = receiver.run()
+    return _received_body(
+        digests, Content(blob=blob), stored_algorithm, checked, None if sealed is None else sealed.seal
+    )
 
 
 def _sealed(storage: ObjectStorage, data_key: bytes) -> SealedStorage:
@@ -94,23 +98,23 @@ def too_large(size_bytes: int, max_bytes: int) -> EntityTooLarge:
     return EntityTooLarge(ProposedSize=str(size_bytes), MaxSizeAllowed=str(max_bytes))
 
 
-def _receive_small(payload: Payload, digests: Digests, pieces: list[bytes], limit_bytes: int) -> bool:
+def _receive_small(payload: Payload, digests: Digests, chunks: list[bytes], limit_bytes: int) -> bool:
     """Receive and hash a body into `chunks`, stopping if it exceeds the limit. Return whether the whole body fitted."""
     pace = Pace()
     while digests.size_bytes <= limit_bytes:
         received = payload.receive(limit_bytes + 1)
         if not received:
             return True
-        piece = payload.decode(received)
-        digests.update(piece)
-        pieces.append(piece)
+        chunk = payload.decode(received)
+        digests.update(chunk)
+        chunks.append(chunk)
         if payload.is_whole:
             return digests.size_bytes <= limit_bytes
         pace.pause()  # the chunked framing may be many times longer than the payload
     return False
 
 
-class _Reception:
+class _BlobReceiver:
     """Receives one large body into a blob. The hub waits for the client, and a thread decodes, hashes and writes."""
 
     def __init__(
@@ -131,7 +135,7 @@ class _Reception:
         self._max_bytes = max_bytes
         self._writer: BlobWriter | None = None
         self._is_busy = False
-        self._is_given_up = False
+        self._is_aborted = False
 
     def run(self) -> tuple[BlobRef, Checksum | None]:
         """Return the durable blob and the checksum that the client sent. On any error, discard the blob."""
@@ -140,27 +144,27 @@ class _Reception:
                 self._offload(self._begin)  # if the storage rejects the write, the client is never asked for the body
             while True:
                 is_last = not self._payload.wait()
-                done = self._offload(self._go_on, is_last)
+                done = self._offload(self._step, is_last)
                 if done is not None:
                     return done
         except BaseException:
-            self._is_given_up = True
+            self._is_aborted = True
             if not self._is_busy:
                 self._offload(self._discard)
             raise
 
-    def _go_on(self, is_last: bool) -> tuple[BlobRef, Checksum | None] | None:
+    def _step(self, is_last: bool) -> tuple[BlobRef, Checksum | None] | None:
         """Process the bytes that have arrived. Return the result of `run`, or None if more are due. Runs in a thread."""
         self._is_busy = True
         try:
             # If the request was aborted before a thread became free, its socket may already belong to another client.
-            return None if self._is_given_up else self._take(is_last)
+            return None if self._is_aborted else self._receive(is_last)
         finally:
             self._is_busy = False
-            if self._is_given_up:  # `run` has exited and left the cleanup to this thread
+            if self._is_aborted:  # `run` has exited and left the cleanup to this thread
                 self._discard()
 
-    def _take(self, is_last: bool) -> tuple[BlobRef, Checksum | None] | None:
+    def _receive(self, is_last: bool) -> tuple[BlobRef, Checksum | None] | None:
         payload, writer = self._payload, self._writer or self._begin()
         self._pump(writer)
         if not (is_last or payload.is_ended):
@@ -171,25 +175,25 @@ class _Reception:
 
     def _begin(self) -> BlobWriter:
         writer = self._writer = self._storage.create(self._payload.size_bytes)
-        for piece in self._first:
-            writer.write(piece)
+        for chunk in self._first:
+            writer.write(chunk)
         return writer
 
     def _pump(self, writer: BlobWriter) -> None:
         """Write incoming bytes until the client pauses, the body ends, or YIELD_AFTER_BYTES have been written."""
-        helper = self._helpers.borrow() if (self._payload.size_bytes or 0) >= HELPED_MIN_BYTES else None
+        helper = self._helpers.borrow() if (self._payload.size_bytes or 0) >= HELPER_MIN_BYTES else None
         if helper is None:
-            self._take_turn(writer, self._digests.update)
+            self._copy_available(writer, self._digests.update)
             return
         try:
-            self._take_turn(writer, self._digests.update_others, helper)
+            self._copy_available(writer, self._digests.update_others, helper)
         finally:
             try:
                 helper.join()
             finally:
                 self._helpers.give_back(helper)
 
-    def _take_turn(
+    def _copy_available(
         self, writer: BlobWriter, update: Callable[[memoryview], None], helper: Helper | None = None
     ) -> None:
         payload, digests = self._payload, self._digests
@@ -199,10 +203,10 @@ class _Reception:
             count = payload.read_into(room)
             if count is None:
                 return
-            piece = room[:count]
+            chunk = room[:count]
             if helper is not None:
-                helper.begin(digests.update_md5, piece)
-            update(piece)
+                helper.begin(digests.update_md5, chunk)
+            update(chunk)
             if digests.size_bytes > self._max_bytes:
                 raise too_large(digests.size_bytes, self._max_bytes)
             writer.wrote(count)
@@ -214,6 +218,8 @@ class _Reception:
             self._writer.discard()
 
 
-def _intake(digests: Digests, content: Content, algorithm: str, sent: Checksum | None, seal: Seal | None) -> Intake:
+def _received_body(
+    digests: Digests, content: Content, algorithm: str, sent: Checksum | None, seal: Seal | None
+) -> Intake:
     checksum = Checksum(algorithm, digests.checksum(algorithm))
     return Intake(digests.size_bytes, digests.md5_hex(), content, checksum, sent, seal)

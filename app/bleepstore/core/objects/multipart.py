@@ -188,7 +188,7 @@ def complete_upload(
     key: str,
     upload_id: str,
     listed: Sequence[ListedPart],
-    asked: Asked,
+    claimed: Asked,
     condition: Condition | None,
     lock_configuration: Configuration | None = None,
 ) -> Stored:
@@ -204,9 +204,9 @@ def complete_upload(
     for _ in range(COMPLETE_ATTEMPTS_MAX):
         upload = store.metadata.upload(bucket, key, upload_id)
         if upload.state is UploadState.COMPLETED:
-            return _answer_again(upload, listed)
+            return _repeated_result(upload, listed)
         parts = _listed_rows(store, upload, listed)
-        new = _assemble(store, upload, parts, asked, version_id)
+        new = _assemble(store, upload, parts, claimed, version_id)
         new = new._replace(lock=of_new_object(upload.lock, lock_configuration, new.created_ms))
         try:
             published = store.metadata.publish(new, condition, new_op_id())
@@ -238,7 +238,7 @@ def _require_ascending(listed: Sequence[ListedPart]) -> None:
             raise InvalidPartOrder
 
 
-def _answer_again(upload: Upload, listed: Sequence[ListedPart]) -> Stored:
+def _repeated_result(upload: Upload, listed: Sequence[ListedPart]) -> Stored:
     done = upload.completed
     etags = [part.etag for part in listed]
     if done is None or not all(map(_IS_MD5, etags)) or digests.multipart_etag(etags) != done.etag:
@@ -287,15 +287,15 @@ def _assemble(
     store: Store,
     upload: Upload,
     parts: Sequence[Part],
-    asked: Asked,
+    claimed: Asked,
     version_id: str,
 ) -> NewVersion:
     size_bytes = sum(part.size_bytes for part in parts)
     if size_bytes > store.limits.max_object_size_bytes:
         raise EntityTooLarge(ProposedSize=str(size_bytes), MaxSizeAllowed=str(store.limits.max_object_size_bytes))
-    if asked.size_bytes is not None and asked.size_bytes != size_bytes:
+    if claimed.size_bytes is not None and claimed.size_bytes != size_bytes:
         raise InvalidRequest(
-            f"The provided 'x-amz-mp-object-size' header value {asked.size_bytes} does not match what was computed: "
+            f"The provided 'x-amz-mp-object-size' header value {claimed.size_bytes} does not match what was computed: "
             f"{size_bytes}"
         )
     runs = multipart.runs_of([(part.number, part.size_bytes) for part in parts])
@@ -312,14 +312,14 @@ def _assemble(
         attributes=upload.attributes._replace(headers=headers),
         tags=upload.tags,
         acl=upload.acl,
-        checksum=_object_checksum(upload, parts, asked),
+        checksum=_object_checksum(upload, parts, claimed),
         encryption=upload.encryption,
         writer=upload.writer,
         completes=Completion(upload.upload_id, upload.revision),
     )
 
 
-def _object_checksum(upload: Upload, parts: Sequence[Part], asked: Asked) -> Checksum | None:
+def _object_checksum(upload: Upload, parts: Sequence[Part], claimed: Asked) -> Checksum | None:
     """Compute the object's checksum from its parts' checksums, without reading any data.
 
     A full-object CRC is combined from the parts' CRCs. A composite checksum is a hash of the parts' hashes. If the
@@ -328,11 +328,11 @@ def _object_checksum(upload: Upload, parts: Sequence[Part], asked: Asked) -> Che
     algorithms = {part.checksum.algorithm for part in parts if part.checksum is not None}
     algorithm = upload.checksum_algorithm or (algorithms.pop() if len(algorithms) == 1 else None)
     if algorithm is None:
-        if asked.checksum is not None or asked.checksum_type is not None:
+        if claimed.checksum is not None or claimed.checksum_type is not None:
             raise InvalidRequest("The parts were uploaded with different checksum algorithms.")
         return None
     kind = upload.checksum_type or _undeclared_type(algorithm)
-    if asked.checksum_type is not None and asked.checksum_type != kind:
+    if claimed.checksum_type is not None and claimed.checksum_type != kind:
         raise InvalidRequest(
             f"The upload was created using the {kind} checksum mode. The complete request must use the same "
             "checksum mode."
@@ -343,8 +343,8 @@ def _object_checksum(upload: Upload, parts: Sequence[Part], asked: Asked) -> Che
     else:
         value = digests.combine_crcs(algorithm, values)
     computed = Checksum(algorithm, value, kind)
-    if asked.checksum is not None:
-        _compare(asked.checksum, computed)
+    if claimed.checksum is not None:
+        _compare(claimed.checksum, computed)
     return computed
 
 
@@ -354,16 +354,16 @@ def _undeclared_type(algorithm: str) -> str:
     return digests.FULL_OBJECT if digests.FULL_OBJECT in types else types[0]
 
 
-def _compare(asked: Checksum, computed: Checksum) -> None:
-    if asked.algorithm != computed.algorithm:
+def _compare(claimed: Checksum, computed: Checksum) -> None:
+    if claimed.algorithm != computed.algorithm:
         raise InvalidRequest(
             f"Checksum Type mismatch occurred, expected checksum Type: {computed.algorithm.lower()}, "
-            f"actual checksum Type: {asked.algorithm.lower()}"
+            f"actual checksum Type: {claimed.algorithm.lower()}"
         )
     # The client may omit the "-N" suffix of a composite checksum.
-    if asked.value not in (computed.value, computed.value.partition("-")[0]):
+    if claimed.value not in (computed.value, computed.value.partition("-")[0]):
         raise BadDigest(
-            f"The {asked.algorithm} you specified did not match the calculated checksum.",
-            ExpectedDigest=asked.value,
+            f"The {claimed.algorithm} you specified did not match the calculated checksum.",
+            ExpectedDigest=claimed.value,
             CalculatedDigest=computed.value,
         )

@@ -34,8 +34,8 @@ def open_content(store: Store, version: Version, start: int, length: int, data_k
         return b""
     if content.blob is not None:
         seal = None if version.encryption is None else version.encryption.seal
-        claimed = Claimed(content.blob, version.size_bytes, version.etag, version.checksum, seal)
-        opened = _open_blob(store, claimed, start, length, data_key)
+        stored = StoredBlob(content.blob, version.size_bytes, version.etag, version.checksum, seal)
+        opened = _open_blob(store, stored, start, length, data_key)
         return opened.body if isinstance(opened.body, bytes | FileSpan) else Chunks(opened, iter(()))
     if content.manifest is None:
         raise InternalError
@@ -45,10 +45,10 @@ def open_content(store: Store, version: Version, start: int, length: int, data_k
 
 def chunks(body: Body) -> Chunks:
     """Return any body as an iterator. Chunks are at most CHUNK_MAX_BYTES long, unless the body is `bytes`."""
-    return body if isinstance(body, Chunks) else Chunks(Opened(body), iter(()))
+    return body if isinstance(body, Chunks) else Chunks(OpenBody(body), iter(()))
 
 
-class Opened(NamedTuple):
+class OpenBody(NamedTuple):
     """An open body and the thread pool that reads it. If `is_slow` is set, one chunk is prefetched."""
 
     body: Body
@@ -59,7 +59,7 @@ class Opened(NamedTuple):
 class Chunks:
     """Chains several bodies into one iterator. Blocking reads run in threads (I8)."""
 
-    def __init__(self, first: Opened, rest: Iterator[Opened]) -> None:
+    def __init__(self, first: OpenBody, rest: Iterator[OpenBody]) -> None:
         self._body, self._threads, self._is_slow = first
         self._ahead: Callable[[], bytes] | None = None  # waits for the prefetched chunk of a slow body
         self._rest = rest
@@ -121,7 +121,7 @@ def _plain_inline(version: Version, inline: bytes, data_key: bytes | None) -> by
     return open_inline(data_key, version.encryption.seal, inline)
 
 
-class Claimed(NamedTuple):
+class StoredBlob(NamedTuple):
     """A blob, with the size and digests that its metadata row records. `seal` is set if the blob is encrypted."""
 
     ref: BlobRef
@@ -131,7 +131,7 @@ class Claimed(NamedTuple):
     seal: Seal | None
 
 
-def _open_blob(store: Store, blob: Claimed, start: int, length: int, data_key: bytes | None) -> Opened:
+def _open_blob(store: Store, blob: StoredBlob, start: int, length: int, data_key: bytes | None) -> OpenBody:
     """Open a range of a blob. Raises: BlobMissing.
 
     If the range is the whole blob and the backend sets `verifies_reads`, the bytes are verified against the row's
@@ -146,16 +146,18 @@ def _open_blob(store: Store, blob: Claimed, start: int, length: int, data_key: b
         body: Body = storage.threads.offload(
             opened, storage, blob.ref, data_key, blob.seal, blob.size_bytes, start, length
         )
-        return Opened(body, storage.threads, is_slow=True)
+        return OpenBody(body, storage.threads, is_slow=True)
     found = None if storage.verifies_reads else storage.read_at_once(blob.ref, start, length)
     if found is None and length == blob.size_bytes:
         found = storage.threads.offload(read_whole, storage, blob.ref, length, blob.etag, blob.checksum)
     elif found is None:
         found = storage.threads.offload(storage.read, blob.ref, start, length)
-    return Opened(found, storage.threads)
+    return OpenBody(found, storage.threads)
 
 
-def _part_bodies(store: Store, manifest: Manifest, start: int, length: int, data_key: bytes | None) -> Iterator[Opened]:
+def _part_bodies(
+    store: Store, manifest: Manifest, start: int, length: int, data_key: bytes | None
+) -> Iterator[OpenBody]:
     """Yield one body for each part that overlaps the range. Each part is opened only when it is needed.
 
     Rows may still exist for parts that Complete did not list, so only the part numbers in the manifest are read.
@@ -168,17 +170,17 @@ def _part_bodies(store: Store, manifest: Manifest, start: int, length: int, data
             skip_bytes, left_bytes = 0, left_bytes - count
 
 
-def _open_part(store: Store, upload_id: str, part: Part, start: int, length: int, data_key: bytes | None) -> Opened:
+def _open_part(store: Store, upload_id: str, part: Part, start: int, length: int, data_key: bytes | None) -> OpenBody:
     """Open a range of a part. Raises: BlobMissing."""
-    claimed = Claimed(part.blob, part.size_bytes, part.etag, part.checksum, part.seal)
+    stored = StoredBlob(part.blob, part.size_bytes, part.etag, part.checksum, part.seal)
     try:
-        return _open_blob(store, claimed, start, length, data_key)
+        return _open_blob(store, stored, start, length, data_key)
     except BlobMissing:
         # The part may have been moved to another backend since its row was read. Read the row again to find it.
         now = store.metadata.parts(upload_id, part.number, part.number, 1)
         if not now or now[0].blob == part.blob:
             raise
-        return _open_blob(store, claimed._replace(ref=now[0].blob), start, length, data_key)
+        return _open_blob(store, stored._replace(ref=now[0].blob), start, length, data_key)
 
 
 def _rows(store: Store, upload_id: str, first: int, last: int) -> Iterator[Part]:

@@ -125,20 +125,20 @@ class PrefixRenamer:
                 rename_objects(self._store, self._bucket, batch, self._owner_id, self._condition)
             except (ConditionalRequestConflict, NoSuchKey, PreconditionFailed):
                 # An object has changed since its row was read. Read the rows again.
-                batch = [pair for pair in map(self._again, batch) if pair is not None]
+                batch = [pair for pair in map(self._reloaded, batch) if pair is not None]
                 continue
             self.report.renamed += len(batch)
             self.report.bytes_renamed += sum(pair.version.size_bytes for pair in batch)
             return
         raise SlowDown("Others keep changing the same objects.")
 
-    def _again(self, pair: Pair) -> Pair | None:
+    def _reloaded(self, pair: Pair) -> Pair | None:
         """Look up a pair's source object again. Return None if it is gone, or if it would overwrite a protected target."""
         version = self._current(pair.version.key)
         if version is None:
             return None
         if self._condition is not None and self._current(pair.key) is not None:
-            self._keep(pair, "exists already")
+            self._skip(pair, "exists already")
             return None
         return Pair(version, pair.key)
 
@@ -146,17 +146,17 @@ class PrefixRenamer:
         try:
             check_key(pair.key)
         except S3Error as error:
-            self._keep(pair, f"is no key: {error.message}")
+            self._skip(pair, f"is no key: {error.message}")
             return None
         if pair.key.startswith(self._source):  # the object was written after the run began
-            self._keep(pair, f"is below {self._source}")
+            self._skip(pair, f"is below {self._source}")
             return None
         return pair
 
-    def _keep(self, pair: Pair, why: str) -> None:
+    def _skip(self, pair: Pair, reason: str) -> None:
         self.report.kept += 1
         if len(self.report.problems) < PROBLEMS_MAX:
-            self.report.problems.append(f"{pair.version.key} stays, because {pair.key} {why}")
+            self.report.problems.append(f"{pair.version.key} stays, because {pair.key} {reason}")
 
     def _current(self, key: str) -> Version | None:
         version = self._store.metadata.look_up(self._bucket.name, key).version

@@ -37,7 +37,7 @@ def rename_object(
         seen=0 if seen is None else seen.sequence,
         token=token,
     )
-    _remind_of_restored(store, bucket, [(seen, key)] if seen else [])
+    _schedule_restore_rechecks(store, bucket, [(seen, key)] if seen else [])
     return store.metadata.rename([rename], new_op_id())[0]
 
 
@@ -48,7 +48,7 @@ def rename_objects(
 
     Raises: any error of `Renaming.rename`.
     """
-    _remind_of_restored(store, bucket, pairs)
+    _schedule_restore_rechecks(store, bucket, pairs)
     renames = [
         _rename(store, bucket, version.key, key, owner_id)._replace(condition=condition, seen=version.sequence)
         for version, key in pairs
@@ -70,7 +70,7 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) 
     )
 
 
-def _remind_of_restored(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
+def _schedule_restore_rechecks(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
     """Schedule lifecycle rechecks at the new keys of temporarily restored objects. Existing rechecks name the old keys."""
     reminders = [
         Reminder(due_ms, key)

@@ -33,7 +33,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.base import OutcomeUnknown
 
-EARLY_MIN_BYTES = 1 << 20  # for bodies of this size or more, the quota is checked before the body is received
+QUOTA_PRECHECK_MIN_BYTES = 1 << 20  # for bodies of this size or more, the quota is checked before the body is received
 
 
 class NewObject(NamedTuple):
@@ -65,7 +65,7 @@ def put_object(store: Store, new: NewObject, payload: Payload, condition: Condit
     Raises: any error of `ingest.receive_body` or `MetadataStore.publish`.
     """
     limits = store.limits
-    if payload.size_bytes is not None and payload.size_bytes >= EARLY_MIN_BYTES:
+    if payload.size_bytes is not None and payload.size_bytes >= QUOTA_PRECHECK_MIN_BYTES:
         require_room(store, new.bucket, new.key, counted(new.writer, new.owner_id), payload.size_bytes)
     received = ingest.take_in(
         store,
@@ -81,10 +81,10 @@ def put_object(store: Store, new: NewObject, payload: Payload, condition: Condit
 
 def publish_received(store: Store, new: NewObject, received: Intake, condition: Condition | None) -> Stored:
     """Publish a received body as a new version of the object. Raises: any error of `publish`."""
-    described = None if new.data_key is None else new.data_key.encryption._replace(seal=received.seal)
-    etag = received.md5_hex if is_md5(described) else secrets.token_hex(16)
+    encryption = None if new.data_key is None else new.data_key.encryption._replace(seal=received.seal)
+    etag = received.md5_hex if is_md5(encryption) else secrets.token_hex(16)
     published = publish(
-        store, new, received.size_bytes, etag, received.content, received.checksum, condition, described
+        store, new, received.size_bytes, etag, received.content, received.checksum, condition, encryption
     )
     return Stored(published, etag, received.size_bytes, received.checksum)
 
@@ -172,7 +172,7 @@ class Doomed(NamedTuple):
     bypasses_governance: bool = False
 
 
-def delete_objects(store: Store, bucket: str, owner_id: str, doomed: Sequence[Doomed]) -> Sequence[Removed | S3Error]:
+def delete_objects(store: Store, bucket: str, owner_id: str, targets: Sequence[Doomed]) -> Sequence[Removed | S3Error]:
     """Delete many objects. Return a result or an error for each target, in the same order."""
     now_ms, date_ms = store.now_ms(), store.date_ms()
     outcomes = store.metadata.remove_all(
@@ -191,7 +191,7 @@ def delete_objects(store: Store, bucket: str, owner_id: str, doomed: Sequence[Do
                 each.condition,
                 new_op_id(),
             )
-            for each in doomed
+            for each in targets
         ]
     )
     return [refusal(now_ms, date_ms) if isinstance(each, ObjectLocked) else each for each in outcomes]
