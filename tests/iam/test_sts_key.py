@@ -66,9 +66,9 @@ def test_a_changed_secret_key_needs_the_former_one_for_one_start(start: Start) -
     session = server.account.client(*user.keys, "sts").get_session_token()["Credentials"]
     server.kill9()
     server.configure(OTHER)
-    assert "Set auth.former_identity_key to that text" in refusal(server)
+    assert "Set auth.former_identity_key to the old value" in refusal(server)
     server.configure(OTHER, former_identity_key="neither-of-them")
-    assert "Set auth.former_identity_key to that text" in refusal(server)
+    assert "Set auth.former_identity_key to the old value" in refusal(server)
     server.configure(OTHER, former_identity_key=SECRET_KEY)
     server.start()
     user.s3.list_buckets()
@@ -125,7 +125,7 @@ def test_a_reload_with_a_text_that_another_server_has_replaced_is_refused(start:
     metadata.open()
     IdentityKey(metadata, OTHER, SECRET_KEY).check()  # as the other server does at its start
     metadata.close()
-    assert "give it to this one too" in server.refuse_reload()
+    assert "configure that value on this server too" in server.refuse_reload()
     server.configure(OTHER)
     server.reload()
     user.s3.list_buckets()

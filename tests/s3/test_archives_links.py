@@ -56,7 +56,7 @@ def test_a_link_never_leads_to_an_object_from_outside_the_archive(s3: Any, bucke
     """Otherwise whoever may write one key could read any other."""
     s3.put_object(Bucket=bucket, Key="secret", Body=b"secret")
     said = refusal(s3, bucket, tar([("a", b"a")], link("copy", "secret")))
-    assert "copy in the archive is a hard link to secret, which the archive does not have" in said["Message"]
+    assert "copy in the archive is a hard link to secret, which does not appear earlier" in said["Message"]
     assert keys(s3, bucket) == ["secret"]
     for files in ([], [("secret", b"is not stored")]):
         body = tar(files, link("copy", "secret"))

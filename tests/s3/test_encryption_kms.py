@@ -75,7 +75,7 @@ def test_a_service_that_is_away_is_unavailable(server: RunningServer) -> None:
     server.kill9()
     server.environ = {**server.environ, "BLEEPSTORE_ENCRYPTION_KMS_ENDPOINT_URL": f"http://{nowhere.ADDRESS}"}
     server.start()
-    with pytest.raises(ClientError, match="key management service does not answer"):
+    with pytest.raises(ClientError, match="key management service is not responding"):
         s3.put_object(Bucket="b-ucket", Key="k", Body=b"k", **KMS)
     assert f"kms.unreachable url=http://{nowhere.ADDRESS} reason=EndpointConnectionError" in server.log()
     s3.put_object(Bucket="b-ucket", Key="plain", Body=b"k")

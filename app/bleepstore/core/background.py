@@ -56,7 +56,7 @@ class Background:
         self._holds_lease = False
 
     def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
-        """Run the steps while this process holds the lease, and otherwise wait for it. A failed step is retried later."""
+        """Run the steps while holding the lease, and otherwise wait for it. A failed step is retried later."""
         lease = Step("lease", self._take_lease, self.lease_every_s)
         while not stop():
             now_s = self._monotonic()

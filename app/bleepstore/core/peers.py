@@ -58,8 +58,8 @@ def not_shared(place: Place, theirs: str) -> PlaceForeign:
     """Return the error for a storage location that differs from `theirs`, the location that the running servers use."""
     return PlaceForeign(
         "The storage is not the one that the other servers use.",
-        f"another server is running with these metadata, and its storage ({theirs}) is not what this server finds at "
-        f"{place}. Servers that share their metadata must share their storage too: with a local disk each, none could "
-        "read what the others have written. Nothing was changed. Mount the same folder on all of them, use a storage "
+        f"another server is running with this metadata, but its storage ({theirs}) is not what this server finds "
+        f"at {place}. Servers that share metadata must also share storage: with a local disk each, they could "
+        "not read each other's objects. Nothing was changed. Mount the same directory on all of them, use a storage "
         "service (storage.backend: aws, gcp or azure), or run only one server.",
     )

@@ -58,7 +58,7 @@ class Placement:
         return self._locations.get(location)
 
     def name_for(self, bucket: Bucket) -> str:
-        """Return the name of a bucket's backend. A name stored with the bucket may no longer be in the configuration."""
+        """Return the name of a bucket's backend. A name stored with the bucket may no longer be configured."""
         text = bucket.documents.get(DOCUMENT)
         if text is not None:
             return _named_in(text)
@@ -72,7 +72,7 @@ class Placement:
         name = self.classes.get(storage_class) or self.name_for(bucket)
         storage = self._members.get(name)
         if storage is None:
-            raise ServiceUnavailable(f"The storage back end {name}, which this bucket is on, is not configured.")
+            raise ServiceUnavailable(f"This bucket's storage backend, {name}, is not configured.")
         return storage
 
 

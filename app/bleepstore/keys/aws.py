@@ -35,7 +35,7 @@ class AwsKms(MasterKeys):
     is_remote = True
 
     def __init__(self, default_key_id: str, region: str, endpoint_url: str) -> None:
-        """Create a client that uses boto3's credential chain. An empty `endpoint_url` selects AWS. Raises: ImportError."""
+        """Create a client with boto3's credential chain. An empty `endpoint_url` selects AWS. Raises: ImportError."""
         import boto3
         from botocore.config import Config
 

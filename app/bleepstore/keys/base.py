@@ -54,14 +54,14 @@ class MasterKeys(ABC):
 
     @abstractmethod
     def unwrap(self, wrapped: Wrapped, context: str) -> bytes:
-        """Return the data key. Raises: KeyUnavailable, ServiceUnavailable, InternalError (the wrapped key is damaged)."""
+        """Return the data key. Raises: KeyUnavailable, ServiceUnavailable, InternalError (damaged wrapped key)."""
 
 
 def unreachable(url: str, error: Exception) -> ServiceUnavailable:
     """Log that a key service did not respond, and return the error for the client."""
     # Log only the exception's class, because its message can contain a token.
     _log.warning("kms.unreachable", extra={"url": url, "reason": type(error).__name__})
-    return ServiceUnavailable("The key management service does not answer. Please try again.")
+    return ServiceUnavailable("The key management service is not responding. Please try again.")
 
 
 def failed(url: str, reason: str) -> ServiceUnavailable:

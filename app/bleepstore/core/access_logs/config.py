@@ -62,7 +62,9 @@ def put_configuration(
         check_key(key)
         target = target_for(store, source, new)
         if new.grants and access.is_enforced(target):
-            raise AccessControlListNotSupported("The target bucket does not allow ACLs, so it takes no TargetGrants.")
+            raise AccessControlListNotSupported(
+                "The target bucket does not allow ACLs, so TargetGrants cannot be used."
+            )
         check_grants(Acl(target.owner_id, new.grants), store.directory)
         public_access.refuse_public_acl(target, Acl(target.owner_id, new.grants))
         if permit is not None:

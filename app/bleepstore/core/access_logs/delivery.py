@@ -101,7 +101,7 @@ class Deliverer(Background):
         return Moment(int(self._monotonic() * 1_000), self._store.now_ms(), ())
 
     def _take_lease(self, now: Moment) -> bool:
-        """Try to take the lock file instead of a lease. The kernel releases it when this process ends for any reason."""
+        """Try to take the lock file instead of a lease. The kernel releases it when this process exits or dies."""
         if self._lock_fd >= 0:
             return True
         if not os.path.isdir(self._spool.directory):

@@ -166,7 +166,7 @@ class Spool:
             self.lose(0, error)
             return
         if dropped:
-            self.lose(dropped, "more records wait for their delivery than the disk has room for")
+            self.lose(dropped, "undelivered records exceed the size limit of the spool")
 
 
 def trim(directory: str) -> int:
@@ -351,4 +351,4 @@ def spool_max_bytes(directory: str) -> int:
     return min(SPOOL_MAX_BYTES, disk.f_blocks * disk.f_frsize // DISK_SHARE)
 
 
-__all__ = ["INTERVAL_S", "Spool", "Waiting", "SpoolFile", "keep", "read", "waiting_files"]
+__all__ = ["INTERVAL_S", "Spool", "SpoolFile", "Waiting", "keep", "read", "waiting_files"]

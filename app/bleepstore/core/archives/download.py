@@ -139,7 +139,7 @@ class _Archive:
             yield self._read(found) if found.version.content.is_inline else next(read)
 
     def _read(self, found: Found) -> Read:
-        """Read a small object. Errors are returned instead of raised, because `gather` would abandon the other reads."""
+        """Read a small object. Errors are returned, not raised, because `gather` would abandon the other reads."""
         if _is_large(found):
             return found, None
         try:
@@ -210,7 +210,7 @@ def _is_large(found: Found) -> bool:
 def _require_size(stored: Version | Member, size_bytes: int) -> None:
     """Raise InternalError if the size differs from the declared size, which would misalign the rest of the archive."""
     if size_bytes != stored.size_bytes:
-        raise InternalError("The object's bytes are not as many as its row says.")
+        raise InternalError("The object's size does not match its metadata.")
 
 
 def _joined(body: Body) -> bytes:

@@ -57,7 +57,9 @@ class HardLinks:
         seen: set[bytes] = set()
         for file in files:
             if file.same_as is not None and _id(file.same_as) not in seen:
-                raise _link_error(file, "which the archive does not have before it. Pack with tar --hard-dereference")
+                raise _link_error(
+                    file, "which does not appear earlier in the archive. Pack with tar --hard-dereference"
+                )
             if not file.is_folder and _id(file.name) in self._targets:
                 seen.add(_id(file.name))
 

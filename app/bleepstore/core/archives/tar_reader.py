@@ -218,7 +218,7 @@ class TarReader:
 
     def _require_room(self, more_bytes: int) -> None:
         if self.read_bytes + more_bytes > self._max_bytes:
-            raise EntityTooLarge("The archive is too long when it is unpacked.", MaxSizeAllowed=str(self._max_bytes))
+            raise EntityTooLarge("The archive is too large when decompressed.", MaxSizeAllowed=str(self._max_bytes))
 
 
 class _Raw(io.RawIOBase):
@@ -303,7 +303,7 @@ def _header(block: bytes) -> tarfile.TarInfo:
 
 
 def _records(text: bytes) -> Iterator[tuple[bytes, bytes]]:
-    r"""Yield the records of a pax header. Each has the form "length key=value\n", where length covers the whole record."""
+    r"""Yield the records of a pax header. Each is "length key=value\n", where length covers the whole record."""
     at = 0
     while at < len(text) and text[at]:
         length, blank, _ = text[at : at + 20].partition(b" ")
@@ -328,4 +328,4 @@ def _number(value: bytes | None, default: int) -> int:
 
 
 def _damaged(reason: str) -> InvalidRequest:
-    return InvalidRequest(f"The body is not a whole tar archive: {reason}.")
+    return InvalidRequest(f"The body is not a complete tar archive: {reason}.")

@@ -98,8 +98,8 @@ def refusal(now_ms: int, date_ms: int) -> ObjectLocked:
     if not date_ms or lag_s < LAG_REPORTED_MIN_S:
         return ObjectLocked()
     return ObjectLocked(
-        f"{ObjectLocked.default} Retentions end by the store's date, which is {lag_s} s behind the server's clock: "
-        "see `bleepstore clock`."
+        f"{ObjectLocked.default} Retention is checked against the store's date, which is {lag_s} s behind the "
+        "server's clock: see `bleepstore clock`."
     )
 
 

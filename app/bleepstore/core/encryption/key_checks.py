@@ -37,9 +37,9 @@ class WrongMasterKey(S3Error):
 
     def __init__(self, names: Collection[str]) -> None:
         super().__init__(
-            f"encryption.keys: the key named {', '.join(sorted(names))} is not the one that this store has used under that "
-            "name. Put the original key back. To use this key as well, or if the original is lost, give this one a name "
-            "that the store has never used: it still opens whatever it has encrypted."
+            f"encryption.keys: the key named {', '.join(sorted(names))} is not the one that this store has used under "
+            "that name. Restore the original key. To use the new key as well, or if the original is lost, give the new "
+            "key a name that the store has never used. A renamed key still decrypts the objects that it encrypted."
         )
 
 
@@ -106,8 +106,8 @@ def _check_against_objects(
         raise WrongMasterKey(contradicted - proven)
     for name in sorted(lacking):
         _warn(
-            f"two master keys were used under the name {name}, and the objects of the other one cannot be read. Add that "
-            "key to encryption.keys under a new name."
+            f"two master keys were used under the name {name}. One of them is not configured, so its objects cannot be "
+            "read. Add that key to encryption.keys under a new name."
         )
 
 
@@ -129,7 +129,7 @@ def _load(text: str | None) -> dict[str, str]:
     try:
         return dict(json.loads(text or "{}"))
     except (ValueError, TypeError):
-        raise InternalError(f"The note {NOTE} in the metadata is damaged.") from None
+        raise InternalError(f"The system property {NOTE} in the metadata is damaged.") from None
 
 
 def _dump(old: Mapping[str, str], new: Mapping[str, str]) -> str:

@@ -192,7 +192,7 @@ class Identities:
     def _add_to_cache(
         self, access_key: str, token: str, found: tuple[Credential, float] | None, generation: int
     ) -> None:
-        """Cache a result that was read at `generation`, unless the identities were being changed or have changed since."""
+        """Cache a result read at `generation`, unless the identities were being changed or have changed since."""
         if generation & 1 or generation != self._generation:
             return
         if found is None:
@@ -251,7 +251,7 @@ class Identities:
         return None if principal is None else replace(principal, origin=origin)
 
     def _origin(self, ties: Ties, limits: PolicyLimits) -> Origin | None:
-        """Return a session's origin, or None if it was revoked, its user is disabled, or its user or key was deleted."""
+        """Return a session's origin, or None if it was revoked, its user is disabled or its user or key is gone."""
         origin = self.origin_of(ties.user) if ties.user else Origin()
         if origin is None or origin.user_id != ties.user_id:
             renamed = self.find(UserSessions, ties.user_id)

@@ -27,7 +27,10 @@ def create_group(identities: Identities, by: Actor, name: str, now_ms: int, *, p
 
 
 def delete_group(identities: Identities, by: Actor, name: str, *, with_policies: bool = False) -> None:
-    """Delete an empty group. Raises: NoSuchEntity, DeleteConflict (it has members, or policies unless `with_policies`)."""
+    """Delete a group.
+
+    Raises: NoSuchEntity, DeleteConflict (it has members, or it has policies and `with_policies` is not set).
+    """
 
     def edit(txn: Draft) -> None:
         group = txn.need(Group, name)

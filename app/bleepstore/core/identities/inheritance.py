@@ -26,7 +26,7 @@ def limited(key: AccessKey, by: Actor) -> AccessKey:
     limits = tuple(dict.fromkeys((*_limits_of(by), *key.limits)))
     if len(limits) > LIMITS_MAX:
         raise LimitExceeded(
-            f"An access key has at most {LIMITS_MAX} policies, with those that it inherits. Sign with a less narrowed key."
+            f"An access key has at most {LIMITS_MAX} policies, including inherited ones. Use a less restricted key."
         )
     # If the last restriction is a single policy document, store it as the key's own policy, which all clients display.
     has_text = bool(limits) and len(limits[-1]) == 1 and limits[-1][0].startswith("{")

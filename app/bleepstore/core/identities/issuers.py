@@ -108,7 +108,7 @@ class Issuers:
 
 
 def _fetch(url: str, configured: OpenId | None) -> tuple[str, tuple[Mapping[str, Any], ...]]:
-    """Fetch a provider's issuer and keys. `configured` is None for a provider created through IAM. Raises: Unreachable."""
+    """Fetch a provider's issuer and keys. `configured` is None for a stored provider. Raises: Unreachable."""
     until_s = time.monotonic() + FETCH_MAX_S
     configuration = _read_json(url, configured, until_s)
     issuer, keys_url = configuration.get("issuer"), configuration.get("jwks_uri")
@@ -120,7 +120,7 @@ def _fetch(url: str, configured: OpenId | None) -> tuple[str, tuple[Mapping[str,
         raise Unreachable("the URL of its keys does not begin with https")
     keys = _read_json(keys_url, configured, until_s).get("keys")
     if not isinstance(keys, list) or len(keys) > KEYS_MAX:
-        raise Unreachable(f"jwks_uri gives no list of at most {KEYS_MAX} keys")
+        raise Unreachable(f"jwks_uri does not return a list of at most {KEYS_MAX} keys")
     return issuer, tuple(each for each in keys if isinstance(each, dict))
 
 
@@ -139,16 +139,16 @@ def _read_json(url: str, configured: OpenId | None, until_s: float) -> dict[str,
             while chunk := response.read1(64 << 10):
                 text += chunk
                 if len(text) > DOCUMENT_MAX_BYTES:
-                    raise Unreachable(f"the answer is longer than {DOCUMENT_MAX_BYTES} bytes")
+                    raise Unreachable(f"the response is longer than {DOCUMENT_MAX_BYTES} bytes")
                 if time.monotonic() > until_s:
-                    raise Unreachable(f"the answer takes longer than {FETCH_MAX_S:.0f} seconds")
+                    raise Unreachable(f"the response takes longer than {FETCH_MAX_S:.0f} seconds")
         found = json.loads(text)
     except urllib.error.URLError as error:
         raise Unreachable(f"{url[:200]}: {error}") from None
     except (OSError, http.client.HTTPException, ValueError, RecursionError) as error:
         raise Unreachable(f"{type(error).__name__}: {error}") from None
     if not isinstance(found, dict):
-        raise Unreachable("the answer is not a JSON object")
+        raise Unreachable("the response is not a JSON object")
     return found
 
 

@@ -31,9 +31,9 @@ ROUNDS: Final = 200_000  # PBKDF2 iterations; they take about 0.1 s per process 
 RETIRED_MAX: Final = 3
 
 _WAS_LITERAL: Final = (
-    "the users' secret keys were encrypted with the text ${NAME} of the configuration file, and now are with the variable's "
-    "value. If that text was root's secret key, others may have guessed it: check the users and their access keys, "
-    "and run `bleepstore admin users revoke-sessions root`, because its sessions are still valid"
+    "the users' secret keys were encrypted with the literal ${NAME} from the configuration file, and are now encrypted "
+    "with the variable's value. If that literal was root's secret key, others may have guessed it: check the users and "
+    "their access keys, and run `bleepstore admin users revoke-sessions root`, because root's sessions are still valid"
 )
 
 _log = getLogger("bleepstore.identities")
@@ -44,9 +44,9 @@ class IdentityKeyUnknown(S3Error):
 
     code, status = "InternalError", 500
     default = (
-        "The secret keys of users are encrypted with another auth.identity_key, or with another auth.secret_key if "
-        "there was none. Set auth.former_identity_key to that text, and start again. If other servers already have a "
-        "new text, give it to this one too."
+        "The users' secret keys were encrypted with a different auth.identity_key (or auth.secret_key, if no identity "
+        "key was set). Set auth.former_identity_key to the old value and restart. If other servers already use a new "
+        "value, configure that value on this server too."
     )
 
 
@@ -132,7 +132,7 @@ class IdentityKey:
         thread. Raises: IdentityKeyUnknown.
         """
         if not self._metadata.keeps_notes:
-            raise ServiceUnavailable("This server's metadata engine keeps no keys.")
+            raise ServiceUnavailable("This server's metadata engine cannot store the identity key.")
         if self._note is None or self._metadata.note(NOTE) != self._note:
             runtime.offload(self._open)
         key = self._key
@@ -192,7 +192,7 @@ def _load(note: str) -> list[_Entry]:
             for each in (found, *found.get("retired", ()))
         ]
     except (ValueError, KeyError, TypeError, AttributeError):
-        raise InternalError(f"The note {NOTE} in the metadata is damaged.") from None
+        raise InternalError(f"The system property {NOTE} in the metadata is damaged.") from None
 
 
 def _dump(entries: list[_Entry]) -> str:

@@ -117,13 +117,13 @@ def read(key: IdentityKey, access_key: str, token: str) -> tuple[str, Session]:
 
 
 def packed(key: AccessKey) -> PolicyLimits:
-    """Return an access key's limits for use in a session token: a copy, or a reference to the key if they are too long."""
+    """Return an access key's limits for a session token: a copy, or a reference to the key if they are too long."""
     is_long = len(json.dumps(key.limits)) > CARRIED_MAX_CHARS
     return ((f"{_REFERENCE}{key.created_ms}/{key.name}",),) if is_long else key.limits
 
 
 def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) -> PolicyLimits | None:
-    """Replace a key reference in a token's limits with that key's current limits. Return None if the key was deleted."""
+    """Replace a key reference in a token's limits with that key's current limits. Return None if the key is gone."""
     first = limits[0][0] if limits and limits[0] else ""
     if not first.startswith(_REFERENCE):
         return limits

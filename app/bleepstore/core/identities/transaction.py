@@ -1,4 +1,4 @@
-"""Optimistic transactions on identities. Each change is one commit, which fails if a record that it read has changed."""
+"""Optimistic transactions on identities. A change is one commit, which fails if any record it read has changed."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Draft:
         return found
 
     def need(self, of: type[R], name: str) -> R:
-        """Return a record for modification. Raises: NoSuchEntity, UnmodifiableEntity (a user from the configuration)."""
+        """Return a record for modification. Raises: NoSuchEntity, UnmodifiableEntity (a configured user)."""
         # The root user has a stored record too, but it holds only additional access keys.
         if of is User and (name == ROOT or name in self.identities.fixed):
             raise UnmodifiableEntity(

@@ -84,7 +84,7 @@ def _must_be_md5(encryption: Encryption | None, source: Version) -> bool:
 
 
 def _is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
-    """Return whether the content is inline or entirely on this backend. During a bucket move, parts may be on several."""
+    """Return whether the content is inline or entirely on this backend. During a move, parts may be on several."""
     holder = store.storage.holder
     if content.manifest is None:
         return content.blob is None or holder(content.blob) is storage
@@ -131,7 +131,7 @@ def _stream(
     is_mismatch = is_mismatch or (is_comparable and source.etag != received.md5_hex)
     if is_mismatch or received.size_bytes != source.size_bytes:
         ingest.give_up(store, received.content.blob)
-        raise InternalError("The bytes of the copy source are not those that were stored.")
+        raise InternalError("The bytes of the copy source do not match its stored size or checksum.")
     return publish_received(store, new, received, condition)
 
 

@@ -88,7 +88,7 @@ def _sealed(storage: ObjectStorage, data_key: bytes) -> SealedStorage:
 
 
 def give_up(store: Store, blob: BlobRef | None) -> None:
-    """Delete a blob whose commit was rejected. Never call this if the outcome is unknown: a row may refer to it (I9)."""
+    """Delete a blob whose commit was rejected. Never do so if the outcome is unknown: a row may refer to it (I9)."""
     if blob is not None:
         storage = store.storage.holder(blob)
         storage.threads.offload(storage.delete, blob)
@@ -154,7 +154,7 @@ class _BlobReceiver:
             raise
 
     def _step(self, is_last: bool) -> tuple[BlobRef, Checksum | None] | None:
-        """Process the bytes that have arrived. Return the result of `run`, or None if more are due. Runs in a thread."""
+        """Process the available bytes. Return the result of `run`, or None if more are due. Runs in a thread."""
         self._is_busy = True
         try:
             # If the request was aborted before a thread became free, its socket may already belong to another client.

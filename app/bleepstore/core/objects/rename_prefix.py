@@ -130,10 +130,10 @@ class PrefixRenamer:
             self.report.renamed += len(batch)
             self.report.bytes_renamed += sum(pair.version.size_bytes for pair in batch)
             return
-        raise SlowDown("Others keep changing the same objects.")
+        raise SlowDown("Other clients keep changing the same objects.")
 
     def _reloaded(self, pair: Pair) -> Pair | None:
-        """Look up a pair's source object again. Return None if it is gone, or if it would overwrite a protected target."""
+        """Reload a pair's source. Return None if it is gone, or if the target exists and may not be overwritten."""
         version = self._current(pair.version.key)
         if version is None:
             return None
@@ -146,7 +146,7 @@ class PrefixRenamer:
         try:
             check_key(pair.key)
         except S3Error as error:
-            self._skip(pair, f"is no key: {error.message}")
+            self._skip(pair, f"is not a valid key: {error.message}")
             return None
         if pair.key.startswith(self._source):  # the object was written after the run began
             self._skip(pair, f"is below {self._source}")

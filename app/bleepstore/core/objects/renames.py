@@ -71,7 +71,7 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) 
 
 
 def _schedule_restore_rechecks(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
-    """Schedule lifecycle rechecks at the new keys of temporarily restored objects. Existing rechecks name the old keys."""
+    """Schedule lifecycle rechecks at the new keys of temporarily restored objects. Earlier ones use the old keys."""
     reminders = [
         Reminder(due_ms, key)
         for version, key in pairs

@@ -36,7 +36,7 @@ def read_whole(storage: ObjectStorage, ref: BlobRef, length: int, etag: str, che
 
 
 class Verified:
-    """Yields a body's chunks with a delay of one. On a digest mismatch, raises InternalError instead of the last chunk."""
+    """Yields a body's chunks, holding one back. If the digest is wrong, InternalError replaces the last chunk."""
 
     def __init__(self, body: Iterator[bytes], ref: BlobRef, expected: Checksum) -> None:
         self._body = body
@@ -61,7 +61,7 @@ class Verified:
             raise StopIteration
         algorithm, value, _ = self._expected
         if self._digests.checksum(algorithm) != value:
-            raise InternalError(f"The {algorithm} of blob {self._ref} is not the one that was stored.")
+            raise InternalError(f"The {algorithm} of blob {self._ref} does not match the stored value.")
         return held
 
     def close(self) -> None:

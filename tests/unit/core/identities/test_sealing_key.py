@@ -42,7 +42,7 @@ def test_a_server_whose_key_was_replaced_encrypts_nothing_more(shared: MetadataS
     old = started(shared, "old")
     session = old.seal("session", "")
     started(shared, "new")
-    with pytest.raises(IdentityKeyUnknown, match="give it to this one too"):
+    with pytest.raises(IdentityKeyUnknown, match="configure that value on this server too"):
         old.seal("access key", "")
     assert old.unseal(session, "") == "session"
 
