@@ -34,6 +34,7 @@ def test_default_arguments_are_long_too_and_a_module_can_keep_its_timeouts(tmp_p
 @pytest.mark.parametrize("module", TIMEOUTS)
 def test_the_product_has_every_timeout_of_the_table(module: str) -> None:
     """By the source, because some modules need packages that `make test` does not install."""
-    source = (ROOT / "app" / "bleepstore" / f"{module.replace('.', '/')}.py").read_text()
+    path = ROOT / "app" / "bleepstore" / module.replace(".", "/")
+    source = (path / "__init__.py" if path.is_dir() else path.with_suffix(".py")).read_text()
     assigned = {line.split()[0].removesuffix(":") for line in source.splitlines() if line[:1].isupper()}
     assert assigned >= set(TIMEOUTS[module])

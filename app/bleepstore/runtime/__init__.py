@@ -7,15 +7,14 @@ runs in pools of native threads: the calling greenlet waits for it while the hub
 
 from __future__ import annotations
 
-import _queue
 import _thread
-import sys
 import time
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 from bleepstore.domain.errors import SlowDown
+from bleepstore.runtime.gevent_hub import GeventHub
+from bleepstore.runtime.work_queue import QueueThread, Ticket as Ticket
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -29,14 +28,14 @@ QUEUE_WAIT_MAX_S = 10.0
 WITHDRAW_EVERY_S = 0.05  # how often the hub looks for tickets that have waited too long
 STEP_MAX_S = 0.005  # long work on the hub lets other requests run after this time
 
-_gevent: _Gevent | None = None
+_gevent: GeventHub | None = None
 
 
 def enable_gevent() -> None:
     """Let this thread's greenlets wait cooperatively from now on. Called once, after the fork, in the hub's thread."""
     global _gevent  # noqa: PLW0603 - a process is a worker or it is not
     if _gevent is None:
-        _gevent = _Gevent()
+        _gevent = GeventHub()
 
 
 class Threads:
@@ -128,7 +127,7 @@ def sleep(seconds: float) -> None:
         _gevent.sleep(seconds)
 
 
-class Pace:
+class Yielder:
     """Lets other requests run during long work on the hub: call `pause` between its steps.
 
     `pause` only reads the clock until STEP_MAX_S have passed. Outside the hub's thread it never waits. A callback of the
@@ -144,15 +143,18 @@ class Pace:
         if time.perf_counter() < self._until_s:
             return
         if _gevent is not None and _gevent.is_hub_thread():
-            _gevent.wait_for_next_turn()
+            _gevent.wait_for_next_tick()
         self._until_s = time.perf_counter() + STEP_MAX_S
 
 
+Pace = Yielder  # the name in earlier releases
+
+
 def paced(items: Iterable[T]) -> Iterator[T]:
-    """Yield the items, with a `Pace.pause` before each."""
-    pace = Pace()
+    """Yield the items, with a `Yielder.pause` before each."""
+    yielder = Yielder()
     for item in items:
-        pace.pause()
+        yielder.pause()
         yield item
 
 
@@ -161,72 +163,11 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def _nothing() -> None:
-    """Do nothing. The default for optional hooks."""
+class SerialThread(QueueThread[T, R]):
+    """A native thread that runs submitted work in groups, in order, while the submitting greenlets or threads wait.
 
-
-class Ticket(Generic[T, R]):
-    """One piece of work in a SerialThread's queue. A greenlet of the hub waits for it, or another thread at `lock`."""
-
-    __slots__ = ("deadline_s", "error", "greenlet", "is_done", "item", "lock", "result")
-
-    def __init__(self, item: T, deadline_s: float) -> None:
-        self.item = item
-        self.deadline_s = deadline_s  # by time.monotonic; work that has not begun by then is withdrawn
-        self.result: R | None = None
-        self.error: BaseException | None = None
-        self.is_done = False  # set in the hub when the answer has arrived there
-        self.greenlet: Any = None
-        self.lock: Any = None
-
-
-class SerialThread(Generic[T, R]):
-    """A native thread that does submitted work in groups, in the order of submission.
-
-    `perform(tickets)` runs in that thread, sets `result` or `error` on every ticket and must not raise. The submitters
-    are woken after it returns, those in the hub all at once. The thread never logs.
-
-    `prepare` runs in the thread when work has arrived, before any of it is taken from the queue. Long waits belong
-    there, because submitters can still withdraw. `settle` runs after the submitters were woken. Neither may raise.
-
-    Either the thread or the submitter takes a ticket out of the queue. The one that does so also answers it.
+    Work that has not started by its deadline is withdrawn with SlowDown. `QueueThread` describes the callbacks.
     """
-
-    def __init__(
-        self,
-        name: str,
-        perform: Callable[[list[Ticket[T, R]]], None],
-        *,
-        group_max: int = 512,
-        prepare: Callable[[], None] = _nothing,
-        settle: Callable[[], None] = _nothing,
-    ) -> None:
-        self.name = name
-        self._perform = perform
-        self._prepare = prepare
-        self._settle = settle
-        self._group_max = group_max
-        self._queue: deque[Ticket[T, R]] = deque()
-        self._bell: _queue.SimpleQueue[None] = _queue.SimpleQueue()
-        self._is_idle = False  # the thread waits for the bell, or is about to, and nobody has rung it yet
-        self._will_ring = False  # the hub will ring the bell at the end of its turn
-        self._is_stopping = False
-        self._is_watched = False  # the hub checks deadlines periodically
-        self._ended = _thread.allocate_lock()
-
-    def start(self) -> None:
-        self._ended.acquire()
-        _thread.start_new_thread(self._run, ())
-
-    def stop(self) -> None:
-        """Let the thread finish the queued work, and end it. For tests and the command line; a worker just exits."""
-        self._is_stopping = True
-        self._bell.put(None)
-        self._ended.acquire()
-        self._ended.release()
-
-    def depth(self) -> int:
-        return len(self._queue)
 
     def submit(self, item: T, wait_max_s: float = QUEUE_WAIT_MAX_S) -> R:
         """Wait until the group of `item` is done, and return its result. Any greenlet of the hub or thread may call.
@@ -278,17 +219,7 @@ class SerialThread(Generic[T, R]):
             raise ticket.error
         return True
 
-    def _put(self, tickets: Sequence[Ticket[T, R]]) -> None:
-        self._queue.extend(tickets)
-        self._ring()
-
-    def _ring(self) -> None:
-        # The flag is cleared before the bell rings, so nobody rings twice. The thread then looks at the queue again.
-        if self._is_idle:
-            self._is_idle = False
-            self._bell.put(None)
-
-    def _put_from_hub(self, tickets: Sequence[Ticket[T, R]], gevent: _Gevent) -> None:
+    def _put_from_hub(self, tickets: Sequence[Ticket[T, R]], gevent: GeventHub) -> None:
         """Queue tickets, and wake the thread at the end of the hub's current turn.
 
         So all tickets of one turn form one group. Until it is complete, the thread and the hub do not compete for the
@@ -315,14 +246,6 @@ class SerialThread(Generic[T, R]):
                 self._give_up(tickets)
                 ticket.lock.acquire()
 
-    def _withdraw(self, ticket: Ticket[T, R]) -> bool:
-        """Take a ticket out of the queue. Return False if it was gone. Atomic, like all that the thread does there."""
-        try:
-            self._queue.remove(ticket)
-        except ValueError:
-            return False
-        return True
-
     def _withdraw_late(self) -> bool:
         """On the hub: answer its tickets that have waited too long. Return whether to check deadlines again."""
         if not self._queue:
@@ -338,163 +261,24 @@ class SerialThread(Generic[T, R]):
         withdrawn = [ticket for ticket in late if self._withdraw(ticket)]
         for ticket in withdrawn:
             ticket.error = SlowDown("The metadata writer is busy. Please reduce your request rate.")
-        _answer(withdrawn)
+        self._answer(withdrawn)
 
-    def _run(self) -> None:
-        while self._has_work():
-            self._prepare()
-            group = self._take()
-            # The group is empty if everything was withdrawn meanwhile. `perform` and `settle` still have to end what
-            # `prepare` has begun.
-            self._perform(group)
-            _answer(group)
-            self._settle()
-        self._ended.release()
-
-    def _has_work(self) -> bool:
-        """Wait for work. Return False when the thread is to end."""
-        while not self._queue:
-            if self._is_stopping:
-                return False
-            self._is_idle = True
-            if not self._queue and not self._is_stopping:
-                self._bell.get()
-            self._is_idle = False
-        return True
-
-    def _take(self) -> list[Ticket[T, R]]:
-        group: list[Ticket[T, R]] = []
-        try:
-            while len(group) < self._group_max:
-                group.append(self._queue.popleft())
-        except IndexError:
-            pass
-        return group
-
-
-def _answer(tickets: list[Ticket[Any, Any]]) -> None:
-    """Wake the submitters of these tickets."""
-    is_for_hub = False
-    for ticket in tickets:
-        if ticket.lock is None:
-            is_for_hub = True
-        else:
-            ticket.lock.release()
-    if is_for_hub and _gevent is not None:
-        _gevent.answer(tickets)
+    def _answer(self, tickets: list[Ticket[T, R]]) -> None:
+        """Wake the submitters of these tickets."""
+        is_for_hub = False
+        for ticket in tickets:
+            if ticket.lock is None:
+                is_for_hub = True
+            else:
+                ticket.lock.release()
+        if is_for_hub and _gevent is not None:
+            _gevent.answer(tickets)
 
 
 def _taken_lock() -> Any:
     lock = _thread.allocate_lock()
     lock.acquire()
     return lock
-
-
-class _Gevent:
-    """The parts of gevent that this process uses. Created once, in the hub's thread."""
-
-    def __init__(self) -> None:
-        import gevent
-        from gevent.lock import Semaphore
-        from gevent.pool import Pool
-        from gevent.threadpool import ThreadPool
-
-        self._api = gevent
-        self.ThreadPool, self.Semaphore = ThreadPool, Semaphore
-        self.Timeout = gevent.Timeout
-        self._pool_class = Pool
-        self.hub = gevent.get_hub()
-        self._thread_ident = _thread.get_ident
-        self._thread_id = self._thread_ident()
-        self.sleep = gevent.sleep
-        self.current = gevent.getcurrent
-        self._answered: deque[list[Ticket[Any, Any]]] = deque()
-        # One wake-up of the loop delivers all answers that have arrived by then.
-        self._bell = self.hub.loop.async_()
-        self._bell.start(self._wake)
-        self._timers: set[Any] = set()
-
-    def is_hub_thread(self) -> bool:
-        return bool(self._thread_ident() == self._thread_id)
-
-    def spawn(self, function: Callable[..., object], args: tuple[Any, ...]) -> None:
-        self._api.spawn(function, *args)
-
-    def wait_for_next_turn(self) -> None:
-        """Continue after the loop has polled all sockets once. gevent's `sleep(0)` may return before that."""
-        if self.current() is self.hub:
-            raise SlowDown
-        check, idle = self.hub.loop.check(), self.hub.loop.idle()
-        idle.start(_nothing)  # so that polling does not block
-        try:
-            self.hub.wait(check)
-        finally:
-            idle.stop()
-            idle.close()
-            check.close()
-
-    def gather(self, jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
-        pool = self._pool_class(concurrent_max)
-        greenlets = [pool.spawn(job) for job in jobs]
-        try:
-            return [greenlet.get() for greenlet in greenlets]
-        finally:
-            pool.kill(block=False)
-
-    def repeat(self, function: Callable[[], bool], every_s: float) -> None:
-        """Call a function on the hub every `every_s` seconds until it returns False."""
-        timer = self.hub.loop.timer(every_s, every_s, ref=False)
-
-        def tick() -> None:
-            if not function():
-                timer.stop()
-                timer.close()
-                self._timers.remove(timer)
-
-        self._timers.add(timer)
-        timer.start(tick)
-
-    def park(self, ticket: Ticket[Any, Any]) -> None:
-        """Let the hub run until the ticket is answered. The caller is the ticket's greenlet, of any class."""
-        hub = self.hub
-        assert ticket.greenlet is not hub, "the hub waits for nobody"
-        try:
-            while not ticket.is_done:
-                hub.switch()
-        finally:
-            ticket.greenlet = None  # a greenlet that was killed while it waited must not be woken
-
-    def park_for(self, ticket: Ticket[Any, Any], seconds: float) -> bool:
-        """Like `park`, but for at most `seconds`. Return whether the ticket was answered."""
-        timeout = self.Timeout.start_new(seconds)
-        try:
-            self.park(ticket)
-        except self.Timeout as raised:
-            if raised is not timeout:
-                raise
-            return False
-        finally:
-            timeout.close()
-        return True
-
-    def answer(self, tickets: list[Ticket[Any, Any]]) -> None:
-        """Wake the greenlets that wait for these tickets, in the next turn of the loop. Any thread may call."""
-        self._answered.append(tickets)
-        self._bell.send()
-
-    def _wake(self) -> None:
-        answered = self._answered
-        while answered:
-            for ticket in answered.popleft():
-                ticket.is_done = True
-                greenlet = ticket.greenlet
-                if greenlet is None:
-                    continue
-                try:
-                    greenlet.switch()
-                except BaseException:
-                    # An exception that one greenlet has not caught must not keep the others from being woken.
-                    self.hub.handle_error(greenlet, *sys.exc_info())
 
 
 def _attempt(function: Callable[..., R], args: tuple[Any, ...]) -> Outcome[R]:

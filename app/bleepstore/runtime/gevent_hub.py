@@ -1,0 +1,121 @@
+"""The calls into gevent that `runtime` needs. gevent itself is imported only when a `GeventHub` is created."""
+
+from __future__ import annotations
+
+import _thread
+import sys
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
+
+from bleepstore.domain.errors import SlowDown
+from bleepstore.runtime.work_queue import Ticket
+
+R = TypeVar("R")
+
+
+class GeventHub:
+    """The parts of gevent that this process uses. Created once, in the hub's thread."""
+
+    def __init__(self) -> None:
+        import gevent
+        from gevent.lock import Semaphore
+        from gevent.pool import Pool
+        from gevent.threadpool import ThreadPool
+
+        self._api = gevent
+        self.ThreadPool, self.Semaphore = ThreadPool, Semaphore
+        self.Timeout = gevent.Timeout
+        self._pool_class = Pool
+        self.hub = gevent.get_hub()
+        self._thread_ident = _thread.get_ident
+        self._thread_id = self._thread_ident()
+        self.sleep = gevent.sleep
+        self.current = gevent.getcurrent
+        self._answered: deque[list[Ticket[Any, Any]]] = deque()
+        # One wake-up of the loop delivers all answers that have arrived by then.
+        self._bell = self.hub.loop.async_()
+        self._bell.start(self._wake)
+        self._timers: set[Any] = set()
+
+    def is_hub_thread(self) -> bool:
+        return bool(self._thread_ident() == self._thread_id)
+
+    def spawn(self, function: Callable[..., object], args: tuple[Any, ...]) -> None:
+        self._api.spawn(function, *args)
+
+    def wait_for_next_tick(self) -> None:
+        """Continue after the loop has polled all sockets once. gevent's `sleep(0)` may return before that."""
+        if self.current() is self.hub:
+            raise SlowDown
+        check, idle = self.hub.loop.check(), self.hub.loop.idle()
+        idle.start(lambda: None)  # so that polling does not block
+        try:
+            self.hub.wait(check)
+        finally:
+            idle.stop()
+            idle.close()
+            check.close()
+
+    def gather(self, jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
+        pool = self._pool_class(concurrent_max)
+        greenlets = [pool.spawn(job) for job in jobs]
+        try:
+            return [greenlet.get() for greenlet in greenlets]
+        finally:
+            pool.kill(block=False)
+
+    def repeat(self, function: Callable[[], bool], every_s: float) -> None:
+        """Call a function on the hub every `every_s` seconds until it returns False."""
+        timer = self.hub.loop.timer(every_s, every_s, ref=False)
+
+        def tick() -> None:
+            if not function():
+                timer.stop()
+                timer.close()
+                self._timers.remove(timer)
+
+        self._timers.add(timer)
+        timer.start(tick)
+
+    def park(self, ticket: Ticket[Any, Any]) -> None:
+        """Let the hub run until the ticket is answered. The caller is the ticket's greenlet, of any class."""
+        hub = self.hub
+        assert ticket.greenlet is not hub, "the hub waits for nobody"
+        try:
+            while not ticket.is_done:
+                hub.switch()
+        finally:
+            ticket.greenlet = None  # a greenlet that was killed while it waited must not be woken
+
+    def park_for(self, ticket: Ticket[Any, Any], seconds: float) -> bool:
+        """Like `park`, but for at most `seconds`. Return whether the ticket was answered."""
+        timeout = self.Timeout.start_new(seconds)
+        try:
+            self.park(ticket)
+        except self.Timeout as raised:
+            if raised is not timeout:
+                raise
+            return False
+        finally:
+            timeout.close()
+        return True
+
+    def answer(self, tickets: list[Ticket[Any, Any]]) -> None:
+        """Wake the greenlets that wait for these tickets, in the next turn of the loop. Any thread may call."""
+        self._answered.append(tickets)
+        self._bell.send()
+
+    def _wake(self) -> None:
+        answered = self._answered
+        while answered:
+            for ticket in answered.popleft():
+                ticket.is_done = True
+                greenlet = ticket.greenlet
+                if greenlet is None:
+                    continue
+                try:
+                    greenlet.switch()
+                except BaseException:
+                    # An exception that one greenlet has not caught must not keep the others from being woken.
+                    self.hub.handle_error(greenlet, *sys.exc_info())
