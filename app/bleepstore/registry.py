@@ -9,7 +9,7 @@ from __future__ import annotations
 import importlib
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast, runtime_checkable
 
 from bleepstore.config.kinds import ConfigError
 from bleepstore.util import legacy_imports
@@ -28,6 +28,13 @@ MAIN = "main"  # the back end of `storage.backend`, among named ones (app/bleeps
 
 METADATA_GROUP = "bleepstore.metadata"
 STORAGE_GROUP = "bleepstore.storage"
+
+
+@runtime_checkable
+class Instrumented(Protocol):
+    """An engine or backend that records its own metrics. Before it is opened, `watch` is set to their receiver."""
+
+    watch: Any
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,14 +70,14 @@ OBJECT_STORAGES = {
 
 def metadata_store(name: str, config: Config) -> MetadataStore:
     """Return the metadata engine of this name, not opened. Raises: ConfigError."""
-    made = _load("metadata.engine", METADATA_GROUP, METADATA_STORES, name)
-    return cast("MetadataStore", made.from_config(config))  # type: ignore[attr-defined]  # checked by _load
+    plugin = _load("metadata.engine", METADATA_GROUP, METADATA_STORES, name)
+    return cast("MetadataStore", plugin.from_config(config))  # type: ignore[attr-defined]  # checked by _load
 
 
 def object_storage(name: str, config: Config) -> ObjectStorage:
     """Return the storage back end of this name, not opened. Raises: ConfigError."""
-    made = _load("storage.backend", STORAGE_GROUP, OBJECT_STORAGES, name)
-    return cast("ObjectStorage", made.from_config(config))  # type: ignore[attr-defined]  # checked by _load
+    plugin = _load("storage.backend", STORAGE_GROUP, OBJECT_STORAGES, name)
+    return cast("ObjectStorage", plugin.from_config(config))  # type: ignore[attr-defined]  # checked by _load
 
 
 def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Guard | None = None) -> ObjectStorage:
@@ -80,25 +87,25 @@ def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Gu
     wrapped in its guard. Raises: ConfigError.
     """
 
-    def made(name: str, storage: ObjectStorage) -> ObjectStorage:
+    def wrapped(name: str, storage: ObjectStorage) -> ObjectStorage:
         watched = _watched(storage, name, watch_for)
         return watched if guard is None else guard(name, watched)
 
-    main = made(MAIN, object_storage(config.storage.backend, config))
+    main = wrapped(MAIN, object_storage(config.storage.backend, config))
     if not config.storage.backends:
         return main
     from bleepstore.storage.multi import Places
 
-    return Places(main, {each.name: made(each.name, _named(each, config)) for each in config.storage.backends})
+    return Places(main, {each.name: wrapped(each.name, _named(each, config)) for each in config.storage.backends})
 
 
 def _named(backend: Backend, config: Config) -> ObjectStorage:
     from bleepstore.config.backend_checks import config_of
 
     setting = f"storage.backends: {backend.name}"
-    made = _load(setting, STORAGE_GROUP, OBJECT_STORAGES, backend.kind)
+    plugin = _load(setting, STORAGE_GROUP, OBJECT_STORAGES, backend.kind)
     try:
-        return cast("ObjectStorage", made.from_config(config_of(config, backend)))  # type: ignore[attr-defined]  # checked by _load
+        return cast("ObjectStorage", plugin.from_config(config_of(config, backend)))  # type: ignore[attr-defined]  # checked by _load
     except ConfigError as error:
         raise ConfigError(f"{setting}: {error}") from None
 
@@ -107,7 +114,7 @@ def _watched(storage: ObjectStorage, name: str, watch_for: WatchFor | None) -> O
     """Return the back end with its requests counted. One that has a `watch` counts them itself."""
     if watch_for is None:
         return storage
-    if hasattr(storage, "watch"):
+    if isinstance(storage, Instrumented):
         storage.watch = watch_for(name)
         return storage
     from bleepstore.storage.metrics import Measured
@@ -130,12 +137,12 @@ def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> typ
         raise ConfigError(f"{setting}: {name} does not exist; choose one of {', '.join(names(group))}")
     module_name, _, class_name = entry.target.partition(":")
     try:
-        made = getattr(importlib.import_module(module_name), class_name)
+        plugin = getattr(importlib.import_module(module_name), class_name)
     except ImportError as error:
         raise ConfigError(_missing(setting, name, entry, error)) from error
-    if not hasattr(made, "from_config"):
+    if not hasattr(plugin, "from_config"):
         raise ConfigError(f"{setting}: {entry.target} has no from_config(config)")
-    return cast("type", made)
+    return cast("type", plugin)
 
 
 def _missing(setting: str, name: str, entry: Entry, error: ImportError) -> str:

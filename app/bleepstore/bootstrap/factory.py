@@ -56,12 +56,12 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
     from bleepstore.core.store import KnownUsers, Limits, Store, no_identities
 
     metadata = registry.metadata_store(config.metadata.engine, config)
-    count_writes = getattr(counters, "sqlite", None)
-    if count_writes is not None and hasattr(metadata, "watch"):
-        metadata.watch = count_writes()
+    metrics = _if_enabled(counters)
+    if metrics is not None and isinstance(metadata, registry.Instrumented):
+        metadata.watch = metrics.sqlite()
     custodian = _custodian(config, metadata) if metadata.keeps_notes else None
     guard = None if custodian is None else _guard(config, custodian)
-    storage = registry.object_storages(config, getattr(counters, "backend", None), guard)
+    storage = registry.object_storages(config, None if metrics is None else metrics.backend, guard)
     rules = [
         Rule(each.name, each.buckets, each.location, each.is_default, each.storage_class)
         for each in config.storage.backends
@@ -76,7 +76,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         lifecycle_day_s=config.lifecycle.day_seconds,
     )
     names = {known.principal.id: known.principal.name for known in credentials(config).values()}
-    identities = _identities(config, metadata, getattr(counters, "identity_changed", None))
+    identities = _identities(config, metadata, None if metrics is None else metrics.identity_changed)
     directory = KnownUsers(names, lambda name: identities().is_known(name)) if identities else KnownUsers(names)
     is_encrypted = config.storage.encrypted_at_rest
     waiting = waiting_dir(config)
@@ -96,6 +96,15 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         identities=identities or no_identities,
         local_clock=clock,
     )
+
+
+def _if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
+    """Return `counters`, or None if metrics are disabled. Components that get None skip counting altogether."""
+    if counters is None:
+        return None
+    from bleepstore.observe.metrics.registry import NoMetrics
+
+    return None if isinstance(counters, NoMetrics) else counters
 
 
 def _identities(
@@ -211,14 +220,15 @@ def create_app(config: Config) -> Front:
     """Return the whole server as a WSGI application. Nothing is opened before `Lifecycle.open`."""
     from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.config.addresses import domains_in
-    from bleepstore.observe.metrics import registry as metrics
+    from bleepstore.observe.metrics.registry import for_config
     from bleepstore.s3.fast_path import ShortWay
     from bleepstore.s3.pipeline import Settings
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
     from bleepstore.s3.wsgi_app import Front
 
     _require_oidc(config)
-    counters = metrics.for_config(config)
+    counters = for_config(config)
+    metrics = _if_enabled(counters)
     store = build_store(config, counters)
     domains = domains_in(config.server.domain)
     traces = _traces(config)
@@ -231,20 +241,19 @@ def create_app(config: Config) -> Front:
         website_domains=domains_in(config.server.website_domain),
         cors_origins=config.server.cors_origins,
     )
-    pipeline = _pipeline(config, store, counters, settings, record)
+    pipeline = _pipeline(config, store, metrics, settings, record)
     websites = None
     if config.server.website_domain or config.server.website_bind:
         from bleepstore.s3.web.website import Websites
 
-        websites = Websites(store, settings, record, getattr(counters, "requests", None))
+        websites = Websites(store, settings, record, None if metrics is None else metrics.requests)
     probes = _health_checks(store) if config.observability.health_check else None
     # If several processes share the metadata, recovery has already created the default buckets.
     prepare = None if store.metadata.shared else partial(ensure_default_buckets, config, store)
-    counting = counters if isinstance(counters, metrics.Metrics) else None
-    lifecycle = Lifecycle(store, ShortWay(pipeline) if config.server.short_way else None, prepare, counting, traces)
+    lifecycle = Lifecycle(store, ShortWay(pipeline) if config.server.short_way else None, prepare, metrics, traces)
 
-    if counting is not None:
-        _register_scraped(config, store, counting)
+    if metrics is not None:
+        _register_scraped(config, store, metrics)
 
     def make_flask() -> S3Flask:
         from bleepstore.observe.endpoints import service_blueprint
@@ -264,13 +273,13 @@ def create_app(config: Config) -> Front:
         from bleepstore.s3.flask_adapter import S3Flask
 
         health = probes or _health_checks(store)
-        server = Server(config, store, pipeline.authenticator, record, health, proxies, counting, pipeline.failures)
+        server = Server(config, store, pipeline.authenticator, record, health, proxies, metrics, pipeline.failures)
         application = S3Flask(pipeline, domains, ())
         application.register_blueprint(admin_blueprint(server))
         return application
 
     elsewhere = METRICS_PATHS if config.observability.metrics_bind else ()
-    count = None if counting is None else counting.requests.service
+    count = None if metrics is None else metrics.requests.service
     # Without authentication "/" lists the buckets for everybody, so browsers are not sent to the start page.
     return Front(
         make_flask,
@@ -304,7 +313,7 @@ def read_lifecycle_rules(document: bytes) -> Configuration:
     return read_lifecycle(text.strip().encode()) if text.lstrip().startswith("<") else read_lifecycle_json(text)
 
 
-def _register_scraped(config: Config, store: Store, counters: Metrics) -> None:
+def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
     """Register metrics that are read at each scrape instead of counted: the store's contents and the processes."""
     from bleepstore.core.clock.store_clock import StoreClock
     from bleepstore.core.gc.quarantine import quarantines
@@ -318,10 +327,10 @@ def _register_scraped(config: Config, store: Store, counters: Metrics) -> None:
     )
 
     metadata, labels_max = store.metadata, config.observability.bucket_labels_max
-    counters.register(StoreCollector(Sources(metadata.usage, metadata.file_bytes, disks_of(config), labels_max)))
-    counters.register(OrphanCollector(partial(quarantines, store)))
-    counters.register(ClockCollector(lambda: StoreClock(store).difference_s()))
-    counters.register(ProcessCollector())
+    metrics.register(StoreCollector(Sources(metadata.usage, metadata.file_bytes, disks_of(config), labels_max)))
+    metrics.register(OrphanCollector(partial(quarantines, store)))
+    metrics.register(ClockCollector(lambda: StoreClock(store).difference_s()))
+    metrics.register(ProcessCollector())
 
 
 def ensure_default_buckets(config: Config, store: Store) -> None:
@@ -362,7 +371,7 @@ def _traces(config: Config) -> Traces | None:
 def _pipeline(
     config: Config,
     store: Store,
-    counters: Metrics | NoMetrics,
+    metrics: Metrics | None,
     settings: Settings,
     record: Recorder,
 ) -> Pipeline:
@@ -386,35 +395,39 @@ def _pipeline(
 
         takes_headers = config.auth.allow_v2 != "presigned"
         authenticator = EitherVersion(*known, settings.domains, BUCKET_SUBRESOURCES, takes_headers=takes_headers)
-    requests, failures = _limits(config, counters)
-    tell_stage = getattr(counters, "auth_stage", None)
-    if tell_stage is not None:
+    requests, failures = _limits(config, metrics)
+    if metrics is not None:
         from bleepstore.observe.metrics.families import AUTH_SAMPLED_OF
 
-        authenticator.tell_stages(tell_stage, AUTH_SAMPLED_OF)
+        authenticator.tell_stages(metrics.auth_stage, AUTH_SAMPLED_OF)
     return Pipeline(
         Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules),
         authenticator if config.auth.enabled else Unchecked(root(config)),
         store,
         settings,
         record,
-        getattr(counters, "requests", None),
+        None if metrics is None else metrics.requests,
         APIS,
         requests,
         failures,
     )
 
 
-def _limits(config: Config, counters: Metrics | NoMetrics) -> tuple[RequestLimits | None, FailureLimit]:
+def _limits(config: Config, metrics: Metrics | None) -> tuple[RequestLimits | None, FailureLimit]:
     """Return the limits of requests, or None if there are none, and that of failed signatures. Call it before the fork."""
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
 
     limits = config.server.limits
-    note_refusal = getattr(counters, "limited", str)
+    count_limited = _ignore if metrics is None else metrics.limited
+    count_failure = _ignore if metrics is None else metrics.auth_failed
     requests = None
     if limits.user_requests_per_s or limits.address_requests_per_s:
-        requests = RequestLimits(limits.user_requests_per_s, limits.address_requests_per_s, note_refusal)
-    return requests, FailureLimit(limits.address_failures_per_min, getattr(counters, "auth_failed", str), note_refusal)
+        requests = RequestLimits(limits.user_requests_per_s, limits.address_requests_per_s, count_limited)
+    return requests, FailureLimit(limits.address_failures_per_min, count_failure, count_limited)
+
+
+def _ignore(label: str) -> None:
+    """Do nothing. Replaces a counter when metrics are disabled."""
 
 
 def _credential_finder(config: Config, store: Store) -> Callable[[str], Credential | None]:

@@ -5,7 +5,7 @@ The package imports this module, so each function imports what it needs itself.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -16,6 +16,13 @@ if TYPE_CHECKING:
     from bleepstore.observe.metrics.registry import Metrics
     from bleepstore.observe.traces import Traces
     from bleepstore.s3.fast_path import ShortWay
+
+
+@runtime_checkable
+class _HasWriteQueue(Protocol):
+    """A metadata engine that can report how many writes are queued."""
+
+    def queue_depth(self) -> int: ...
 
 
 class Lifecycle:
@@ -51,14 +58,14 @@ class Lifecycle:
         from bleepstore.core.gc.orphans import remember_names
         from bleepstore.core.gc.sweep import Sweeper
         from bleepstore.core.lifecycle.worker import LifecycleRunner
+        from bleepstore.core.ownership.monitor import Custodian
 
         # Open the metadata in a pool thread. SQLite then allocates from a heap of its own instead of filling gaps in
         # memory pages that are shared with the master.
         runtime.offload(self.store.metadata.open)
         holder = f"{socket.gethostname()}:{os.getpid()}"
-        watch_places = getattr(self.store.custody, "watch_forever", None)
-        if watch_places is not None:
-            runtime.spawn(watch_places, holder)
+        if isinstance(self.store.custody, Custodian):
+            runtime.spawn(self.store.custody.watch_forever, holder)
         if _open_storage(self.store):  # otherwise each of these would only wait for the metadata once more
             _read_clock(self.store)
             _prepare_identities(self.store)
@@ -68,7 +75,8 @@ class Lifecycle:
         counters = self.counters
         if counters is not None:
             counters.open()
-            depth = getattr(self.store.metadata, "queue_depth", int)
+            metadata = self.store.metadata
+            depth = metadata.queue_depth if isinstance(metadata, _HasWriteQueue) else lambda: 0
             runtime.spawn(counters.vitals(depth, runtime.sleep).run_forever)
         for name, worker in (("sweep", Sweeper), ("lifecycle", LifecycleRunner)):
             watch = None if counters is None else counters.background(name)

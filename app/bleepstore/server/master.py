@@ -134,18 +134,18 @@ class MasterHooks:
 
         Nothing depends on this.
         """
-        reign: Reign | None = getattr(server, "reign", None)
-        if reign is None or (data_dir := reign.config.data_dir) is None:
+        config: Config = server.reign.config
+        if (data_dir := config.data_dir) is None:
             return
         if not os.path.isdir(data_dir):  # no longer mounted: do not create it
             return
         try:
             with DataLock(data_dir).exclusive(SETTLE_WAIT_MS):
                 try:
-                    registry.object_storages(reign.config).settle(SETTLE_MAX_S)
+                    registry.object_storages(config).settle(SETTLE_MAX_S)
                 except (ConfigError, S3Error, OSError) as error:
                     _log.warning("storage.not_settled", extra={"reason": str(error)})
-                registry.metadata_store(reign.config.metadata.engine, reign.config).settle(SETTLE_MAX_S)
+                registry.metadata_store(config.metadata.engine, config).settle(SETTLE_MAX_S)
         except (DataLocked, ConfigError, S3Error, OSError) as error:
             _log.warning("metadata.not_settled", extra={"reason": str(error)})
 
@@ -169,7 +169,7 @@ def _share_modules(server: Any, config: Config) -> None:
 
     A single worker imports them for the first request that needs them.
     """
-    load = getattr(server.app.wsgi(), "load", None)
+    load = getattr(server.app.wsgi(), "load", None)  # any WSGI application may be served, and middleware may forward it
     if load is not None and server.cfg.workers > 1:
         load()
         for name in xml.MODULES:

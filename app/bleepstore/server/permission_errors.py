@@ -30,7 +30,7 @@ def complaint(config: Config) -> str | None:
 
 def with_path(reason: str, error: Exception) -> str:
     """Add the path that caused an S3 error. Its own message has none, because clients see it."""
-    path = getattr(error.__cause__, "filename", None)
+    path = error.__cause__.filename if isinstance(error.__cause__, OSError) else None
     return f"{reason.removesuffix('.')}: {path}" if path and str(path) not in reason else reason
 
 

@@ -6,11 +6,11 @@ configuration cannot be used, the reason is logged and the workers keep the one 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from logging import getLogger
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
 from bleepstore.config.kinds import ConfigError, walk
 from bleepstore.config.minio import check_env_file_remains
@@ -33,6 +33,13 @@ class Reloading:
 
     reread: Reread
     settings_of: Callable[[Config], dict[str, Any]]
+
+
+@runtime_checkable
+class _HasSettings(Protocol):
+    """A Gunicorn application that takes its settings from an attribute instead of a file, as the one in run.py does."""
+
+    settings: Mapping[str, Any]
 
 
 def reload(
@@ -59,7 +66,7 @@ def reload(
     kept = [each.path for each, used in zip(walk(wanted), walk(config), strict=True) if each.default != used.default]
     if kept:
         _log.warning("reload.needs_restart", extra={"settings": ",".join(kept)})
-    if hasattr(server.app, "settings"):  # otherwise gunicorn reads its configuration file again
+    if isinstance(server.app, _HasSettings):  # otherwise gunicorn reads its configuration file again
         server.app.settings = how.settings_of(config)
     before, server.app.callable = server.app.callable, application
     try:

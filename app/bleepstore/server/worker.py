@@ -16,13 +16,15 @@ from functools import partial
 from itertools import zip_longest
 from time import monotonic
 from types import FrameType
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import gevent
 from gevent.event import Event
 from gunicorn.workers.base import Worker
 
 from bleepstore import runtime
+from bleepstore.bootstrap.worker_hooks import Lifecycle
+from bleepstore.core.ownership.monitor import Custodian
 from bleepstore.s3.routing.service_paths import WEBSITE
 from bleepstore.server.http.accept import Acceptor, fitting_limits
 from bleepstore.server.http.balancing import Shares
@@ -31,10 +33,6 @@ from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import S3, SERVICE_CONNECTIONS_MAX
 from bleepstore.server.locks import DataLock
 from bleepstore.util.text_files import plain_path
-
-if TYPE_CHECKING:
-    from bleepstore.core.store import Store
-    from bleepstore.metadata.base import MetadataStore
 
 HEARTBEAT_S = 1.0
 SWITCH_INTERVAL_S = 0.0005  # a computing thread lets the hub run after this long
@@ -101,7 +99,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     # -- life ----------------------------------------------------------------------------------------------------
 
     def run(self) -> None:
-        services = self._services()
+        lifecycle = _lifecycle_of(self.wsgi)
+        services = self._services(lifecycle)
         acceptors = self._acceptors(services)
         self._watch_master()
         for acceptor in acceptors:
@@ -111,39 +110,29 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             if services[S3].requests_served >= self.max_requests:
                 _log.info("worker.served_its_share", extra={"requests": services[S3].requests_served})
                 break
-            if self._store is not None and getattr(self._store.custody, "is_outdated", False):
+            if lifecycle is not None and _is_outdated(lifecycle):
                 # The master starts another worker, which has none of this one's caches and connections.
                 _log.warning("worker.outdated", extra={"pid": os.getpid()})
                 break
             self._wake.wait(HEARTBEAT_S)
-            self._tell_trouble()
+            if lifecycle is not None:
+                self._log_trouble(lifecycle.store.metadata.trouble())
         self._drain(list(services.values()), acceptors)
-        if self._metadata is not None:
+        if lifecycle is not None:
             # This notices if the database's log was deleted, and saves it while a process still has it open.
-            runtime.offload(self._metadata.check)
-        leave = getattr(getattr(self.wsgi, "lifecycle", None), "leave", None)
-        if leave is not None:
-            leave()
+            runtime.offload(lifecycle.store.metadata.check)
+            lifecycle.leave()
         _exit(0)
 
-    @property
-    def _store(self) -> Store | None:
-        return getattr(getattr(self.wsgi, "lifecycle", None), "store", None)
-
-    @property
-    def _metadata(self) -> MetadataStore | None:
-        return None if self._store is None else self._store.metadata
-
-    def _tell_trouble(self) -> None:
+    def _log_trouble(self, trouble: str) -> None:
         """Log once why the metadata cannot be written, and once when they can be written again."""
-        trouble = "" if self._metadata is None else self._metadata.trouble()
         if trouble and not self._is_troubled:
             _log.error("metadata.unwritable", extra={"pid": os.getpid(), "reason": trouble})
         elif self._is_troubled and not trouble:
             _log.info("metadata.writable", extra={"pid": os.getpid()})
         self._is_troubled = bool(trouble)
 
-    def _services(self) -> dict[str, Service]:
+    def _services(self, lifecycle: Lifecycle | None) -> dict[str, Service]:
         """Return the services by listener name.
 
         Listeners other than S3's have a service without the short way, and their own small limit of connections. Only
@@ -152,8 +141,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         tls = _tls_context(self.cfg.certfile, self.cfg.keyfile) if self.cfg.is_ssl else None
         has_websites = WEBSITE in self.listener_names
         shares, limits = self.shares, fitting_limits(self.limits, 2 if has_websites else 1)
-        lifecycle = getattr(self.wsgi, "lifecycle", None)
-        short_way, counters = getattr(lifecycle, "short_way", None), getattr(lifecycle, "counters", None)
+        short_way, counters = (None, None) if lifecycle is None else (lifecycle.short_way, lifecycle.counters)
         rejected = None if counters is None else counters.rejected
         note = None if shares is None else partial(shares.note, self.slot)
         services = {S3: Service(self.wsgi, limits, tls, short_way, note, rejected)}
@@ -235,6 +223,18 @@ def _open(application: Any) -> None:
     lifecycle = getattr(application, "lifecycle", None)
     if lifecycle is not None:
         lifecycle.open()
+
+
+def _lifecycle_of(application: object) -> Lifecycle | None:
+    """Return the application's `Lifecycle`, which middleware may forward, or None for a plain WSGI application."""
+    lifecycle = getattr(application, "lifecycle", None)
+    return lifecycle if isinstance(lifecycle, Lifecycle) else None
+
+
+def _is_outdated(lifecycle: Lifecycle) -> bool:
+    """Return whether the metadata was rolled back while this worker was running."""
+    gate = lifecycle.store.custody
+    return isinstance(gate, Custodian) and gate.is_outdated
 
 
 def _exit(status: int) -> NoReturn:

@@ -101,7 +101,7 @@ class Response:
         if isinstance(body, SentBody) and body.whole is not None:
             self._send_whole(body, body.whole)
             return self.keeps_alive
-        span: FileSpan | None = getattr(body, "span", None)
+        span: FileSpan | None = getattr(body, "span", None)  # any WSGI body may offer one for sendfile
         if self._is_bodiless():
             self._begin(self._make_head(None, has_body=False))
         elif span is not None and not self._transport.is_secure:
