@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from bleepstore.server.locks import LOCK_NAME
+from bleepstore.util.file_modes import nearest_existing
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -36,9 +37,7 @@ def with_path(reason: str, error: Exception) -> str:
 
 def _of_new(folder: str) -> str | None:
     """Return the complaint about a folder that this process has to fill and may have to create."""
-    above, user = folder, os.geteuid()
-    while not os.path.exists(above):
-        above = os.path.dirname(above)
+    above, user = nearest_existing(folder), os.geteuid()
     if not os.path.isdir(above):
         return f"{above} is not a folder, so the data cannot be kept in {folder}"
     # Do not suggest chown for a parent folder, which may be /etc.

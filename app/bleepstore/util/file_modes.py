@@ -90,10 +90,21 @@ def restrict(path: str | os.PathLike[str]) -> None:
             os.chmod(path, private)
 
 
+def nearest_existing(path: str) -> str:
+    """Return the absolute `path` if it exists, otherwise its nearest ancestor that does."""
+    while not os.path.exists(path):
+        path = os.path.dirname(path)
+    return path
+
+
+def is_permission_denied(message: str) -> bool:
+    """Return whether an error message reports EACCES. For callers that have only the message, not the OSError."""
+    return os.strerror(errno.EACCES) in message
+
+
 def with_user_advice(reason: str) -> str:
     """Add the way out to a denied permission in the container image, whose commands give up root's rights."""
-    is_denied = os.strerror(errno.EACCES) in reason
-    return f"{reason}{root_advice()}" if is_denied else reason
+    return f"{reason}{root_advice()}" if is_permission_denied(reason) else reason
 
 
 def root_advice() -> str:

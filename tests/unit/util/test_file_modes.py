@@ -87,3 +87,13 @@ def umask_of(mask: int) -> Iterator[None]:
         yield
     finally:
         os.umask(before)
+
+
+def test_the_nearest_existing_path_is_the_path_itself_or_an_ancestor(tmp_path: Path) -> None:
+    assert file_modes.nearest_existing(str(tmp_path)) == str(tmp_path)
+    assert file_modes.nearest_existing(str(tmp_path / "missing" / "file")) == str(tmp_path)
+
+
+def test_a_denied_permission_is_recognised_in_a_message() -> None:
+    assert file_modes.is_permission_denied("cannot read /data/key: Permission denied")
+    assert not file_modes.is_permission_denied("cannot read /data/key: No such file or directory")
