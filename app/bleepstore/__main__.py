@@ -1,4 +1,4 @@
-"""Runs the command `bleepstore` for `python -m bleepstore`, and for `python -m app`."""
+"""Runs the `bleepstore` command for `python -m bleepstore` and `python -m app`."""
 
 from __future__ import annotations
 
@@ -9,6 +9,6 @@ from bleepstore.util import legacy_imports
 
 if __name__ == "__main__":
     if __package__ == legacy_imports.FORMER_NAME:
-        # Python hides the warning of the import here: by default it shows only those that __main__ causes.
+        # Warn again, because by default Python shows only deprecation warnings that __main__ triggers.
         legacy_imports.warn(stacklevel=1)
     sys.exit(main())

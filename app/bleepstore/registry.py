@@ -1,7 +1,7 @@
-"""Metadata engines and storage back ends by name. Each name stands for "module:Class", imported only when it is chosen.
+"""Looks up metadata engines and storage backends by name. Each class is imported only when it is chosen.
 
-Third parties add theirs by entry points in the groups "bleepstore.metadata" and "bleepstore.storage". Each class has a
-method `from_config(config)`.
+Third parties register their classes as entry points in the groups "bleepstore.metadata" and "bleepstore.storage". Each
+class must have a `from_config(config)` method.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     WatchFor = Callable[[str], Watch]
     Guard = Callable[[str, ObjectStorage], ObjectStorage]
 
-MAIN = "main"  # the back end of `storage.backend`, among named ones (app/bleepstore/storage/base.py)
+MAIN = "main"  # the name of the backend that `storage.backend` selects, as in storage/base.py
 
 METADATA_GROUP = "bleepstore.metadata"
 STORAGE_GROUP = "bleepstore.storage"
@@ -32,14 +32,14 @@ STORAGE_GROUP = "bleepstore.storage"
 
 @runtime_checkable
 class Instrumented(Protocol):
-    """An engine or backend that records its own metrics. Before it is opened, `watch` is set to their receiver."""
+    """An engine or backend that records its own metrics. Its `watch` attribute is set to the recorder before `open`."""
 
     watch: Any
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """`extra` names the optional dependencies that the module needs: bleepstore[extra]."""
+    """A registered class. `target` is "module:Class", and `extra` names the pip extra that it needs, if any."""
 
     target: str
     extra: str | None = None
@@ -69,22 +69,22 @@ OBJECT_STORAGES = {
 
 
 def metadata_store(name: str, config: Config) -> MetadataStore:
-    """Return the metadata engine of this name, not opened. Raises: ConfigError."""
+    """Build the metadata engine with this name, without opening it. Raises: ConfigError."""
     plugin = _load("metadata.engine", METADATA_GROUP, METADATA_STORES, name)
     return cast("MetadataStore", plugin.from_config(config))  # type: ignore[attr-defined]  # checked by _load
 
 
 def object_storage(name: str, config: Config) -> ObjectStorage:
-    """Return the storage back end of this name, not opened. Raises: ConfigError."""
+    """Build the storage backend with this name, without opening it. Raises: ConfigError."""
     plugin = _load("storage.backend", STORAGE_GROUP, OBJECT_STORAGES, name)
     return cast("ObjectStorage", plugin.from_config(config))  # type: ignore[attr-defined]  # checked by _load
 
 
 def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Guard | None = None) -> ObjectStorage:
-    """Return the back end of `storage.backend`, combined with those of `storage.backends` if there are any. Not opened.
+    """Build the main backend, combined with any named backends from `storage.backends`. Nothing is opened.
 
-    `watch_for` returns the object that counts the requests of a back end, by its name. `guard` returns a back end
-    wrapped in its guard. Raises: ConfigError.
+    `watch_for(name)` returns the metrics recorder for a backend. `guard(name, backend)` wraps a backend in its
+    ownership guard. Raises: ConfigError.
     """
 
     def wrapped(name: str, storage: ObjectStorage) -> ObjectStorage:
@@ -111,7 +111,10 @@ def _named(backend: Backend, config: Config) -> ObjectStorage:
 
 
 def _watched(storage: ObjectStorage, name: str, watch_for: WatchFor | None) -> ObjectStorage:
-    """Return the back end with its requests counted. One that has a `watch` counts them itself."""
+    """Attach request metrics to a backend.
+
+    A backend with a `watch` attribute records them itself, and others are wrapped.
+    """
     if watch_for is None:
         return storage
     if isinstance(storage, Instrumented):
@@ -129,7 +132,7 @@ def names(group: str) -> list[str]:
 
 
 def _load(setting: str, group: str, entries: dict[str, Entry], name: str) -> type:
-    """Return the class that a name stands for. It has `from_config`. Raises: ConfigError."""
+    """Import and return the class registered under `name`. Raises: ConfigError, also if it has no `from_config`."""
     entry = entries.get(name)
     if entry is None and (entry := _third_party(group).get(name)) is not None:
         legacy_imports.accept_former_name()
@@ -152,7 +155,7 @@ def _missing(setting: str, name: str, entry: Entry, error: ImportError) -> str:
 
 
 def _third_party(group: str) -> dict[str, Entry]:
-    """Return the engines of third parties. Slow, because it reads the metadata of all installed packages."""
+    """Return the third-party entry points in a group. This is slow, because it scans all installed packages."""
     from importlib.metadata import entry_points
 
     return {point.name: Entry(point.value) for point in entry_points(group=group)}

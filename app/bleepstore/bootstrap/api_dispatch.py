@@ -1,6 +1,6 @@
-"""The APIs that are answered on S3's port besides S3: AWS's IAM and STS, and MinIO's administration.
+"""Detects requests for the other APIs on the S3 port: AWS IAM and STS, and MinIO's admin API.
 
-Their code is loaded for the first request.
+The code of each API is imported on its first request.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _FORM: Final = "application/x-www-form-urlencoded"
 
 
 def _is_for_iam(incoming: Incoming) -> bool:
-    """Return whether a request names an action of IAM or STS, in a form or in its query. S3 has no such requests."""
+    """Return whether a request is an IAM or STS call: a form POST to "/", or a query with Action and Version."""
     path, _, query = incoming.raw_target.partition("?")
     if path != "/":
         return False
@@ -25,7 +25,10 @@ def _is_for_iam(incoming: Incoming) -> bool:
 
 
 def _is_for_minio_admin(incoming: Incoming) -> bool:
-    """Return whether a request is for MinIO's API and not for a bucket called minio. Its clients sign for no region."""
+    """Return whether a request is for MinIO's admin API rather than for a bucket named minio.
+
+    MinIO's admin clients sign with an empty region, which distinguishes the two.
+    """
     if not incoming.raw_target.startswith(MINIO_ADMIN_PATHS):
         return False
     return "//s3/aws4_request" in (incoming.headers.get("authorization") or "")

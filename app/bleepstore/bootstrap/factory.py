@@ -1,7 +1,7 @@
 """Builds the store and the WSGI application from a configuration.
 
-Only this module connects the configuration, engines, core and blueprints. Each function has its own imports, so that
-the command line does not load Flask and the server does not load the command line.
+This is the only module that wires together the configuration, the engines, the core and the blueprints. Imports are
+inside the functions, so that the command line does not load Flask and the server does not load the command line.
 """
 
 from __future__ import annotations
@@ -42,9 +42,9 @@ DEFAULT_REGION = "us-east-1"
 
 
 def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> Store:
-    """Return the store for a configuration. Its two engines are not opened. `counters` count the back ends' requests.
+    """Build the store for a configuration, without opening its metadata engine or storage backends.
 
-    Raises: ConfigError.
+    If `counters` is given, the engine and the backends record their metrics in it. Raises: ConfigError.
     """
     from bleepstore import registry, runtime
     from bleepstore.config.kinds import chosen
@@ -110,7 +110,7 @@ def _if_enabled(counters: Metrics | NoMetrics | None) -> Metrics | None:
 def _identities(
     config: Config, metadata: MetadataStore, count: Callable[[str, str], object] | None
 ) -> Callable[[], Identities] | None:
-    """Return what gives the users whom the store keeps, or None if its engine cannot."""
+    """Return a lazy getter for the store's IAM identities, or None if the metadata engine cannot store identities."""
     from functools import cache
 
     if not metadata.keeps_identities:
@@ -162,7 +162,7 @@ def _ring(encryption: Encryption) -> KeyRing:
 
 
 def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) -> MasterKeys | None:
-    """Return the service that a setting names, if any. Raises: ConfigError."""
+    """Return a client for the key management service "vault" or "aws", or None if none is set. Raises: ConfigError."""
     from bleepstore.config.kinds import ConfigError
 
     try:
@@ -180,7 +180,7 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
 
 
 def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True, records: bool = True) -> None:
-    """Compare `encryption.keys` with the keys that the store has used. Its metadata must be open. Raises: S3Error."""
+    """Check `encryption.keys` against the keys that the store has used. The metadata must be open. Raises: S3Error."""
     if config.encryption.keys:
         from bleepstore.core.encryption import key_checks
 
@@ -188,7 +188,7 @@ def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True
 
 
 def _custodian(config: Config, metadata: MetadataStore) -> Custodian:
-    """Return the custodian, which recognises whether the places of the blobs are ours. `add` tells it of a place."""
+    """Return the monitor that checks that the storage locations belong to this store. It has no locations yet."""
     import socket
 
     from bleepstore.config.locations import places
@@ -207,7 +207,7 @@ def _guard(config: Config, custodian: Custodian) -> Callable[[str, ObjectStorage
     locations = places(config)
 
     def guard(name: str, storage: ObjectStorage) -> ObjectStorage:
-        """Return the back end behind a guard. If it keeps no mark, its place cannot be recognised: no guard is used."""
+        """Wrap a backend in an ownership guard. A backend that cannot store an ownership marker stays unwrapped."""
         if not storage.keeps_mark:
             return storage
         custodian.add(name, storage, locations["storage" if name == MAIN else f"storage.{name}"])
@@ -217,7 +217,7 @@ def _guard(config: Config, custodian: Custodian) -> Callable[[str, ObjectStorage
 
 
 def create_app(config: Config) -> Front:
-    """Return the whole server as a WSGI application. Nothing is opened before `Lifecycle.open`."""
+    """Return the server's WSGI application. No engine or backend is opened until `Lifecycle.open` is called."""
     from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.config.addresses import domains_in
     from bleepstore.observe.metrics.registry import for_config
@@ -280,7 +280,7 @@ def create_app(config: Config) -> Front:
 
     elsewhere = METRICS_PATHS if config.observability.metrics_bind else ()
     count = None if metrics is None else metrics.requests.service
-    # Without authentication "/" lists the buckets for everybody, so browsers are not sent to the start page.
+    # Without authentication, "/" lists the buckets for everyone, so browsers are not redirected to the start page.
     return Front(
         make_flask,
         lifecycle,
@@ -295,7 +295,7 @@ def create_app(config: Config) -> Front:
 
 
 def _require_oidc(config: Config) -> None:
-    """Check that tokens of identity providers can be read, if they are expected. Raises: ConfigError."""
+    """Check that the package for OpenID Connect is installed if a provider is configured. Raises: ConfigError."""
     from importlib.util import find_spec
 
     from bleepstore.config.kinds import ConfigError
@@ -305,7 +305,7 @@ def _require_oidc(config: Config) -> None:
 
 
 def read_lifecycle_rules(document: bytes) -> Configuration:
-    """Read lifecycle rules from a file: S3's XML, or the JSON of `aws s3api`. Raises: S3Error, ValueError."""
+    """Parse lifecycle rules in S3's XML or in the JSON format of `aws s3api`. Raises: S3Error, ValueError."""
     from bleepstore.s3.xml.lifecycle import read_lifecycle, read_lifecycle_json
     from bleepstore.util.text_files import decoded
 
@@ -314,7 +314,7 @@ def read_lifecycle_rules(document: bytes) -> Configuration:
 
 
 def _register_scraped(config: Config, store: Store, metrics: Metrics) -> None:
-    """Register metrics that are read at each scrape instead of counted: the store's contents and the processes."""
+    """Register the collectors that run at each scrape, for metrics about the store's contents and the processes."""
     from bleepstore.core.clock.store_clock import StoreClock
     from bleepstore.core.gc.quarantine import quarantines
     from bleepstore.observe.metrics.process_collector import ProcessCollector
@@ -343,10 +343,10 @@ def ensure_default_buckets(config: Config, store: Store) -> None:
 
 
 def _health_checks(store: Store) -> HealthChecks:
-    """Return the checks of the metadata and of every back end.
+    """Return the health checks for the metadata engine and every storage backend.
 
-    Only the back end that new buckets use is required, which is the default or else the main one. If another one fails,
-    only its own buckets are unavailable, so the server stays ready.
+    Readiness depends on only one backend: the default for new buckets, which is the main backend unless another is
+    configured. If any other backend fails, only its own buckets are unavailable, so the server stays ready.
     """
     from bleepstore.observe.health import HealthChecks
     from bleepstore.storage.base import MAIN
@@ -359,7 +359,7 @@ def _health_checks(store: Store) -> HealthChecks:
 
 
 def _traces(config: Config) -> Traces | None:
-    """Return the sender of traces, or None if they are off. Raises: ConfigError if packages are missing."""
+    """Return the trace exporter, or None if tracing is disabled. Raises: ConfigError if a package is missing."""
     observability = config.observability
     if not observability.traces_endpoint_url:
         return None
@@ -414,7 +414,10 @@ def _pipeline(
 
 
 def _limits(config: Config, metrics: Metrics | None) -> tuple[RequestLimits | None, FailureLimit]:
-    """Return the limits of requests, or None if there are none, and that of failed signatures. Call it before the fork."""
+    """Return the request rate limiter (None if no limit is set) and the limiter for failed authentications.
+
+    Call this before the fork, because the workers share their counters.
+    """
     from bleepstore.s3.access.rate_limits import FailureLimit, RequestLimits
 
     limits = config.server.limits
@@ -431,7 +434,7 @@ def _ignore(label: str) -> None:
 
 
 def _credential_finder(config: Config, store: Store) -> Callable[[str], Credential | None]:
-    """Return what finds the credential of an access key: one of the configuration, or one that the store keeps."""
+    """Return a function that looks up an access key, first in the configuration and then among the stored identities."""
     fixed, has_identities = credentials(config).get, store.metadata.keeps_identities
 
     def find_credential(access_key: str) -> Credential | None:
@@ -441,7 +444,7 @@ def _credential_finder(config: Config, store: Store) -> Callable[[str], Credenti
 
 
 def _knows_scraper(config: Config, store: Store, proxies: TrustedProxies | None) -> Callable[[str], bool]:
-    """Return what decides about the tokens that MinIO's client makes for Prometheus."""
+    """Return a function that checks whether a Prometheus bearer token generated by MinIO's client may read metrics."""
     find_credential = _credential_finder(config, store)
 
     def knows(token: str) -> bool:
@@ -453,7 +456,7 @@ def _knows_scraper(config: Config, store: Store, proxies: TrustedProxies | None)
 
 
 def root(config: Config) -> Principal:
-    """Return the user of `auth.access_key`. Its id does not change with the key."""
+    """Return the root user, who owns `auth.access_key`. The user's id stays the same when the key changes."""
     from bleepstore.domain.names import canonical_id
     from bleepstore.domain.principals import Principal
 
@@ -461,7 +464,7 @@ def root(config: Config) -> Principal:
 
 
 def credentials(config: Config) -> dict[str, Credential]:
-    """Return the credentials of all users by access key."""
+    """Return the credentials of root and of the users in the configuration, by access key."""
     from bleepstore.auth.credentials import Credential
     from bleepstore.domain.principals import Principal
 

@@ -1,4 +1,4 @@
-"""What is told of each request's end: the log, and what else the operator has set."""
+"""Records each finished request in the request log and, if they are enabled, in the audit log and in traces."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def request_recorder(config: Config, traces: Traces | None) -> Recorder:
-    """Return the function that is told of each request's end."""
+    """Return the callback that records the outcome and duration of each finished request."""
     record = _recorder(logging.request_log(config.server.log_level, config.server.log_format))
     if config.observability.audit_file:
         record = _audited(record, config.observability.audit_file)

@@ -1,6 +1,6 @@
-"""What a process opens after the fork, and the background tasks that it starts.
+"""Opens the store in a worker after the fork, and starts the worker's background tasks.
 
-The package imports this module, so each function imports what it needs itself.
+`import bleepstore` loads this module, so its imports are inside the functions to keep that cheap.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class _HasWriteQueue(Protocol):
 
 
 class Lifecycle:
-    """Opens and closes what a process needs after the fork. The server finds it as the application's `lifecycle`."""
+    """Opens and closes a worker's resources. The worker finds it in the WSGI application's `lifecycle` attribute."""
 
     def __init__(
         self,
@@ -36,20 +36,20 @@ class Lifecycle:
         counters: Metrics | None = None,
         traces: Traces | None = None,
     ) -> None:
-        """`prepare` is called when the engines are open, before anything is served.
+        """`prepare` is called after the engines are opened and before the first request is served.
 
-        `counters` is None if metrics are off.
+        `counters` is None if metrics are disabled.
         """
         self.store = store
         self.counters = counters
         self._traces = traces
         self._prepare = prepare
-        self.short_way = short_way  # for a server that can answer hot requests without WSGI
+        self.short_way = short_way  # the fast path, which serves data requests without WSGI
 
     def open(self) -> None:
-        """Open both engines and start background tasks, such as the sweep. Call this in a worker, after the fork.
+        """Open the metadata and the storage, and start background tasks such as the sweep. Call this after the fork.
 
-        Gunicorn ends the whole server if this raises. So it succeeds while the metadata's server is away.
+        Gunicorn stops the whole server if this raises, so an unavailable metadata server is not treated as an error.
         """
         import os
         import socket
@@ -66,7 +66,7 @@ class Lifecycle:
         holder = f"{socket.gethostname()}:{os.getpid()}"
         if isinstance(self.store.custody, Custodian):
             runtime.spawn(self.store.custody.watch_forever, holder)
-        if _open_storage(self.store):  # otherwise each of these would only wait for the metadata once more
+        if _open_storage(self.store):  # if the metadata is unavailable, each of these calls would wait for it again
             _read_clock(self.store)
             _prepare_identities(self.store)
             remember_names(self.store)
@@ -86,7 +86,7 @@ class Lifecycle:
             runtime.spawn(_deliver_access_logs, self.store, self.store.access_logs, holder, watch)
 
     def leave(self) -> None:
-        """Send buffered traces before an orderly exit, for seconds at most. Nothing depends on this call."""
+        """Flush buffered traces before an orderly exit, which takes a few seconds at most. This call is optional."""
         if self._traces is not None:
             from bleepstore import runtime
 
@@ -98,10 +98,10 @@ class Lifecycle:
 
 
 def _open_storage(store: Store) -> bool:
-    """Open the back ends. Return False if that has to wait, because the metadata's server is away or busy.
+    """Open the storage backends. Return False if the metadata server is unavailable or busy.
 
-    The guard of a back end asks the metadata whether the place is ours. Without an answer it stays closed, and asks again
-    for the first request that needs it.
+    A backend's guard needs the metadata to verify that the storage location belongs to this store. If it cannot, the
+    backend stays closed, and the guard tries again on the first request that needs the backend.
     """
     import os
     from logging import getLogger
@@ -133,20 +133,20 @@ def _read_clock(store: Store) -> None:
 
 
 def _prepare_identities(store: Store) -> None:
-    """If the store keeps users, open their key in the background, before the first user's request needs it."""
+    """If the store has users, load the key that encrypts their secrets in the background, so no request waits for it."""
     from contextlib import suppress
 
     from bleepstore import runtime
     from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 
     metadata = store.metadata
-    with suppress(ServiceUnavailable, SlowDown):  # its server may be away
+    with suppress(ServiceUnavailable, SlowDown):  # the metadata server may be unavailable
         if metadata.keeps_identities and metadata.keeps_notes and metadata.note("identity_key") is not None:
             runtime.spawn(store.identities().prepare)
 
 
 def _deliver_access_logs(store: Store, spool: Spool, holder: str, watch: Watch | None) -> None:
-    """Deliver access logs, once a bucket has one. Most servers never load the code for it."""
+    """Wait until access logging is used, then deliver the logs. Most servers never import the delivery code."""
     from bleepstore import runtime
 
     spool.wait_until_used(runtime.sleep)

@@ -1,8 +1,8 @@
-"""Threads and greenlets: all code outside server/ that depends on gevent (DESIGN.md, decision 4).
+"""Thread pools, background tasks and cooperative yielding. Outside server/, only this package depends on gevent.
 
-Nothing here touches gevent before `enable_gevent` is called. The command line and the tests run in plain threads, where
-`offload` simply calls its function. A worker calls `enable_gevent` once, after the fork. From then on, blocking work
-runs in pools of native threads: the calling greenlet waits for it while the hub serves others (I8).
+gevent is not used until `enable_gevent` is called. The command line and the tests run in plain threads, where `offload`
+simply calls its function. A worker calls `enable_gevent` once, after the fork. From then on, blocking work runs in
+pools of native threads, and the calling greenlet waits while the gevent hub serves other requests (I8).
 """
 
 from __future__ import annotations
@@ -23,26 +23,26 @@ Outcome = tuple[R | None, BaseException | None]
 
 DISK_THREADS = 16
 SCAN_THREADS = 4
-REMOTE_THREADS = 32  # for each back end behind a network; they mostly wait for it
+REMOTE_THREADS = 32  # per remote backend; these threads mostly wait for the network
 QUEUE_WAIT_MAX_S = 10.0
-WITHDRAW_EVERY_S = 0.05  # how often the hub looks for tickets that have waited too long
-STEP_MAX_S = 0.005  # long work on the hub lets other requests run after this time
+WITHDRAW_EVERY_S = 0.05  # how often the hub checks for queued work that has passed its deadline
+STEP_MAX_S = 0.005  # long-running work on the hub yields to other requests after this time
 
 _gevent: GeventHub | None = None
 
 
 def enable_gevent() -> None:
-    """Let this thread's greenlets wait cooperatively from now on. Called once, after the fork, in the hub's thread."""
+    """Switch this process to cooperative waiting with gevent. Call this once, after the fork, in the hub's thread."""
     global _gevent  # noqa: PLW0603 - a process is a worker or it is not
     if _gevent is None:
         _gevent = GeventHub()
 
 
 class Threads:
-    """A pool of native threads for functions that block, or that compute for long without the GIL.
+    """A pool of native threads for functions that block, or that compute for a long time without holding the GIL.
 
-    At most `threads_max` functions run at a time. Threads start when they are first needed, which is after the fork. If
-    no thread becomes free within `wait_max_s`, the caller gets SlowDown; without that limit it waits.
+    At most `threads_max` functions run at a time. Threads start on first use, which is after the fork. If no thread
+    becomes free within `wait_max_s`, the caller gets SlowDown. If `wait_max_s` is None, the caller waits indefinitely.
     """
 
     def __init__(self, threads_max: int, wait_max_s: float | None = None) -> None:
@@ -73,9 +73,10 @@ class Threads:
         return _unwrap(outcome)
 
     def begin(self, function: Callable[..., R], *args: Any) -> Callable[[], R] | None:
-        """Let a thread run the function, and return a function that waits for its result and raises its exception.
+        """Start the function in a thread. Return a callable that waits for its result, or raises its exception.
 
-        Return None outside the hub's thread, and for threads that may be busy for long: `offload` is the way then.
+        Return None without starting anything outside the hub's thread, before the pool's first use, or if the pool has
+        a `wait_max_s`. The caller must then use `offload`.
         """
         if _gevent is None or not _gevent.is_hub_thread() or self._pool is None or self._wait_max_s is not None:
             return None
@@ -97,7 +98,7 @@ def gather(jobs: Sequence[Callable[[], R]], concurrent_max: int) -> list[R]:
 
 
 def spawn(function: Callable[..., object], *args: Any) -> None:
-    """Run a function in the background until it returns: in a greenlet in a worker, else in a daemon thread."""
+    """Run a function in the background. A worker uses a greenlet, and any other process uses a daemon thread."""
     if _gevent is None:
         _thread.start_new_thread(function, args)
     else:
@@ -105,7 +106,7 @@ def spawn(function: Callable[..., object], *args: Any) -> None:
 
 
 def after_turn(function: Callable[[], object]) -> None:
-    """Call a function at the end of the hub's current turn, so that it can handle the work of the whole turn at once.
+    """Call a function at the end of the hub's current loop iteration, so that it can batch that iteration's work.
 
     Outside the hub's thread, call it immediately. The function must not wait.
     """
@@ -128,10 +129,10 @@ def sleep(seconds: float) -> None:
 
 
 class Yielder:
-    """Lets other requests run during long work on the hub: call `pause` between its steps.
+    """Lets other requests run during long work on the gevent hub. Call `pause` between the steps of the work.
 
-    `pause` only reads the clock until STEP_MAX_S have passed. Outside the hub's thread it never waits. A callback of the
-    loop cannot wait, so there it raises SlowDown instead, and the caller has to do the work in a greenlet.
+    `pause` yields only after STEP_MAX_S have passed, and never outside the hub's thread. An event loop callback cannot
+    yield, so there `pause` raises SlowDown and the caller must do the work in a greenlet instead.
     """
 
     __slots__ = ("_until_s",)
@@ -151,7 +152,7 @@ Pace = Yielder  # the name in earlier releases
 
 
 def paced(items: Iterable[T]) -> Iterator[T]:
-    """Yield the items, with a `Yielder.pause` before each."""
+    """Iterate over the items, calling `Yielder.pause` before each one so that other requests can run."""
     yielder = Yielder()
     for item in items:
         yielder.pause()
@@ -159,7 +160,7 @@ def paced(items: Iterable[T]) -> Iterator[T]:
 
 
 def now_ms() -> int:
-    """Milliseconds since the epoch, by the wall clock."""
+    """Return the wall-clock time in milliseconds since the epoch."""
     return time.time_ns() // 1_000_000
 
 
@@ -170,10 +171,10 @@ class SerialThread(QueueThread[T, R]):
     """
 
     def submit(self, item: T, wait_max_s: float = QUEUE_WAIT_MAX_S) -> R:
-        """Wait until the group of `item` is done, and return its result. Any greenlet of the hub or thread may call.
+        """Queue `item`, wait until its group is done, and return its result. Safe in hub greenlets and in any thread.
 
-        Raises: the item's error; SlowDown if work on it did not begin in time (in the hub, up to WITHDRAW_EVERY_S
-        late).
+        Raises: the item's error, or SlowDown if work on the item did not start within `wait_max_s`. On the hub,
+        SlowDown may be up to WITHDRAW_EVERY_S late.
         """
         ticket: Ticket[T, R] = Ticket(item, time.monotonic() + wait_max_s)
         if _gevent is not None and _gevent.is_hub_thread():
@@ -187,12 +188,12 @@ class SerialThread(QueueThread[T, R]):
         return ticket.result  # type: ignore[return-value]
 
     def submit_all(self, items: Sequence[T], wait_max_s: float = QUEUE_WAIT_MAX_S) -> list[Ticket[T, R]]:
-        """Submit many items in order, and return their tickets when all are done. They share groups."""
+        """Queue several items in order, and return their tickets when all are done. The items may share a group."""
         deadline_s = time.monotonic() + wait_max_s
         tickets: list[Ticket[T, R]] = [Ticket(item, deadline_s) for item in items]
         if _gevent is not None and _gevent.is_hub_thread():
             self._put_from_hub(tickets, _gevent)
-            # Answers come in order, so waiting for the last one is enough, unless that was withdrawn.
+            # Tickets complete in order, so normally only the last one needs a wait, unless it was withdrawn.
             for ticket in reversed(tickets):
                 if not ticket.is_done:
                     ticket.greenlet = _gevent.current()
@@ -202,7 +203,10 @@ class SerialThread(QueueThread[T, R]):
         return tickets
 
     def probe(self, item: T, wait_max_s: float) -> bool:
-        """Return whether `item` was done in time. Never waits longer, even if work has begun. Raises: its error."""
+        """Queue `item` and return whether it was done within `wait_max_s`.
+
+        Unlike `submit`, this never waits longer, even if work on the item has started. Raises: the item's error.
+        """
         ticket: Ticket[T, R] = Ticket(item, time.monotonic() + wait_max_s)
         if _gevent is not None and _gevent.is_hub_thread():
             ticket.greenlet = _gevent.current()
@@ -220,10 +224,10 @@ class SerialThread(QueueThread[T, R]):
         return True
 
     def _put_from_hub(self, tickets: Sequence[Ticket[T, R]], gevent: GeventHub) -> None:
-        """Queue tickets, and wake the thread at the end of the hub's current turn.
+        """Queue tickets, and wake the thread at the end of the hub's current loop iteration.
 
-        So all tickets of one turn form one group. Until it is complete, the thread and the hub do not compete for the
-        GIL, which would cost each of them more than its work.
+        All tickets of one iteration therefore form one group. The delay also keeps the thread from competing with the
+        hub for the GIL while the group fills, which would cost both more than the work itself.
         """
         self._queue.extend(tickets)
         if self._is_idle and not self._will_ring:
@@ -247,7 +251,7 @@ class SerialThread(QueueThread[T, R]):
                 ticket.lock.acquire()
 
     def _withdraw_late(self) -> bool:
-        """On the hub: answer its tickets that have waited too long. Return whether to check deadlines again."""
+        """Fail the hub's queued tickets that have passed their deadline. Return whether the periodic check continues."""
         if not self._queue:
             self._is_watched = False
             return False
@@ -257,7 +261,7 @@ class SerialThread(QueueThread[T, R]):
         return True
 
     def _give_up(self, late: Sequence[Ticket[T, R]]) -> None:
-        """Withdraw and answer those tickets that the thread has not taken yet."""
+        """Withdraw the given tickets and fail them with SlowDown, except those that the thread has already taken."""
         withdrawn = [ticket for ticket in late if self._withdraw(ticket)]
         for ticket in withdrawn:
             ticket.error = SlowDown("The metadata writer is busy. Please reduce your request rate.")
@@ -282,7 +286,7 @@ def _taken_lock() -> Any:
 
 
 def _attempt(function: Callable[..., R], args: tuple[Any, ...]) -> Outcome[R]:
-    """Return a function's result or exception as a value. gevent's pool would print the traceback of each exception."""
+    """Call a function and return (result, exception). gevent's pool would print a traceback if the call raised."""
     try:
         return function(*args), None
     except BaseException as error:

@@ -15,7 +15,7 @@ R = TypeVar("R")
 
 
 class GeventHub:
-    """The parts of gevent that this process uses. Created once, in the hub's thread."""
+    """This process's gevent hub and the operations on it. Created once, in the hub's thread."""
 
     def __init__(self) -> None:
         import gevent
@@ -33,7 +33,7 @@ class GeventHub:
         self.sleep = gevent.sleep
         self.current = gevent.getcurrent
         self._answered: deque[list[Ticket[Any, Any]]] = deque()
-        # One wake-up of the loop delivers all answers that have arrived by then.
+        # A single wake-up of the event loop delivers all tickets that have completed by then.
         self._bell = self.hub.loop.async_()
         self._bell.start(self._wake)
         self._timers: set[Any] = set()
@@ -45,7 +45,7 @@ class GeventHub:
         self._api.spawn(function, *args)
 
     def wait_for_next_tick(self) -> None:
-        """Continue after the loop has polled all sockets once. gevent's `sleep(0)` may return before that."""
+        """Wait until the event loop has polled all sockets once. gevent's `sleep(0)` may return before that."""
         if self.current() is self.hub:
             raise SlowDown
         check, idle = self.hub.loop.check(), self.hub.loop.idle()
@@ -79,7 +79,7 @@ class GeventHub:
         timer.start(tick)
 
     def park(self, ticket: Ticket[Any, Any]) -> None:
-        """Let the hub run until the ticket is answered. The caller is the ticket's greenlet, of any class."""
+        """Suspend the calling greenlet until its ticket is done. Works for plain greenlets as well as gevent's."""
         hub = self.hub
         assert ticket.greenlet is not hub, "the hub waits for nobody"
         try:
@@ -89,7 +89,7 @@ class GeventHub:
             ticket.greenlet = None  # a greenlet that was killed while it waited must not be woken
 
     def park_for(self, ticket: Ticket[Any, Any], seconds: float) -> bool:
-        """Like `park`, but for at most `seconds`. Return whether the ticket was answered."""
+        """Like `park`, but wait for at most `seconds`. Return whether the ticket is done."""
         timeout = self.Timeout.start_new(seconds)
         try:
             self.park(ticket)
@@ -102,7 +102,7 @@ class GeventHub:
         return True
 
     def answer(self, tickets: list[Ticket[Any, Any]]) -> None:
-        """Wake the greenlets that wait for these tickets, in the next turn of the loop. Any thread may call."""
+        """Wake the greenlets that wait for these tickets, in the next loop iteration. Safe to call from any thread."""
         self._answered.append(tickets)
         self._bell.send()
 
@@ -117,5 +117,5 @@ class GeventHub:
                 try:
                     greenlet.switch()
                 except BaseException:
-                    # An exception that one greenlet has not caught must not keep the others from being woken.
+                    # An uncaught exception in one greenlet must not prevent the others from being woken.
                     self.hub.handle_error(greenlet, *sys.exc_info())

@@ -18,30 +18,34 @@ def _nothing() -> None:
 
 
 class Ticket(Generic[T, R]):
-    """One piece of work in a SerialThread's queue. A greenlet of the hub waits for it, or another thread at `lock`."""
+    """A work item in a SerialThread's queue.
+
+    Its submitter is either a waiting `greenlet` or a thread blocked on `lock`.
+    """
 
     __slots__ = ("deadline_s", "error", "greenlet", "is_done", "item", "lock", "result")
 
     def __init__(self, item: T, deadline_s: float) -> None:
         self.item = item
-        self.deadline_s = deadline_s  # by time.monotonic; work that has not begun by then is withdrawn
+        self.deadline_s = deadline_s  # a time.monotonic value; work that has not started by then is withdrawn
         self.result: R | None = None
         self.error: BaseException | None = None
-        self.is_done = False  # set in the hub when the answer has arrived there
+        self.is_done = False  # set by the hub when it receives the result
         self.greenlet: Any = None
         self.lock: Any = None
 
 
 class QueueThread(ABC, Generic[T, R]):
-    """A native thread that does submitted work in groups, in the order of submission.
+    """A native thread that takes tickets from a queue and processes them in groups, in order. It never logs.
 
-    `perform(tickets)` runs in that thread, sets `result` or `error` on every ticket and must not raise. The submitters
-    are woken after it returns, those in the hub all at once. The thread never logs.
+    The thread calls three callbacks for each group, none of which may raise:
 
-    `prepare` runs in the thread when work has arrived, before any of it is taken from the queue. Long waits belong
-    there, because submitters can still withdraw. `settle` runs after the submitters were woken. Neither may raise.
+     1. `prepare()` runs when work has arrived, before any ticket is taken from the queue. Long waits belong here,
+        because submitters can still withdraw their tickets.
+     2. `perform(tickets)` sets `result` or `error` on every ticket. The submitters are woken when it returns.
+     3. `settle()` runs after the submitters have been woken.
 
-    Either the thread or the submitter takes a ticket out of the queue. The one that does so also answers it.
+    A ticket is removed from the queue by either the thread or the submitter, and that side also completes it.
     """
 
     def __init__(
@@ -60,8 +64,8 @@ class QueueThread(ABC, Generic[T, R]):
         self._group_max = group_max
         self._queue: deque[Ticket[T, R]] = deque()
         self._bell: _queue.SimpleQueue[None] = _queue.SimpleQueue()
-        self._is_idle = False  # the thread waits for the bell, or is about to, and nobody has rung it yet
-        self._will_ring = False  # the hub will ring the bell at the end of its turn
+        self._is_idle = False  # the thread is waiting on `_bell`, or about to, and has not been signalled yet
+        self._will_ring = False  # the hub will signal `_bell` at the end of this loop iteration
         self._is_stopping = False
         self._is_watched = False  # the hub checks deadlines periodically
         self._ended = _thread.allocate_lock()
@@ -71,7 +75,7 @@ class QueueThread(ABC, Generic[T, R]):
         _thread.start_new_thread(self._run, ())
 
     def stop(self) -> None:
-        """Let the thread finish the queued work, and end it. For tests and the command line; a worker just exits."""
+        """Finish the queued work and stop the thread. Used by tests and the command line. A worker simply exits."""
         self._is_stopping = True
         self._bell.put(None)
         self._ended.acquire()
@@ -89,13 +93,13 @@ class QueueThread(ABC, Generic[T, R]):
         self._ring()
 
     def _ring(self) -> None:
-        # The flag is cleared before the bell rings, so nobody rings twice. The thread then looks at the queue again.
+        # Clear the flag first, so that the thread is signalled only once. It rechecks the queue when it wakes.
         if self._is_idle:
             self._is_idle = False
             self._bell.put(None)
 
     def _withdraw(self, ticket: Ticket[T, R]) -> bool:
-        """Take a ticket out of the queue. Return False if it was gone. Atomic, like all that the thread does there."""
+        """Atomically remove a ticket from the queue. Return False if it has already been taken."""
         try:
             self._queue.remove(ticket)
         except ValueError:
@@ -106,15 +110,15 @@ class QueueThread(ABC, Generic[T, R]):
         while self._has_work():
             self._prepare()
             group = self._take()
-            # The group is empty if everything was withdrawn meanwhile. `perform` and `settle` still have to end what
-            # `prepare` has begun.
+            # The group is empty if all tickets were withdrawn in the meantime. `perform` and `settle` must still run,
+            # to finish the work that `prepare` started.
             self._perform(group)
             self._answer(group)
             self._settle()
         self._ended.release()
 
     def _has_work(self) -> bool:
-        """Wait for work. Return False when the thread is to end."""
+        """Wait until the queue has work. Return False if the thread should stop instead."""
         while not self._queue:
             if self._is_stopping:
                 return False

@@ -1,4 +1,4 @@
-"""A clear refusal if the server cannot listen. Gunicorn would retry for five seconds and then print a Python tuple."""
+"""Explains why the server cannot listen on an address. Gunicorn would retry for five seconds, then print a raw tuple."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from bleepstore.util.file_modes import root_advice
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-WAIT_S: Final = 2.0  # for the workers of a killed master, which end by themselves
+WAIT_S: Final = 2.0  # how long to wait for the workers of a killed master to exit and free the port
 _PAUSE_S: Final = 0.05
 _SETTINGS = {
     METRICS: "observability.metrics_bind",
@@ -32,9 +32,10 @@ _HANDED_OVER = ("GUNICORN_FD", "LISTEN_PID")  # set if the sockets are passed in
 
 
 def complaint(settings: Any, config: Config) -> str | None:
-    """Return why the server cannot listen on the addresses in gunicorn's `settings`, or None if it can.
+    """Return why the server cannot listen on the addresses in Gunicorn's `settings`, or None if it can.
 
-    An address for administration that nobody chose (server.admin_bind is auto) is taken out of the settings instead.
+    If server.admin_bind is "auto" and that address is unavailable, it is removed from `settings` with a warning
+    instead.
     """
     if any(name in os.environ for name in _HANDED_OVER):
         return None
@@ -55,7 +56,7 @@ def complaint(settings: Any, config: Config) -> str | None:
 
 
 def obstacles(config: Config) -> Iterator[tuple[OSError, str]]:
-    """Yield the error and its explanation for each configured address on which the server could not listen now."""
+    """Yield the error and an explanation for each required address that cannot be bound at the moment."""
     for each in listeners(config):
         address = host_and_port(each.bind)
         if _is_needed(config, each.name) and (error := _try(address)) is not None:

@@ -1,4 +1,4 @@
-"""A clear refusal if the TLS certificate and its key cannot be loaded. Otherwise every worker would fail at that."""
+"""Checks the TLS certificate and key in the master, which gives one clear error instead of a failure in every worker."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def check_certificate(config: Config) -> None:
-    """Raises: ConfigError."""
+    """Check that the configured TLS certificate and key can be loaded. Raises: ConfigError."""
     tls = config.server.tls
 
     def no_password() -> bytes:
@@ -23,5 +23,5 @@ def check_certificate(config: Config) -> None:
         try:
             with plain_path(tls.cert_file) as cert, plain_path(tls.key_file) as key:
                 ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(cert, key, no_password)
-        except OSError as error:  # SSLError is one
+        except OSError as error:  # includes SSLError
             raise ConfigError(f"server.tls: {tls.cert_file} and {tls.key_file} do not work together: {error}") from None

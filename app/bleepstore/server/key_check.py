@@ -1,4 +1,4 @@
-"""Check the master keys and the identity key of a configuration before a reload puts it in force."""
+"""Checks the master keys and the identity key of a new configuration before a reload applies it."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ _ACCEPTED: Final = "accepted"
 def check_in_child(config: Config, *, has_new_keys: bool) -> None:
     """Check the keys in a forked process, because workers would inherit a database that the master had opened.
 
-    `has_new_keys` says that the master keys have changed. Only then must the metadata be reachable.
-    Raises: ConfigError.
+    `has_new_keys` is True if the master keys have changed. Only then must the metadata be reachable. Raises:
+    ConfigError.
     """
     reading, writing = os.pipe()
     child = os.fork()
@@ -33,18 +33,18 @@ def check_in_child(config: Config, *, has_new_keys: bool) -> None:
         except Exception:
             traceback.print_exc()
         finally:
-            os._exit(0)  # nothing of the master's runs here, not even its exit handlers
+            os._exit(0)  # skip the master's code, including its exit handlers
     os.close(writing)
     with open(reading, encoding="utf-8") as pipe:
         answer = pipe.read()
-    with suppress(ChildProcessError):  # gunicorn waits for any child
+    with suppress(ChildProcessError):  # Gunicorn may already have reaped the child
         os.waitpid(child, 0)
     if answer != _ACCEPTED:
         raise ConfigError(answer or "the process that checks the keys has failed")
 
 
 def _check(config: Config, has_new_keys: bool) -> str:
-    """Return _ACCEPTED, or the reason for a refusal."""
+    """Return _ACCEPTED, or the reason why the keys are rejected."""
     store = build_store(config)
     try:
         store.metadata.open()
@@ -52,7 +52,8 @@ def _check(config: Config, has_new_keys: bool) -> str:
             if store.metadata.keeps_identities:
                 store.identities().key.require_fit()
             if has_new_keys:
-                check_master_keys(config, store, may_read_all=False)  # the master replaces no worker while it waits
+                # Keep the check short: the master cannot replace workers while it waits for the result.
+                check_master_keys(config, store, may_read_all=False)
         finally:
             store.metadata.close()
     except IdentityKeyUnknown as refusal:

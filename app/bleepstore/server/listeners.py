@@ -1,4 +1,4 @@
-"""The server's listeners: the S3 port, one for websites, one for administration, and ports for some of the service's paths."""
+"""The addresses on which the server listens: S3, and optionally metrics, the console, administration and websites."""
 
 from __future__ import annotations
 
@@ -12,20 +12,20 @@ from bleepstore.s3.routing.service_paths import ADMIN, WEBSITE
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-S3: Final = ""  # the name of S3's listener
+S3: Final = ""  # the name of the S3 listener
 METRICS: Final = "metrics"
 CONSOLE: Final = "console"
 
-# A service listener is for a few probes and scrapers. Their connections are counted separately from those of S3, so a
-# full worker still answers them, and they never take the place of S3 clients.
+# The connection limit of each listener other than S3 and websites. These connections are counted separately, so a
+# worker that is full of S3 clients still serves probes and scrapers, and they never displace S3 clients.
 SERVICE_CONNECTIONS_MAX: Final = 64
 
 
 @dataclass(frozen=True, slots=True)
 class Listener:
-    """An address that the server listens on. `bind` has gunicorn's form, "host:port" or "[host]:port".
+    """An address on which the server listens. `bind` is in Gunicorn's format, "host:port" or "[host]:port".
 
-    s3/routing/service_paths.py defines which paths a listener of this `name` answers.
+    s3/routing/service_paths.py defines which paths are served for each `name`.
     """
 
     name: str
@@ -33,7 +33,7 @@ class Listener:
 
 
 def listeners(config: Config) -> tuple[Listener, ...]:
-    """Return the configured listeners, S3's first. The sockets that a worker inherits have the same order."""
+    """Return the configured listeners, with S3 first. A worker inherits its sockets in the same order."""
     server, observability = config.server, config.observability
     found = [Listener(S3, _bind(server.host, server.port))]
     binds = (
@@ -51,9 +51,10 @@ def listeners(config: Config) -> tuple[Listener, ...]:
 
 
 def names_of(binds: Sequence[str], *configs: Config) -> tuple[str, ...]:
-    """Return the listener name of each address in `binds`, from the first configuration that contains it, else S3's.
+    """Return the listener name for each address in `binds`. An unknown address counts as S3.
 
-    Several configurations are needed after a reload that changed the configured addresses but kept the open sockets.
+    The first configuration that contains an address decides. Several configurations are needed after a reload that
+    changed the addresses but kept the open sockets.
     """
     names = {each.bind: each.name for config in reversed(configs) for each in listeners(config)}
     return tuple(names.get(bind, S3) for bind in binds)

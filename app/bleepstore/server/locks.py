@@ -1,12 +1,12 @@
 """The lock on a data directory, `<data>/.lock`: shared by one server's workers, exclusive for recovery and migration.
 
-The file holds one line about the server that recovered the directory last:
+The file has one line, which identifies the server that last recovered the directory:
 
     <server id> <master's process id> <host name>
 
-Every start creates a new server id, so two masters are never taken for one, not even in two containers where both have
-process id 1. The lock file is opened after the fork and not inherited by children (O_CLOEXEC), so the kernel releases
-the lock when its holder ends, however that happens.
+Every start creates a new server id, so two masters are never confused, even if both have process id 1 in different
+containers. The file is opened after the fork and with O_CLOEXEC, so no other process inherits the lock, and the kernel
+releases it however its holder exits.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ CONTENT_MAX_BYTES = 512
 
 
 class DataLocked(Exception):
-    """Another process uses the directory. The message names it."""
+    """Another process is using the data directory. The message identifies that process."""
 
 
 class DataLock:
-    """The lock on `directory`, which is created if it is absent. One per process.
+    """The lock on a data directory, which is created if it is missing. Use one instance per process.
 
-    A shared lock is held until the process ends; only tests call `release` for it.
+    A shared lock is held until the process exits. Only tests release it earlier.
     """
 
     def __init__(self, directory: str | os.PathLike[str], monotonic: Callable[[], float] = time.monotonic) -> None:
@@ -44,9 +44,9 @@ class DataLock:
         self._fd: int | None = None
 
     def share(self, server_id: str | None, wait_ms: int = WAIT_MS) -> None:
-        """Take a shared lock as one of a server's workers, or with None as a tool that runs beside any server.
+        """Take a shared lock. Workers pass their `server_id`, and tools that may run alongside any server pass None.
 
-        Raises: DataLocked if the directory is in use, or if another server has recovered it.
+        Raises: DataLocked if the directory is locked exclusively, or if another server has recovered it.
         """
         self._take(fcntl.LOCK_SH, wait_ms)
         owner = self._read()
@@ -98,7 +98,7 @@ class DataLock:
         return os.pread(self._fd, CONTENT_MAX_BYTES, 0).decode("utf-8", "replace").strip()
 
     def _complain(self, fd: int) -> str:
-        """Return who uses the directory: the holders' process ids, if the kernel tells, and the recorded server."""
+        """Return an error message that names the lock holders' process ids, if known, and the recorded server."""
         pids = lock_holders(os.fstat(fd).st_ino)
         owner = describe_owner(os.pread(fd, CONTENT_MAX_BYTES, 0).decode("utf-8", "replace").strip())
         held = f"held by process {', '.join(map(str, pids))}; " if pids else ""
@@ -106,7 +106,7 @@ class DataLock:
 
 
 def describe_owner(line: str) -> str:
-    """Return the lock file's line as a readable text."""
+    """Describe the server recorded in a line of the lock file, for an error message."""
     words = line.split(" ")
     if len(words) != 3:
         return "its lock file does not name the owner"

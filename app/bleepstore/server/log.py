@@ -1,7 +1,7 @@
-"""Gunicorn's log messages as our own log events.
+"""Routes Gunicorn's log messages to BleepStore's log.
 
-Gunicorn's own logger would load modules for log files, syslog and logging configuration, which take half a megabyte.
-bleepstore.observe.logging sets the level and the output; its handler also serves the logger "gunicorn.error".
+Gunicorn's own logger would import modules for log files, syslog and logging configuration, which take half a megabyte.
+bleepstore.observe.logging sets the level and the output, and its handler also serves the logger "gunicorn.error".
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ class GunicornLog:
         self.setup(cfg)
 
     def setup(self, cfg: Any) -> None:
-        """Only store the settings, also after a reload. The master's hooks configure the logging."""
+        """Store the settings, at startup and after a reload. The master's hooks configure the logging itself."""
         self.cfg = cfg
 
     def access(self, *_: Any) -> None:
         """Do nothing: the application logs every request."""
 
     def reopen_files(self) -> None:
-        """Do nothing on SIGUSR1: the log goes to standard error, and there is no file to open again."""
+        """Do nothing on SIGUSR1: the log goes to standard error, so there is no file to reopen."""
 
     def close_on_exec(self) -> None:
         """Do nothing: there is no log file."""

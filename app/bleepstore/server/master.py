@@ -1,6 +1,6 @@
-"""Gunicorn's hooks in the master: recovery before the server listens, and what the master hands to its workers.
+"""Gunicorn's hooks in the master process. They run recovery before the server listens, and pass state to the workers.
 
-The master opens no connection, thread, hub or lock, because every worker would inherit it.
+The master opens no connection, thread, gevent hub or lock, because every worker would inherit it.
 """
 
 from __future__ import annotations
@@ -37,8 +37,8 @@ if TYPE_CHECKING:
     from bleepstore.server.worker import BleepWorker
 
 
-# Modules that every worker uses and that nothing has imported before the fork. The master imports them, so that their
-# memory is shared and no worker has to wait for the import.
+# Modules that every worker needs but that would otherwise be imported only after the fork. The master imports them, so
+# that the workers share their memory and do not have to wait for the import.
 WORKERS_NEED = (
     "bleepstore.core.lifecycle.worker",
     "bleepstore.core.gc.sweep",
@@ -47,7 +47,7 @@ WORKERS_NEED = (
     "gevent.time",
 )
 
-SETTLE_WAIT_MS = 1_000  # for a killed worker to end and release its lock
+SETTLE_WAIT_MS = 1_000  # how long to wait for a killed worker to exit and release its lock
 SETTLE_MAX_S = 10.0
 
 _log = getLogger("bleepstore.server")
@@ -55,10 +55,9 @@ _log = getLogger("bleepstore.server")
 
 @dataclass(frozen=True, slots=True)
 class Reign:
-    """What stays the same while one master lives. It is an attribute of gunicorn's arbiter, so a reload keeps it.
+    """State that lasts as long as the master process. It is stored on Gunicorn's arbiter, so it survives a reload.
 
-    Only the master holds the writing end of the `lifeline` pipe, so the pipe breaks when the master dies, however that
-    happens.
+    Only the master holds the write end of the lifeline pipe, so the workers see the pipe close however the master dies.
     """
 
     server_id: str
@@ -70,7 +69,7 @@ class Reign:
 
 @dataclass(frozen=True, slots=True)
 class MasterHooks:
-    """Gunicorn's server hooks, under gunicorn's names. `shared`: the engines allow several worker processes."""
+    """Gunicorn's server hooks. `shared` is True if the engines support several worker processes."""
 
     config: Config
     limits: WireLimits
@@ -130,14 +129,14 @@ class MasterHooks:
         server.reign.shares.give_back(worker.slot)
 
     def on_exit(self, server: Any) -> None:
-        """After the last worker has ended, write each database's log into its main file, because people copy only that.
+        """Checkpoint each database's write-ahead log after the last worker has exited.
 
-        Nothing depends on this.
+        This helps operators who copy only the main database file. Correctness does not depend on it.
         """
         config: Config = server.reign.config
         if (data_dir := config.data_dir) is None:
             return
-        if not os.path.isdir(data_dir):  # no longer mounted: do not create it
+        if not os.path.isdir(data_dir):  # the volume was unmounted, so do not recreate the directory
             return
         try:
             with DataLock(data_dir).exclusive(SETTLE_WAIT_MS):
@@ -155,7 +154,7 @@ class MasterHooks:
 
 
 def _freeze() -> None:
-    """Exempt the master's objects from garbage collection, which would unshare their memory in the workers.
+    """Exempt the master's objects from garbage collection, which would trigger copy-on-write in the workers.
 
     Objects that a reload has replaced are collected first.
     """
@@ -165,11 +164,12 @@ def _freeze() -> None:
 
 
 def _share_modules(server: Any, config: Config) -> None:
-    """Import Flask, S3's documents and what a metrics scrape needs if several workers share the memory.
+    """With several workers, import Flask, the S3 XML modules and prometheus_client, so that they share the memory.
 
-    A single worker imports them for the first request that needs them.
+    A single worker imports each of them on the first request that needs it.
     """
-    load = getattr(server.app.wsgi(), "load", None)  # any WSGI application may be served, and middleware may forward it
+    # Duck-typed, because the application may be any WSGI callable or may be wrapped in middleware.
+    load = getattr(server.app.wsgi(), "load", None)
     if load is not None and server.cfg.workers > 1:
         load()
         for name in xml.MODULES:
@@ -179,10 +179,10 @@ def _share_modules(server: Any, config: Config) -> None:
 
 
 def _set_up_where_it_listens(server: Any, setup: Callable[[Any], None], app: Any) -> None:
-    """Replace gunicorn's `setup` in a reload, and keep all listeners if only some of their addresses have changed.
+    """Run Gunicorn's `setup` for a reload, but keep the current listeners if only some addresses have changed.
 
-    Gunicorn would bind all addresses again, including those on which its workers still listen. That fails, and the
-    master would end.
+    Gunicorn would bind all addresses again, including those on which its workers still listen. That would fail and stop
+    the master.
     """
     bound = list(server.cfg.bind)
     setup(app)
@@ -193,7 +193,7 @@ def _set_up_where_it_listens(server: Any, setup: Callable[[Any], None], app: Any
 
 
 def _refusal(name: str, reason: str) -> Callable[[], None]:
-    """Return a handler that refuses a signal, to replace gunicorn's, which its main loop looks up by name."""
+    """Return a signal handler that only logs why the signal is ignored. It replaces Gunicorn's `handle_<name>`."""
 
     def refuse() -> None:
         _log.warning("signal.refused", extra={"signal": f"SIG{name.upper()}", "reason": reason})

@@ -1,4 +1,4 @@
-"""A clear refusal if the server may not write its data: which user it runs as, who owns the folder, and what to do."""
+"""Explains why the server cannot write its data: which user it runs as, who owns the directory, and how to fix it."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ if TYPE_CHECKING:
 
 
 def complaint(config: Config) -> str | None:
-    """Return why this process cannot write to the configured data directories, or None if no obstacle is found.
+    """Return why this process cannot write to the configured data directories, or None if no problem is found.
 
-    In an existing store only the lock file is checked, which every start writes. The engines check their own files.
+    In an existing store only the lock file is checked, because every start writes it. The engines check their own
+    files.
     """
     if config.data_dir is not None:
         directory = os.path.abspath(config.data_dir)
@@ -30,17 +31,17 @@ def complaint(config: Config) -> str | None:
 
 
 def with_path(reason: str, error: Exception) -> str:
-    """Add the path that caused an S3 error. Its own message has none, because clients see it."""
+    """Append the file path behind an S3 error to `reason`. S3 errors omit paths because clients see them."""
     path = error.__cause__.filename if isinstance(error.__cause__, OSError) else None
     return f"{reason.removesuffix('.')}: {path}" if path and str(path) not in reason else reason
 
 
 def _of_new(folder: str) -> str | None:
-    """Return the complaint about a folder that this process has to fill and may have to create."""
+    """Return why this process cannot create or write to a directory for new data, or None if it can."""
     above, user = nearest_existing(folder), os.geteuid()
     if not os.path.isdir(above):
         return f"{above} is not a folder, so the data cannot be kept in {folder}"
-    # Do not suggest chown for a parent folder, which may be /etc.
+    # Do not suggest chown for a parent directory, which may be /etc.
     remedy = f"chown {user} {folder}" if above == folder else f"install -d -o {user} {folder}"
     text = _complaint(above, remedy)
     return text and (

@@ -1,7 +1,7 @@
-"""Recovery: prepare the data directory for service. Runs once at every start, before there are workers.
+"""Recovery prepares the data directory for serving. It runs once at every start, before any worker exists.
 
-The master runs this in a child process, because every worker would inherit a database that the master itself had opened.
-The child is forked, as the workers are: a program of its own would import everything again, a third of a start's time.
+The master runs it in a child process, because every worker would inherit a database that the master had opened. The
+child is forked rather than executed, because importing everything again would add a third to the startup time.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ SERVER_POLL_S = 0.5
 
 
 def run_recovery(config: Config, master_pid: int | None = None) -> None:
-    """Migrate the metadata, recognise the places of the blobs and remove the temporary files of dead writers.
+    """Migrate the metadata, verify the ownership of the storage locations, and remove dead writers' temporary files.
 
-    The caller holds the exclusive lock on the data directory, if there is one. `master_pid` is given in the master's child.
-    Raises: PlaceForeign if the main back end holds the blobs of other metadata; ServiceUnavailable if an import
-    is unfinished.
+    The caller holds the exclusive lock on the data directory, if there is one. The master's child process passes
+    `master_pid`. Raises: PlaceForeign if the main backend belongs to another store; ServiceUnavailable if an import is
+    unfinished.
     """
     store = build_store(config)
     _migrate(store.metadata, master_pid)
@@ -68,9 +68,9 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
 
 
 def unusable_back_ends(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[str]:
-    """Yield a warning for each back end. Requests for its buckets get ServiceUnavailable, and all others are served.
+    """Yield a warning for each unavailable backend. Only requests for its buckets will fail, with ServiceUnavailable.
 
-    Raises: PlaceForeign if the main back end holds the blobs of other metadata.
+    Raises: PlaceForeign if the main backend belongs to another store.
     """
     for name, refusal in unavailable.items():
         if name == MAIN and isinstance(refusal, PlaceForeign):
@@ -79,7 +79,7 @@ def unusable_back_ends(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[
 
 
 def _migrate(metadata: MetadataStore, master_pid: int | None) -> None:
-    """Migrate the metadata. If they are on a server, it may start after this one: wait up to SERVER_WAIT_S for it."""
+    """Migrate the metadata. Wait up to SERVER_WAIT_S for a remote metadata server, which may still be starting."""
     until_s, is_told = time.monotonic() + SERVER_WAIT_S, False
     while True:
         try:
@@ -91,12 +91,13 @@ def _migrate(metadata: MetadataStore, master_pid: int | None) -> None:
                 _say(f"waiting for the metadata: {refusal.advice}")
                 is_told = True
             time.sleep(SERVER_POLL_S)
-            if master_pid not in (None, os.getppid()):  # this process would keep the lock from the next start
+            # The master has died. Stop waiting, because this process's lock would block the next start.
+            if master_pid not in (None, os.getppid()):
                 raise MetadataUnavailable("the server was stopped") from refusal
 
 
 def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:
-    """Explain an empty store to an operator who has changed metadata.engine and expects the buckets to follow."""
+    """Warn if the configured engine is empty but a SQLite database exists, as after a change of metadata.engine."""
     engine, path = config.metadata.engine, config.metadata.sqlite.path
     if engine not in ("sqlite", "memory") and os.path.exists(path) and not metadata.usage(0).buckets:
         _say(
@@ -112,9 +113,9 @@ def needs_recovery(config: Config) -> bool:
 
 
 def recover_in_child(config: Config, server_id: str) -> bool:
-    """Run `recover` in a forked process and wait for it. Return whether it succeeded; if not, it has printed why.
+    """Run `recover` in a forked process and return whether it succeeded. On failure, the child has printed the reason.
 
-    Call this while the process has one thread.
+    Call this while the process has only one thread.
     """
     master_pid = os.getpid()
     child = os.fork()
@@ -126,16 +127,16 @@ def recover_in_child(config: Config, server_id: str) -> bool:
         except Exception:
             traceback.print_exc()
         finally:
-            os._exit(status)  # nothing of the master's runs here, not even its exit handlers
+            os._exit(status)  # skip the master's code, including its exit handlers
     _, ended = os.waitpid(child, 0)
     return os.waitstatus_to_exitcode(ended) == 0
 
 
 def sort_beside_data(config: Config) -> None:
-    """Let SQLite keep its temporary files in the data directory, unless SQLITE_TMPDIR names another place.
+    """Make SQLite put its temporary files in the data directory, unless SQLITE_TMPDIR is already set.
 
-    A migration sorts more data than fits into memory. The data directory has room for it, and may be the only place
-    where this process can write.
+    A migration sorts more data than fits in memory. The data directory has room for it, and may be the only directory
+    that this process can write to.
     """
     if config.data_dir is not None:
         os.environ.setdefault("SQLITE_TMPDIR", str(config.data_dir))

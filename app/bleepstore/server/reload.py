@@ -1,7 +1,7 @@
-"""SIGHUP: read the configuration again and replace the workers. Users, keys and most settings need no restart.
+"""Handles SIGHUP: reloads the configuration and replaces the workers. Users, keys and most settings need no restart.
 
-Metadata and storage settings stay as they were at startup, because only a start recovers and locks the data. If the new
-configuration cannot be used, the reason is logged and the workers keep the one they have.
+Metadata and storage settings keep their startup values, because the data is recovered and locked only at startup. If
+the new configuration is unusable, the reason is logged and the workers keep the current one.
 """
 
 from __future__ import annotations
@@ -26,9 +26,10 @@ _log = getLogger("bleepstore.server")
 
 @dataclass(frozen=True, slots=True)
 class Reloading:
-    """How to reload: `reread` reads the configuration again, from the same places as at startup.
+    """The callbacks for a reload.
 
-    `settings_of` returns gunicorn's settings for a configuration.
+    `reread` loads the configuration again from the same sources as at startup. `settings_of` converts a configuration
+    to Gunicorn settings.
     """
 
     reread: Reread
@@ -45,10 +46,10 @@ class _HasSettings(Protocol):
 def reload(
     server: Any, replace_workers: Callable[[], None], how: Reloading, began: Config, in_force: Config | None = None
 ) -> None:
-    """Replace the workers by new ones with the configuration read again, or log why it cannot be used.
+    """Reload the configuration and replace the workers, or log why the new configuration is unusable.
 
-    `server` is gunicorn's master, `replace_workers` its own SIGHUP handler, `began` the configuration at startup, and
-    `in_force` that of the last reload.
+    `server` is Gunicorn's arbiter, and `replace_workers` is its original SIGHUP handler. `at_startup` is the
+    configuration that the server started with, and `in_force` is the one from the last successful reload.
     """
     from bleepstore.bootstrap.factory import create_app
     from bleepstore.server.key_check import check_in_child
@@ -66,12 +67,12 @@ def reload(
     kept = [each.path for each, used in zip(walk(wanted), walk(config), strict=True) if each.default != used.default]
     if kept:
         _log.warning("reload.needs_restart", extra={"settings": ",".join(kept)})
-    if isinstance(server.app, _HasSettings):  # otherwise gunicorn reads its configuration file again
+    if isinstance(server.app, _HasSettings):  # otherwise Gunicorn rereads its configuration file
         server.app.settings = how.settings_of(config)
     before, server.app.callable = server.app.callable, application
     try:
         replace_workers()
-    except SystemExit:  # gunicorn exits on an error in its own configuration file, after printing it
+    except SystemExit:  # Gunicorn prints an error in its own configuration file, then exits
         server.app.callable = before
         _refuse("gunicorn's configuration file cannot be used")
         return
@@ -84,13 +85,13 @@ def _refuse(reason: str) -> None:
 
 
 def _with_data_of(began: Config, wanted: Config) -> Config:
-    """Return the wanted configuration, but with all settings that need a restart taken from `began`."""
+    """Return `wanted`, with the settings that need a restart taken from `at_startup`."""
     server = replace(wanted.server, default_buckets=began.server.default_buckets)
     return replace(wanted, server=server, metadata=began.metadata, storage=began.storage)
 
 
 def _with_former_key(in_force: Config, wanted: Config) -> Config:
-    """Return the wanted configuration with what has encrypted the users' secrets until now, if that changes."""
+    """If the key that encrypts users' secrets changes, return `wanted` with the old key as `former_identity_key`."""
     before, after = (each.auth.identity_key or each.auth.secret_key for each in (in_force, wanted))
     if before == after:
         return wanted

@@ -1,4 +1,4 @@
-"""`bleepstore serve`: run gunicorn in this process, with the same settings as gunicorn.conf.py."""
+"""Implements `bleepstore serve`: runs Gunicorn in this process, with the same settings as gunicorn.conf.py."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from bleepstore.server.http.worker_state import Application
     from bleepstore.server.reload import Reread
 
-# Gunicorn imports them for functions that this server does not call. They take more than a megabyte.
+# Gunicorn imports these modules for functions that this server never calls. Deferring them saves over a megabyte.
 GUNICORN_MAY_WAIT_FOR = ("html", "importlib.metadata")
 
 
 def serve(config: Config, reread: Reread | None = None) -> NoReturn:
-    """Run the server until it is told to stop, then exit. Call it before anything has started threads.
+    """Run the server until it is stopped, then exit the process. Call this before any thread has been started.
 
-    `reread` reads the configuration again when SIGHUP arrives.
+    `reread` reloads the configuration on SIGHUP.
     """
     from bleepstore.server.permission_errors import complaint
     from bleepstore.server.settings import gunicorn_settings
@@ -61,9 +61,9 @@ def run_gunicorn(given: Mapping[str, Any], load: Callable[[], Application]) -> N
 
 
 def folder_of_gunicorn() -> str:
-    """Return the folder in which gunicorn will run the server.
+    """Return the working directory in which Gunicorn will run the server.
 
-    Gunicorn reads gunicorn.conf.py before its option --chdir takes effect.
+    gunicorn.conf.py needs this because Gunicorn reads it before applying --chdir.
     """
     from gunicorn.config import Config
 

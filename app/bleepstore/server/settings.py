@@ -1,4 +1,4 @@
-"""Gunicorn's settings, made from our configuration for both `gunicorn -c gunicorn.conf.py` and `bleepstore serve`."""
+"""Derives Gunicorn's settings from the configuration, for `gunicorn -c gunicorn.conf.py` and `bleepstore serve`."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ BACKLOG = 2_048
 def gunicorn_settings(
     config: Config, *, limits: WireLimits | None = None, shared: bool | None = None, reread: Reread | None = None
 ) -> dict[str, Any]:
-    """Return all settings that differ from gunicorn's defaults, and defaults that must not be changed from outside.
+    """Return the settings that differ from Gunicorn's defaults, plus the defaults that must stay fixed.
 
-    `limits` and `shared` follow from the configuration, but tests may pass their own. `reread` reads the configuration
-    again when SIGHUP arrives; without it SIGHUP only replaces the workers. Raises: ConfigError.
+    `limits` and `shared` are derived from the configuration unless a test passes them. `reread` reloads the
+    configuration on SIGHUP. Without it, SIGHUP only replaces the workers. Raises: ConfigError.
     """
     server = config.server
     limits = limits or wire_limits(config)
@@ -45,16 +45,16 @@ def gunicorn_settings(
         "proc_name": "bleepstore",
         "loglevel": server.log_level,
         "logger_class": "bleepstore.server.log.GunicornLog",
-        "accesslog": None,  # every request is logged by the application, once
+        "accesslog": None,  # the application logs every request itself
         "certfile": server.tls.cert_file or None,
         "keyfile": server.tls.key_file or None,
-        # Off: it would make the master threaded, and a threaded process must not fork.
+        # The control socket would start a thread in the master, and a threaded process must not fork.
         "control_socket_disable": True,
         "http_protocols": "h1",
         "http2_cleartext": "off",
         "proxy_protocol": "off",
-        # The worker parses requests itself and ignores forwarding headers. These settings make any of gunicorn's own
-        # code that still runs do the same.
+        # The worker parses requests itself and ignores forwarding headers. These settings make sure that any remaining
+        # Gunicorn code ignores them too.
         "forwarded_allow_ips": "",
         "secure_scheme_headers": {},
         "forwarder_headers": "",

@@ -1,4 +1,4 @@
-"""What the master logs once at startup: where the server listens, and where metadata and objects are stored."""
+"""The master's startup log: configuration warnings, the listening addresses, and where the data is stored."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _log = getLogger("bleepstore.server")
 
 
 def warn(config: Config) -> None:
-    """Warn about settings that have no effect, or would fail after a small change. Called before anything is opened."""
+    """Log warnings about settings that have no effect or are fragile. Called before anything is opened."""
     for data in config.elsewhere:
         _log.warning("config.data_elsewhere", extra={"path": data.path, "write_into_the_configuration": data.line})
     for event, fields in doubts(config):
@@ -27,7 +27,7 @@ def warn(config: Config) -> None:
 
 
 def doubts(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
-    """Yield the log event and its fields for each setting that may not mean what the operator has in mind."""
+    """Yield a log event and its fields for each setting that may not do what the operator intended."""
     for path in config.literal_paths:
         yield "config.path_not_expanded", {"path": path, "reason": "it exists with exactly this name"}
     if names_in(config.auth.secret_key):
@@ -42,15 +42,15 @@ def doubts(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
 
 
 def announce(config: Config, binds: Sequence[str]) -> None:
-    """Log where the server listens and where its data are, before the first request.
+    """Log where the server listens and where its data is stored, before the first request.
 
-    `binds` are the addresses from gunicorn's settings, because gunicorn's own options may override the configuration.
+    `binds` comes from Gunicorn's settings, because Gunicorn's own options may override the configuration.
     """
     scheme = "https" if config.server.tls.cert_file else "http"
     urls: dict[str, str] = {}
     for bind, name in zip(binds, names_of(binds, config), strict=True):
         urls.setdefault(f"{name}_url" if name else "url", f"{scheme}://{bind}")
-    # A browser cannot open the address that stands for all interfaces.
+    # A browser cannot open a wildcard address, so the link uses the loopback address.
     opened = urls.get("url", "").replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:")
     who = {"access_key": config.auth.access_key} if config.auth.enabled else {}
     _log.info("server.listening", extra={"pid": os.getpid(), **urls, "docs": f"{opened}/docs", **who, **places(config)})

@@ -1,7 +1,8 @@
-"""The worker process. Gunicorn starts, watches and stops it; the connections are handled by our own code.
+"""The worker process. Gunicorn starts, monitors and stops it, but server/http/ handles its connections.
 
-Life: fork -> init_process (fresh hub) -> load_wsgi (lock, open the engines) -> run -> SIGTERM -> drain -> _exit.
-Nothing relies on a clean shutdown: after the requests in flight the process exits without joining threads.
+Sequence: fork -> init_process (new gevent hub) -> load_wsgi (lock, open engines) -> run -> SIGTERM -> drain -> _exit.
+
+Nothing relies on a clean shutdown. Once the requests in flight are done, the process exits without joining threads.
 """
 
 from __future__ import annotations
@@ -35,10 +36,10 @@ from bleepstore.server.locks import DataLock
 from bleepstore.util.text_files import plain_path
 
 HEARTBEAT_S = 1.0
-SWITCH_INTERVAL_S = 0.0005  # a computing thread lets the hub run after this long
-# How many more objects are created than freed before the garbage collector runs. A hundred requests that wait for one
-# commit hold thousands of objects, none of them garbage: with 256 writing clients, a run at every 700 objects took 4 %
-# of the processor time.
+SWITCH_INTERVAL_S = 0.0005  # a CPU-bound thread hands the GIL back to the hub after this long
+# The garbage collector's threshold for the youngest generation. A hundred requests that wait for one commit hold
+# thousands of objects, none of them garbage. With 256 writing clients, the default threshold of 700 cost 4 % of the CPU
+# time.
 YOUNG_OBJECTS_MAX = 10_000
 STOP_RESERVE_S = 2.0  # a stopping worker finishes this long before the master would kill it
 
@@ -46,10 +47,11 @@ _log = logging.getLogger("bleepstore.server")
 
 
 class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
-    """Gunicorn's worker class for this server. The master sets the public attributes before the fork.
+    """The Gunicorn worker class. The master sets the public attributes before the fork.
 
-    `data_dir` is None without a data directory. `lifeline` is the reading end of a pipe that breaks when the master
-    dies. `slot` is this worker's slot in `shares`. `listener_names` has the listener's name for each socket.
+    `data_dir` is None if there is no data directory. `lifeline` is the read end of a pipe that closes when the master
+    dies. `slot` is this worker's index in `shares`, the connection balancer. `listener_names` names each socket's
+    listener.
     """
 
     sockets: list[Any]
@@ -67,8 +69,8 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     def init_process(self) -> None:
         sys.setswitchinterval(SWITCH_INTERVAL_S)
         gevent.reinit()
-        # Make the listeners gevent sockets. The standard library is not patched: other people's code that may wait,
-        # such as an SDK or a driver, runs in threads, and uses sockets and locks there as it always does.
+        # Convert the listeners to gevent sockets. The standard library is not monkey-patched: third-party code that may
+        # block, such as an SDK or a driver, runs in threads with ordinary sockets and locks.
         self.sockets = [
             gevent.socket.socket(each.FAMILY, gevent.socket.SOCK_STREAM, fileno=each.sock.detach())
             for each in self.sockets
@@ -96,7 +98,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         lock.share(self.server_id)
         return lock
 
-    # -- life ----------------------------------------------------------------------------------------------------
+    # -- serving -------------------------------------------------------------------------------------------------
 
     def run(self) -> None:
         lifecycle = _lifecycle_of(self.wsgi)
@@ -111,7 +113,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
                 _log.info("worker.served_its_share", extra={"requests": services[S3].requests_served})
                 break
             if lifecycle is not None and _is_outdated(lifecycle):
-                # The master starts another worker, which has none of this one's caches and connections.
+                # Exit, so that the master starts a replacement without this worker's stale caches and connections.
                 _log.warning("worker.outdated", extra={"pid": os.getpid()})
                 break
             self._wake.wait(HEARTBEAT_S)
@@ -119,13 +121,13 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
                 self._log_trouble(lifecycle.store.metadata.trouble())
         self._drain(list(services.values()), acceptors)
         if lifecycle is not None:
-            # This notices if the database's log was deleted, and saves it while a process still has it open.
+            # The check detects a deleted write-ahead log, and rescues it while this process still has it open.
             runtime.offload(lifecycle.store.metadata.check)
             lifecycle.leave()
         _exit(0)
 
     def _log_trouble(self, trouble: str) -> None:
-        """Log once why the metadata cannot be written, and once when they can be written again."""
+        """Log once when the metadata becomes unwritable, and once when it recovers. `trouble` is the reason, or ""."""
         if trouble and not self._is_troubled:
             _log.error("metadata.unwritable", extra={"pid": os.getpid(), "reason": trouble})
         elif self._is_troubled and not trouble:
@@ -133,10 +135,10 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         self._is_troubled = bool(trouble)
 
     def _services(self, lifecycle: Lifecycle | None) -> dict[str, Service]:
-        """Return the services by listener name.
+        """Return a `Service` for each listener, by listener name.
 
-        Listeners other than S3's have a service without the short way, and their own small limit of connections. Only
-        websites may have as many as S3, within what the process's file descriptors allow for both.
+        Only the S3 listener has the fast path. The S3 and website listeners each get the full connection limit, as far
+        as the process's file descriptors allow. Every other listener has its own small limit.
         """
         tls = _tls_context(self.cfg.certfile, self.cfg.keyfile) if self.cfg.is_ssl else None
         has_websites = WEBSITE in self.listener_names
@@ -152,7 +154,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         return services
 
     def _acceptors(self, services: dict[str, Service]) -> list[Acceptor]:
-        """Return one acceptor per socket. Sockets without a listener name, as systemd passes them, are S3's."""
+        """Return one acceptor per socket. Unnamed sockets, such as those that systemd passes in, serve S3."""
         is_ahead = None if self.shares is None else partial(self.shares.is_ahead, self.slot)
         is_multiprocess = self.cfg.workers > 1
         return [
@@ -178,11 +180,14 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
             self._lifeline_watcher.start(self._end_as_orphan)
 
     def _end_as_orphan(self) -> NoReturn:
-        """Exit because the master is dead: nobody would stop this worker, and the next server needs port and data."""
+        """Exit because the master has died.
+
+        Nothing else would stop this worker, and it holds the port and the data lock.
+        """
         _log.info("worker.orphaned", extra={"pid": os.getpid()})
         _exit(0)
 
-    # -- end -----------------------------------------------------------------------------------------------------
+    # -- shutdown ------------------------------------------------------------------------------------------------
 
     def _drain(self, services: list[Service], acceptors: list[Acceptor]) -> None:
         """Close the listeners and idle connections, then wait for the requests in flight, for a bounded time."""
@@ -213,7 +218,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
         _exit(0)
 
     def handle_abort(self, sig: int, frame: FrameType | None) -> NoReturn:
-        """Log the stack and exit: the master has seen no heartbeat."""
+        """Log the stack and exit. The master sends SIGABRT when this worker's heartbeat has timed out."""
         _log.critical("worker.stood_still", extra={"pid": os.getpid(), "stack": "".join(traceback.format_stack(frame))})
         _exit(1)
 
@@ -248,7 +253,7 @@ def _exit(status: int) -> NoReturn:
 
 
 def _tls_context(cert_file: str, key_file: str) -> Any:
-    """Return the context for incoming TLS connections. Imports `ssl` here, since servers without TLS never need it."""
+    """Return the context for incoming TLS connections. `ssl` is imported here because only TLS needs it."""
     from gevent import ssl
 
     # This must be gevent's own class: a context from create_default_context would block the hub.

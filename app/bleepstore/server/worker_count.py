@@ -1,4 +1,4 @@
-"""The number of workers, and the directory for their heartbeat files."""
+"""Chooses the number of workers and the directory for their heartbeat files."""
 
 from __future__ import annotations
 

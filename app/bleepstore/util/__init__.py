@@ -1,5 +1,4 @@
-"""Small utilities that know nothing about object storage: lazy imports, old import paths, file modes, /proc and text
-files.
+"""General-purpose utilities: lazy imports, old import paths, file modes, /proc and text files.
 
 May import only the standard library.
 """

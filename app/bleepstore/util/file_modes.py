@@ -1,8 +1,8 @@
-"""Permissions of the files and directories that the server creates: users outside their group never have any.
+"""Permissions for the files and directories that the server creates. They are never accessible to "others".
 
-Usually only the owner may use them (0600 and 0700). If the group may write to the surrounding directory, the group may
-use them too (0660 and 0770), because a container may get another user id at each start while its group stays the same.
-The umask applies in both cases, so a stricter one is respected.
+By default only the owner has access (0600 and 0700). If the parent directory is group-writable, the group gets access
+too (0660 and 0770), because a container may get a different user id at each start while its group stays the same. The
+umask applies in both cases, so a stricter umask is respected.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ def file_mode(directory: str | os.PathLike[str]) -> int:
 def open_file(path: str | os.PathLike[str], flags: int) -> int:
     """Open a file, creating it if it is missing, and return its descriptor. Raises: OSError.
 
-    `flags` are further flags for `os.open`. A file that root creates is given to the directory's owner, so that a
-    command run by root does not lock the server out.
+    `flags` are additional flags for `os.open`. If root creates the file, ownership passes to the directory's owner, so
+    that a command run by root does not lock the server out.
     """
     path = os.path.abspath(path)
     directory = os.path.dirname(path)
@@ -43,10 +43,10 @@ def directory_mode(parent: str | os.PathLike[str]) -> int:
 
 
 def make_directory(path: str | os.PathLike[str], owned_like: str | None = None) -> None:
-    """Create a directory in an existing one. Raises: OSError.
+    """Create a directory whose parent exists. Raises: OSError.
 
-    If root does so, it is given to the owner of the parent, or of the directory `owned_like`. Name one if another
-    thread may be creating the parent, which is root's for a moment then.
+    If the process runs as root, ownership passes to the owner of `owned_like`, which defaults to the parent. Pass
+    `owned_like` if another thread may be creating the parent, because the parent then briefly belongs to root.
     """
     parent = os.path.dirname(os.path.abspath(path))
     os.mkdir(path, directory_mode(parent))
@@ -54,12 +54,12 @@ def make_directory(path: str | os.PathLike[str], owned_like: str | None = None) 
 
 
 def give(made: int | str, directory: str) -> None:
-    """Give a new file or directory to the owner of a `directory` above it, if this process runs as root."""
+    """If this process runs as root, change the owner of a new file or directory to the owner of `directory`."""
     if os.geteuid() != 0:
         return
     owner = os.stat(directory)
     if owner.st_uid or owner.st_gid:
-        with suppress(OSError):  # the file system has no owners
+        with suppress(OSError):  # the file system may not support ownership
             os.chown(made, owner.st_uid, owner.st_gid)
 
 
@@ -79,9 +79,9 @@ def make_directories(path: str | os.PathLike[str]) -> None:
 
 
 def restrict(path: str | os.PathLike[str]) -> None:
-    """Remove permissions that an older version has given others on a file or directory. A missing one is fine.
+    """Remove the excess permissions that an older release set on a file or directory.
 
-    If it belongs to another user or is on a read-only file system, it stays as it is.
+    Does nothing if the path is missing, belongs to another user or is on a read-only file system.
     """
     with suppress(OSError):
         mode = stat.S_IMODE(os.stat(path).st_mode)
@@ -103,12 +103,15 @@ def is_permission_denied(message: str) -> bool:
 
 
 def with_user_advice(reason: str) -> str:
-    """Add the way out to a denied permission in the container image, whose commands give up root's rights."""
+    """Append `root_advice` to an error message if the message reports "Permission denied"."""
     return f"{reason}{root_advice()}" if is_permission_denied(reason) else reason
 
 
 def root_advice() -> str:
-    """Return a further line that says how to stay root in the container image. It is empty elsewhere, and for root."""
+    """Return an extra message line that explains how to keep root privileges in the container image.
+
+    Return "" outside the image, or if the process already runs as root.
+    """
     if os.geteuid() == 0 or not os.environ.get("BLEEPSTORE_RUN_AS"):
         return ""
     return (
@@ -119,6 +122,6 @@ def root_advice() -> str:
 
 def _allowed(directory: str | os.PathLike[str]) -> int:
     mode = os.stat(directory).st_mode
-    # A sticky directory, such as /tmp, is for everybody and does not belong to a group.
+    # A sticky directory such as /tmp is shared by all users, so its group gets no special access.
     is_of_group = mode & stat.S_IWGRP and not mode & stat.S_ISVTX
     return _OWNER | _GROUP if is_of_group else _OWNER

@@ -1,9 +1,11 @@
-"""Modules that are imported when they are first used, so that an idle server stays small.
+"""Defers importing a module until its first use, which keeps an idle server small.
 
-if TYPE_CHECKING:
-    from bleepstore.core import cors
-else:
-    cors = Later("bleepstore.core.buckets.cors")
+Example:
+
+    if TYPE_CHECKING:
+        from bleepstore.core.buckets import cors
+    else:
+        cors = LazyModule("bleepstore.core.buckets.cors")
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from typing import Any
 
 
 class Later:
-    """Stands for a module. What is asked of it is asked of the module, and remembered."""
+    """A proxy that imports a module on first attribute access, and caches each attribute that it returns."""
 
     def __init__(self, name: str) -> None:
         self.__name__ = name
@@ -28,7 +30,7 @@ class Later:
 
 
 class _Waiting(ModuleType):
-    """Stands for a module in `sys.modules`, until something is asked of it that only the module itself has."""
+    """A placeholder in `sys.modules` that imports the real module when one of its attributes is first used."""
 
     def __getattr__(self, name: str) -> Any:
         if sys.modules.get(self.__name__) is self:
@@ -37,7 +39,7 @@ class _Waiting(ModuleType):
 
 
 def import_later(name: str) -> None:
-    """Let other code import a module of the standard library without loading it before it is used."""
+    """Make `import name` return a placeholder, so that a standard library module is loaded only on first use."""
     if name in sys.modules:
         return
     waiting = _Waiting(name)

@@ -1,17 +1,18 @@
-"""Other processes, as /proc describes them: which ones hold a lock, and what they are."""
+"""Reads /proc to find out which processes hold a file lock, and to describe them in error messages."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-COMMAND_MAX = 100  # characters that are shown
-# The kernel returns /proc/locks a page at a time, and skips a line if any process releases a lock between two pages.
+COMMAND_MAX = 100  # characters of a command line that are shown
+# /proc/locks is read several times. The kernel returns it a page at a time, and skips a line if any process releases a
+# lock between two pages.
 READINGS = 3
 _STOPPED = {"T", "t"}
 
 
 def lock_holders(inode: int, table: Path = Path("/proc/locks")) -> list[int]:
-    """Return the ids of the processes that hold an flock on a file, ascending. Empty if the kernel does not tell."""
+    """Return the sorted ids of the processes that hold an flock on a file, or [] if /proc/locks is unreadable."""
     try:
         lines = {line for _ in range(READINGS) for line in table.read_text(encoding="ascii").splitlines()}
     except OSError:
@@ -26,7 +27,7 @@ def lock_holders(inode: int, table: Path = Path("/proc/locks")) -> list[int]:
 
 
 def describe(pid: int, root: Path = Path("/proc")) -> str:
-    """Return a text such as "process 4242 (bleepstore sweep)", with advice if the process is stopped."""
+    """Return a description such as "process 4242 (bleepstore sweep)", with advice if the process is stopped."""
     try:
         command = (root / str(pid) / "cmdline").read_bytes().decode("utf-8", "replace").replace("\0", " ")
         # The state follows the name, which may contain any character.

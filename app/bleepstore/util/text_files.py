@@ -1,4 +1,4 @@
-"""The reader for text that people hand in: with byte order marks, in UTF-16, with any line ends, or through a pipe."""
+"""Reads user-supplied text from files and pipes. Accepts byte order marks, UTF-16 and any line endings."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from typing import Any, Final
 TEXT_MAX_BYTES: Final = 64 << 20
 SECRET_MAX_BYTES: Final = 64 << 10
 
-# Longer marks first, because the mark of UTF-32 begins with that of UTF-16.
+# Longer byte order marks come first, because the UTF-32 mark begins with the UTF-16 mark.
 _MARKS = (
     (codecs.BOM_UTF8, "utf-8-sig"),
     (codecs.BOM_UTF32_LE, "utf-32"),
@@ -26,7 +26,7 @@ _MARKS = (
 
 
 class TypedNumber(int):
-    """A whole number from a YAML file that keeps its text, because YAML reads 0123 as 83 and 12:30 as 750."""
+    """An integer from a YAML file that keeps its original spelling, because YAML reads 0123 as 83 and 12:30 as 750."""
 
     text: str
 
@@ -53,9 +53,9 @@ def read_text(path: str, max_bytes: int = TEXT_MAX_BYTES) -> str:
 
 
 def read_secret(path: str, *, keeps_blanks: bool = False) -> str:
-    """Return the secret in a file or pipe, without the empty lines and blanks around it. Raises: ValueError.
+    """Return the secret in a file or pipe, without surrounding whitespace. Raises: ValueError.
 
-    `keeps_blanks` is for secrets that may begin or end with a blank.
+    With `keeps_blanks`, only blank lines are removed, so the secret may begin or end with a space.
     """
     text = read_text(path, SECRET_MAX_BYTES)
     if not text.strip():
@@ -64,9 +64,9 @@ def read_secret(path: str, *, keeps_blanks: bool = False) -> str:
 
 
 def read_bytes(path: str, max_bytes: int = TEXT_MAX_BYTES) -> bytes:
-    """Return the content of a file or pipe. Raises: OSError, also if there are more than `max_bytes`.
+    """Return the content of a file or pipe. Raises: OSError, also if the content exceeds `max_bytes`.
 
-    A file is read each time. A pipe gives its content only once, so this process and those that it forks remember it.
+    A file is read on every call. A pipe can be read only once, so its content is cached for this process and its forks.
     """
     status = os.stat(path)
     data = _read(path, max_bytes) if stat.S_ISREG(status.st_mode) else _read_once(path, status.st_dev, status.st_ino)
@@ -76,7 +76,7 @@ def read_bytes(path: str, max_bytes: int = TEXT_MAX_BYTES) -> bytes:
 
 
 def decoded(data: bytes) -> str:
-    """Return the text of a file without its byte order mark. Raises: ValueError, with advice."""
+    """Decode a file's content and drop its byte order mark. Raises: ValueError, which names the invalid line."""
     encoding = _encoding(data)
     try:
         return data.decode(encoding)
@@ -91,9 +91,9 @@ def with_newlines(text: str) -> str:
 
 
 def text_stream(file: Any) -> io.TextIOWrapper:
-    """Return the text of a binary file, for what is read line by line. Line ends stay as they are.
+    """Wrap a binary file in a text stream for reading line by line. Line endings are not translated.
 
-    Bytes that are not UTF-8 become surrogates, as in file names. Closing the result closes `file`.
+    Invalid UTF-8 bytes become surrogates, as in file names. Closing the stream closes `file`.
     """
     buffered = file if hasattr(file, "peek") else io.BufferedReader(file)
     return io.TextIOWrapper(buffered, _encoding(buffered.peek(4)), "surrogateescape", newline="\n")
@@ -101,9 +101,9 @@ def text_stream(file: Any) -> io.TextIOWrapper:
 
 @contextmanager
 def plain_path(path: str) -> Iterator[str]:
-    """Give the path of a UTF-8 file with the text of `path`, for libraries that only take paths. Raises: OSError.
+    """Yield the path of a UTF-8 file with the same text as `path`, for libraries that accept only paths.
 
-    A pipe or a file in another encoding is copied to a file without a name, in memory where the system allows it.
+    A pipe, or a file in another encoding, is copied to an anonymous file, in memory if possible. Raises: OSError.
     """
     data = read_bytes(path)
     if os.path.isfile(path) and _encoding(data) == "utf-8":
@@ -118,7 +118,7 @@ def plain_path(path: str) -> Iterator[str]:
 
 
 def position(text: str, index: int) -> str:
-    """Return "line 3, column 7" for a character of a text. Messages name this and not the text, which may be secret."""
+    """Return a position such as "line 3, column 7". Error messages use it instead of quoting text that may be secret."""
     line, column = text.count("\n", 0, index) + 1, index - text.rfind("\n", 0, index)
     return f"line {line}, column {column}"
 
@@ -130,12 +130,13 @@ def _read(path: str, max_bytes: int) -> bytes:
 
 @cache
 def _read_once(path: str, *_identity: int) -> bytes:
-    """`_identity` tells apart the pipes that had the same path, such as /dev/fd/63."""
+    """Read a pipe and cache its content. `_identity` distinguishes pipes that reuse a path such as /dev/fd/63."""
     return _read(path, TEXT_MAX_BYTES)
 
 
 def _encoding(start: bytes) -> str:
     encoding = next((name for mark, name in _MARKS if start.startswith(mark)), "utf-8")
-    if encoding == "utf-8" and b"\0" in start[:2]:  # UTF-16 without a mark; our formats begin with an ASCII character
+    # UTF-16 without a byte order mark: all our formats begin with an ASCII character.
+    if encoding == "utf-8" and b"\0" in start[:2]:
         return "utf-16-be" if start.startswith(b"\0") else "utf-16-le"
     return encoding

@@ -1,4 +1,4 @@
-"""Permission to delete blobs from a back end."""
+"""The interface that decides whether blobs may be deleted from a storage backend."""
 
 from __future__ import annotations
 
@@ -6,17 +6,17 @@ from typing import Protocol
 
 
 class Custody(Protocol):
-    """Asked before anything is deleted from a back end."""
+    """Decides whether deletes are allowed on a backend. It is consulted before any blob is deleted."""
 
     def refusal(self, backend: str) -> str | None:
-        """Return why nothing may be deleted on this back end now, in one sentence, or None if deleting is allowed.
+        """Return a one-sentence reason why deletes are suspended on this backend, or None if they are allowed.
 
-        May wait for the back end.
+        May block on the backend.
         """
 
 
 class Trusting:
-    """Allows every deletion. For stores that cannot recognise the places of their blobs."""
+    """Allows every delete. Used when the metadata engine cannot track the ownership of storage locations."""
 
     def refusal(self, backend: str) -> str | None:
         return None

@@ -1,8 +1,8 @@
-"""The metrics of all worker processes, served as one `/metrics`.
+"""The metrics of all worker processes, combined into one `/metrics` response.
 
-Each worker counts in a file of its own, which outlives it (worker_files.py, mmap_values.py). requests.py counts requests and
-instruments.py everything else. families.py defines the metrics, and collector.py adds them up in the worker that answers
-a scrape.
+Each worker keeps its counters in its own file, which outlives the worker (worker_files.py, mmap_values.py). requests.py
+counts requests, and instruments.py counts everything else. families.py defines the metrics. collector.py adds up the
+files in the worker that serves a scrape.
 """
 
 from __future__ import annotations
@@ -41,11 +41,11 @@ _log = logging.getLogger("bleepstore.observe")
 
 
 class NoMetrics:
-    """Stands for metrics that are switched off (observability.metrics): nothing is imported and nothing is counted."""
+    """Takes the place of `Metrics` when `observability.metrics` is off. Nothing is counted or imported."""
 
 
 class Metrics:
-    """Made before the fork. A process begins to count with `open`, or with its first count."""
+    """The server's metrics registry. Created before the fork. Each process sets up its counters on `open` or first use."""
 
     def __init__(self, bucket_labels_max: int = BUCKET_LABELS_MAX) -> None:
         self._bucket_labels_max = bucket_labels_max
@@ -60,14 +60,15 @@ class Metrics:
         self._identity_changes = Series(self.cells, adder, families.IDENTITY_CHANGES)
 
     # -- counting ------------------------------------------------------------------------------------------------
-    # These may be passed on before the fork. Counting begins after it.
+    #
+    # These methods may be handed out before the fork, but are called only after it.
 
     def rejected(self, reason: str) -> None:
-        """Count a request that was refused without S3. `reason` is one of families.REASONS. Only on the hub."""
+        """Count a request that the HTTP layer rejected. `reason` is one of families.REASONS. Call only on the hub."""
         self._rejected(reason)(1)
 
     def auth_stage(self, stage: str, seconds: float) -> None:
-        """Record how long a stage of authentication took. `stage` is one of families.AUTH_STAGES. Only on the hub."""
+        """Record the duration of an authentication stage, one of families.AUTH_STAGES. Call only on the hub."""
         self._auth(stage)(seconds)
 
     def auth_failed(self, reason: str) -> None:
@@ -75,15 +76,15 @@ class Metrics:
         self._auth_failures(reason)(1)
 
     def limited(self, limit: str) -> None:
-        """Count a request that was refused for one of families.LIMITS. Only on the hub."""
+        """Count a request rejected by a rate limit. `limit` is one of families.LIMITS. Call only on the hub."""
         self._limited(limit)(1)
 
     def identity_changed(self, action: str, outcome: str) -> None:
-        """Count a change of an identity. `action` must be a name from the code, `outcome` is changed or refused."""
+        """Count an IAM change. `action` must be a constant, never client input. `outcome` is "changed" or "refused"."""
         self._identity_changes(action, outcome)(1)
 
     def backend(self, name: str) -> BackendMetrics:
-        """Return the metrics of a storage back end's requests."""
+        """Return the request metrics for the storage backend with this name."""
         return BackendMetrics(self.cells, name)
 
     def sqlite(self) -> SqliteMetrics:
@@ -93,17 +94,17 @@ class Metrics:
         return BackgroundMetrics(self.cells, task)
 
     def vitals(self, queue_depth: Callable[[], int], sleep: Callable[[float], object]) -> Vitals:
-        """Return the vitals of this process. Call this after the fork."""
+        """Return the sampler of this process's hub lag and write queue depth. Call this after the fork."""
         return Vitals(self.cells(), queue_depth, self.requests.settle, sleep)
 
     # -- where counts are kept -----------------------------------------------------------------------------------
 
     def open(self) -> None:
-        """Take a slot, so that this worker is counted among the live ones."""
+        """Claim a worker index and its counter file, so that this worker is reported as live."""
         self.cells()
 
     def cells(self) -> Cells:
-        """Return this process's cells. The first thread that needs them makes them."""
+        """Return this process's memory-mapped counters, creating them on first use. Thread-safe."""
         with self._making:
             if self._made is None:
                 self._made = _own_cells(worker_files.directory())
@@ -116,32 +117,33 @@ class Metrics:
     # -- a scrape ------------------------------------------------------------------------------------------------
 
     def register(self, collector: Collector) -> None:
-        """Add a collector of prometheus_client to each scrape. Works before and after the fork.
+        """Add a prometheus_client collector to every scrape. Works before and after the fork.
 
-        The worker that answers the scrape calls it in a thread. It adds what is read and not counted, so it must return
-        the same in every worker.
+        The worker that serves the scrape calls the collector in a thread. Its values are not summed over workers, so it
+        must return the same values in every worker.
         """
         self._collectors.append(collector)
 
     def counted(self) -> list[Metric]:
-        """Return what all workers have counted. Call this in a thread."""
+        """Return the counted metrics of all workers, without the registered collectors. Call this in a thread."""
         from bleepstore.observe.metrics.collector import CountedCollector
 
         return list(CountedCollector(self.cells()).collect())
 
     def collect(self) -> list[Metric]:
-        """Return all metrics, for those who do not want them as text. Call this in a thread."""
+        """Return all metrics as objects rather than as text. Call this in a thread."""
         return [*self.counted(), *(metric for each in self._collectors for metric in each.collect())]
 
     def render(
         self, accept: str | None = None, view: Callable[[Sequence[Collector]], Collector] | None = None
     ) -> tuple[bytes, str]:
-        """Return the metrics of all workers and their content type.
+        """Return the rendered metrics of all workers, and their content type.
 
-        The format is Prometheus's text, or OpenMetrics if `accept` asks for it. `view`, if given, makes one collector
-        from all of them, and only that one is rendered. prometheus_flask_exporter chooses the format and renders. Its
-        hooks into Flask's requests are not used: they would miss what is answered without Flask, and would use paths as
-        labels.
+        The format is Prometheus text, or OpenMetrics if `accept` requests it. If `view` is given, it combines all
+        collectors into one, and only that collector is rendered.
+
+        prometheus_flask_exporter negotiates the format and renders it. Its Flask request hooks are not used, because
+        they would miss requests that bypass Flask and would use paths as labels.
         """
         from prometheus_client import CollectorRegistry
         from prometheus_flask_exporter import PrometheusMetrics
@@ -158,9 +160,9 @@ class Metrics:
 
 
 def _own_cells(place: str | None) -> Cells:
-    """Return the cells for this process.
+    """Create this process's counters, in a file in the shared metrics directory if there is one.
 
-    If there is no space for a file, the process counts for itself alone: that is no reason to refuse requests.
+    If the file cannot be created, the counters are private to this process, so that requests can still be served.
     """
     if place is not None:
         try:
@@ -182,8 +184,8 @@ def for_config(config: Config) -> Metrics | NoMetrics:
 
 
 def setup(config: Config) -> None:
-    """Make the directory in which workers will count. Called in the master, before the first fork and at a reload."""
-    # With these variables, prometheus_client would look for files of its own.
+    """Create the directory for the workers' counter files. The master calls this before the first fork and on reload."""
+    # If these variables were set, prometheus_client would look for its own multiprocess files.
     for name in ("PROMETHEUS_MULTIPROC_DIR", "prometheus_multiproc_dir"):
         os.environ.pop(name, None)
     worker_files.setup(is_on=config.observability.metrics)

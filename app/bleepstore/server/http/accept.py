@@ -1,4 +1,4 @@
-"""Accepting connections from a listener, up to the number that the worker can hold."""
+"""Accepts connections from a listening socket, up to the worker's connection limit."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from bleepstore.server.listeners import S3
 
 TAKEN_AT_ONCE_MAX = 16
 FULL_PAUSE_S = 0.1  # a full worker waits this long before it tries to accept again
-YIELD_PAUSE_S = 0.001  # a worker with more connections than another one waits this long, so the other accepts first
-YIELDS_MAX = 5  # waits in a row, because the other worker may be stuck
+YIELD_PAUSE_S = 0.001  # a worker with more connections than another waits this long to let the other accept
+YIELDS_MAX = 5  # the maximum number of consecutive waits, because the other worker may be stuck
 BACKLOG_TAKEN_MAX = 256  # connections that a stopping worker still accepts from the backlog
 DESCRIPTORS_KEPT = 96  # reserved for files, databases and logs
 DESCRIPTORS_PER_CONNECTION = 2  # the socket, and the file that is sent through it
@@ -31,10 +31,10 @@ _log = logging.getLogger("bleepstore.server")
 
 
 class Acceptor:
-    """Accept the connections of one listener whenever the loop reports it readable.
+    """Accepts connections from one listener whenever the event loop reports it readable.
 
-    `sock` is the listening gevent socket and `listener` its name (see server/listeners.py). `is_ahead` tells whether this
-    worker holds more connections than another one, which should then accept first.
+    `sock` is the listening gevent socket and `listener` is its name (see server/listeners.py). `is_ahead` returns
+    whether this worker has more connections than another worker, which should then accept first.
     """
 
     def __init__(
@@ -64,7 +64,7 @@ class Acceptor:
         self._watcher.start(self._on_readable)
 
     def stop(self) -> None:
-        """Accept what is in the backlog, then close the listener. Closing it first would reset those connections."""
+        """Accept the connections in the backlog, then close the listener. Closing it first would reset them."""
         for watcher in (self._watcher, self._pause):
             watcher.stop()
             watcher.close()
@@ -74,9 +74,9 @@ class Acceptor:
         self._sock.close()
 
     def _on_readable(self) -> None:
-        """Accept up to TAKEN_AT_ONCE_MAX connections, then let existing connections and other workers have their turn.
+        """Accept up to ACCEPT_BATCH_MAX connections, then let existing connections and other workers run.
 
-        One per turn would be too few: a turn of a busy worker takes milliseconds, so many new clients would wait long.
+        One connection per loop iteration would be too slow, because an iteration of a busy worker takes milliseconds.
         """
         for taken in range(TAKEN_AT_ONCE_MAX):
             if not self._service.make_room():
@@ -105,9 +105,9 @@ class Acceptor:
         self._watcher.start(self._on_readable)
 
     def _accept_one(self) -> bool:
-        """Accept one connection. Return False if none is waiting or the process has no descriptor or memory for it.
+        """Accept one connection. Return False if none is waiting, or if the process is out of descriptors or memory.
 
-        A client that gave up while it waited counts as accepted, since others may be waiting behind it.
+        A client that disconnected while in the backlog counts as accepted, because others may be queued after it.
         """
         self._is_exhausted = False
         try:
@@ -126,7 +126,7 @@ class Acceptor:
 
 
 def fitting_limits(limits: WireLimits, listeners: int = 1) -> WireLimits:
-    """Return the limits with `connections_max` reduced to what the process's file descriptors allow each listener."""
+    """Return the limits with `connections_max` capped so that all `listeners` fit within the file descriptor limit."""
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY:
         return limits

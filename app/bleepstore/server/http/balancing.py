@@ -1,7 +1,7 @@
-"""The number of connections that each worker holds, in memory that all workers share.
+"""Balances connections across workers, using a connection count per worker in shared memory.
 
-With one listener the kernel wakes every worker, and the first one accepts all that is waiting: of sixteen connections
-one worker got sixteen and the other none. So a worker that holds more than another one lets that one accept first.
+The workers share one listener, so the kernel wakes all of them and the first one accepts everything that is waiting. To
+prevent that, a worker with more connections than another lets the other accept first.
 """
 
 from __future__ import annotations
@@ -11,11 +11,14 @@ from collections.abc import Iterable
 
 SLOTS_MAX = 64
 _NOBODY = -1
-_BYTES = 8  # of one slot
+_BYTES = 8  # per slot
 
 
 class Shares:
-    """Created by the master before the first fork. The master gives each worker a slot and takes it back at the end."""
+    """Each worker's connection count, in shared memory.
+
+    The master creates it before the first fork, assigns each worker a slot, and frees the slot when the worker exits.
+    """
 
     def __init__(self) -> None:
         self._held = memoryview(mmap.mmap(-1, SLOTS_MAX * _BYTES)).cast("q")
@@ -23,7 +26,7 @@ class Shares:
             self._held[slot] = _NOBODY
 
     def take(self, taken: Iterable[int]) -> int:
-        """Return the lowest slot that is not in `taken`. Raises: ValueError if there is none."""
+        """Reserve and return the lowest slot that is not in `taken`. Raises: ValueError if there is none."""
         slot = min(set(range(SLOTS_MAX)).difference(taken))
         self._held[slot] = 0
         return slot
@@ -35,7 +38,7 @@ class Shares:
         self._held[slot] = connections
 
     def is_ahead(self, slot: int) -> bool:
-        """Return whether another worker holds fewer connections. A difference of up to an eighth does not count."""
+        """Return whether another worker has fewer connections. A difference of up to one eighth is ignored."""
         held = self._held
         ours = held[slot]
         return any(theirs >= 0 and theirs + theirs // 8 < ours for theirs in held)

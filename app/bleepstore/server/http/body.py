@@ -1,4 +1,4 @@
-"""A request's body as it is received: counted, with deadlines, and with 100 Continue sent only when it is read."""
+"""Reads a request body. Counts its bytes, enforces deadlines, and sends 100 Continue only on the first read."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ from bleepstore.server.http.transport import Transport
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
-PIECE_MAX_BYTES = 1 << 18  # received at a time from a body that must be decoded (TLS or chunks)
-ROUSE_BYTES = 1 << 18  # the hub waits for this much, or for the rest of the body, before a thread reads it
-FAST_BYTES = 1 << 16  # after each such amount, a thread that finds no input waits MOMENT_MS for more
+PIECE_MAX_BYTES = 1 << 18  # the size of one read from a body that must be decoded (TLS or chunked)
+ROUSE_BYTES = 1 << 18  # the hub waits for this many bytes, or the rest of the body, before a thread reads
+FAST_BYTES = 1 << 16  # each time this many bytes have been read, a thread that finds no input waits BRIEF_WAIT_MS
 MOMENT_MS = 2
 
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
 class Wire:
-    """One request's body, `environ["bleepstore.body"]`. `length` is the Content-Length, None without that header."""
+    """The reader for one request body, `environ["bleepstore.body"]`. `length` is the Content-Length, or None."""
 
     def __init__(self, transport: Transport, head: RequestHead, limits: WireLimits) -> None:
         self.length = head.content_length
@@ -39,12 +39,12 @@ class Wire:
         self._rest = head.content_length or 0  # bytes of a sized body that have not been received yet
         self._chunks = Chunks(self._source) if head.is_chunked else None
         self._is_plain = not (head.is_chunked or transport.is_secure)
-        self._piece = b""  # decoded but not yet returned, if the body is not plain
-        self._waited_s = 0.0  # waited for the client, but not yet reported to its pace
-        self._fast_bytes = 0  # received since a thread last waited MOMENT_MS for more
+        self._piece = b""  # decoded but not yet returned, if the body uses TLS or chunked coding
+        self._waited_s = 0.0  # time spent waiting for the client, not yet reported to the rate check
+        self._fast_bytes = 0  # received since a thread last waited BRIEF_WAIT_MS for more
         self._failure: S3Error | None = None
-        # HTTP does not require 100 Continue for an empty body, but botocore needs it: if the final answer comes in its
-        # place, botocore takes its status for the connection's next answers too, and waits for an end that never comes.
+        # HTTP does not require 100 Continue for an empty body, but botocore does. If it gets the final response
+        # instead, it reuses that status for later responses on the connection and hangs waiting for their end.
         self.awaits_continue = head.expects_continue and (head.is_chunked or head.content_length is not None)
 
     @property
@@ -59,15 +59,15 @@ class Wire:
         return self._transport.has_hung_up()
 
     def receive(self, max_bytes: int) -> bytes:
-        """Return the next bytes, at most `max_bytes`; b"" at the end of the body and only there (I10).
+        """Return up to `max_bytes` of the body, waiting for the network if necessary.
 
-        Waits for the network. An error is final: every later call raises it again.
-        Raises: RequestTimeout, IncompleteBody, BadRequest.
+        Return b"" only at the end of the body (I10). An error is final, and every later call raises it again. Raises:
+        RequestTimeout, IncompleteBody, BadRequest.
         """
         if self._is_plain and not (self.awaits_continue or self._failure):
             wanted = min(max_bytes, self._rest)
             if not wanted or self._transport.buffered:
-                # This is the end of the body, or bytes that came with the head, so nothing here can fail.
+                # The body has ended, or its bytes arrived with the request head, so nothing here can fail.
                 received = self._transport.take(wanted)
                 self._rest -= len(received)
                 return received
@@ -84,11 +84,11 @@ class Wire:
             self._rest -= len(received)
             return received
 
-    # Threads receive, hash and write a large body, while the hub only waits for input. TLS and chunked bodies must be
-    # decoded as the bytes arrive, so for those `wait` receives on the hub and the threads get what it has decoded.
+    # Threads receive, hash and write a large body, while the gevent hub only waits for input. TLS and chunked bodies
+    # must be decoded as they arrive, so for those `wait` receives on the hub and the threads get the decoded bytes.
 
     def wait(self) -> bool:
-        """Wait on the hub until `read_into` has bytes to return; False at the end of the body. Raises: as `receive`."""
+        """Wait on the hub until `read_into` has bytes. Return False at the end of the body. Raises: as `receive`."""
         with self._failing():
             if self.awaits_continue:
                 self._send_continue()
@@ -102,9 +102,10 @@ class Wire:
             return True
 
     def read_into(self, room: memoryview) -> int | None:
-        """Copy bytes that have arrived into `room`. Return how many, or None if there are none.
+        """Copy bytes that have already arrived into `room`. Return their number, or None if there are none.
 
-        May be called in any thread. Waits MOMENT_MS for a client that has been fast so far. Raises: as `receive`.
+        Safe to call from any thread. Waits up to BRIEF_WAIT_MS if the client has been fast so far. Raises: as
+        `receive`.
         """
         if not self._is_plain:
             piece = self._take_piece(len(room))
@@ -148,7 +149,7 @@ class Wire:
         return count
 
     def _is_worth_a_moment(self) -> bool:
-        """Return whether a client that has been fast sends more within MOMENT_MS. Blocks the calling thread."""
+        """If the client has been fast, block up to BRIEF_WAIT_MS for more input. Return whether any arrived."""
         if self._fast_bytes < FAST_BYTES:
             return False
         self._fast_bytes = 0
@@ -160,10 +161,10 @@ class Wire:
 
     @contextmanager
     def _failing(self) -> Iterator[None]:
-        """Turn network errors into S3 errors, and raise the first error again on every later use.
+        """Convert network errors to S3 errors, and raise the first error again on every later use.
 
-        Keeps a copy of the error. The raised one refers to its frames, and through them to this object and the memory
-        being filled, so only the garbage collector would free them.
+        A copy of the error is stored, because the original's traceback refers to this object and to the buffer being
+        filled. That reference cycle would keep them alive until the next garbage collection.
         """
         if self._failure is not None:
             raise copy(self._failure)
@@ -180,7 +181,7 @@ class Wire:
             raise
 
     def can_be_finished(self, rest_max_bytes: int) -> bool:
-        """Return whether the connection can carry another request: the body was read, or its small rest has arrived."""
+        """Return whether the connection can be reused: the body was fully read, or a small remainder has arrived."""
         if self._failure is not None or self.awaits_continue:
             return False
         if self.is_consumed:
@@ -200,7 +201,7 @@ class Wire:
 
 
 class NoBody:
-    """Stands in for `Wire` if a request has neither a length nor chunks. It has no state, so all requests share one."""
+    """Replaces `BodyReader` if a request has no Content-Length and is not chunked. Stateless, so requests share it."""
 
     length = None
     is_chunked = False
@@ -231,7 +232,7 @@ NO_BODY = NoBody()
 
 
 class WireFile(io.RawIOBase):
-    """`wsgi.input` on top of a wire, for applications that do not use `bleepstore.body`."""
+    """Adapts a `BodyReader` to `wsgi.input`, for applications that do not use `bleepstore.body`."""
 
     def __init__(self, wire: Wire | NoBody) -> None:
         super().__init__()

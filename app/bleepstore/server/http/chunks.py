@@ -1,4 +1,4 @@
-"""The source of a body's bytes, and the decoder of the chunked transfer coding."""
+"""Reads the raw bytes of a request body, and decodes the chunked transfer coding."""
 
 from __future__ import annotations
 
@@ -13,15 +13,16 @@ from bleepstore.server.http.transport import Transport
 CHUNK_LINE_MAX_BYTES = 1_024
 CHUNK_MAX_BYTES = 1 << 50
 TRAILERS_MAX_BYTES = 8_190
-PIECES_MAX = 2_048  # joined at a time, because the buffer may hold thousands of one-byte chunks
+PIECES_MAX = 2_048  # chunks joined in one call, because the buffer may hold thousands of one-byte chunks
 
-# The size, then extensions of visible characters. Parsers that accept a bare CR or LF in them allow request smuggling.
+# A chunk's size line: the size, then optional extensions. A bare CR or LF in an extension would allow request
+# smuggling.
 _CHUNK_LINE = re.compile(rb"([0-9A-Fa-f]{1,16})(?:[ \t]*;[\t -~\x80-\xff]*)?")
 _TRAILER = re.compile(FIELD_LINE)
 
 
 class Source:
-    """Give a body's bytes: first those in the buffer, then from the network, at the minimum pace required of a body."""
+    """Reads a body's raw bytes, first from the buffer and then from the network, and enforces the minimum rate."""
 
     def __init__(self, transport: Transport, limits: WireLimits) -> None:
         self.transport = transport
@@ -30,7 +31,7 @@ class Source:
 
     @property
     def pace(self) -> Pace:
-        """The client's pace. Created at the first wait, because most bodies arrive together with their head."""
+        """The minimum-rate check. Created on the first wait, because most bodies arrive with the request head."""
         if self._pace is None:
             limits = self._limits
             self._pace = Pace(limits.body_stall_ms, limits.body_window_ms, limits.body_rate_min_bytes_per_s)
@@ -53,7 +54,7 @@ class Source:
 
 
 class Chunks:
-    """The chunked transfer coding, decoded strictly (RFC 9112 section 7.1). Trailers are checked and dropped."""
+    """A strict decoder for the chunked transfer coding (RFC 9112 section 7.1). Trailers are validated and discarded."""
 
     def __init__(self, source: Source) -> None:
         self._source = source
@@ -78,9 +79,9 @@ class Chunks:
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
     def _next_chunk(self, *, may_wait: bool) -> bool:
-        """Read up to the next chunk's first byte, or through the trailers.
+        """Read up to the first byte of the next chunk, or to the end of the trailers after the last chunk.
 
-        Return False if the input for that has not arrived and `may_wait` is False.
+        Return False if that needs more input and `may_wait` is False.
         """
         if self._is_inside:
             end = self._line(0, may_wait=may_wait)

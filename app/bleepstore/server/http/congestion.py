@@ -1,7 +1,7 @@
-"""Send to clients on the same machine without pacing.
+"""Disables TCP pacing for clients on the same machine.
 
-If the system's congestion control is BBR, it spaces segments out with timers to keep network queues short. There are no
-such queues between two processes of one machine, and the timers cost a third of a large answer's processor time.
+BBR congestion control spaces out segments with timers to keep network queues short. There are no such queues between
+two local processes, and the timers cost a third of the CPU time of a large response.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _NAME_MAX_BYTES = 16
 
 
 def is_paced(listener: Any) -> bool:
-    """Return whether a listener's connections start with BBR, in any of its versions."""
+    """Return whether a listener's connections use any version of BBR congestion control."""
     if _OPTION is None:
         return False
     try:
@@ -26,8 +26,8 @@ def is_paced(listener: Any) -> bool:
 
 
 def send_freely_within_machine(sock: Any, address: Any) -> None:
-    """Switch pacing off if the client is on this machine, that is, if its `address` is also the one it connected to."""
+    """Disable pacing if the client is on this machine, that is, if it connected to its own `address`."""
     if _OPTION is not None and isinstance(address, tuple):
-        with contextlib.suppress(OSError):  # with pacing the answer is slower, but it works
+        with contextlib.suppress(OSError):  # on failure the connection still works, only more slowly
             if sock.getsockname()[0] == address[0]:
                 sock.setsockopt(socket.IPPROTO_TCP, _OPTION, _UNPACED)

@@ -1,10 +1,10 @@
-"""One client's connection: read a head, run the application, send the response, and repeat while both sides want to.
+"""Serves one client connection: reads a request head, runs the application, sends the response, and repeats.
 
-Between requests no greenlet waits. When bytes arrive the loop calls `_on_readable`, which receives them and starts the
-request at once in a runner. From there on it is ordinary code that may wait. Most requests do not wait, and are
-answered before the callback returns. Requests of one connection are answered in order, one in each turn of the loop.
+An idle connection has no greenlet. When bytes arrive, the event loop calls `_on_readable`, which receives them and
+starts the request immediately in a pooled greenlet. From there on, the code may wait as usual. Most requests never
+wait, and complete before the callback returns. A connection's requests are served in order, one per loop iteration.
 
-This module knows no S3 operation. Requests that it refuses itself get S3 errors (bleepstore.server.http.error_responses).
+This module knows nothing about S3 operations, but it rejects bad requests with S3 errors (error_responses.py).
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ _log = logging.getLogger("bleepstore.server")
 
 
 class Connection:
-    """One client's connection. `base_environ` is the listener's; `address` is the client's, as accept() returned it.
+    """One client connection. `base_environ` comes from the listener, and `address` is the peer address from accept().
 
-    `idle_since` is the monotonic time since which no request has been in progress, or None during a request.
+    `idle_since` is the monotonic time at which the connection became idle, or None during a request.
     """
 
     __slots__ = (
@@ -62,21 +62,21 @@ class Connection:
 
     def __init__(self, sock: Any, address: Any, base_environ: dict[str, Any], service: Service) -> None:
         self._sock = sock
-        self._receive = sock._sock.recv  # of the plain socket, which never waits; gevent's recv is for runners
+        self._receive = sock._sock.recv  # the raw non-blocking recv; gevent's recv may wait, which a callback must not
         self._peer = (str(address[0]), str(address[1])) if isinstance(address, tuple) else ("", "")
-        self._protocols = PLAIN  # by the minor version of HTTP
+        self._protocols = PLAIN  # indexed by the HTTP minor version
         self._base_environ = base_environ
         self._service = service
         self._transport = Transport(sock, service.turns, is_secure=False)
         self._heads = HeadReader(service.limits)
         self._samples = Samples()
-        self._early: tuple[bytes, Remembered] | None = None  # a head that was parsed before its runner began
+        self._early: tuple[bytes, Remembered] | None = None  # a request head parsed before its greenlet started
         self._watcher: Any = None
         self.idle_since: float | None = monotonic()
         self.requests_served = 0
 
     def start(self) -> None:
-        """Register the connection and watch for its first request. Call this in a callback of the loop."""
+        """Register the connection and watch for its first request. Call this from an event loop callback."""
         self._service.enter(self)
         self._watcher = self._service.loop.io(self._sock.fileno(), READABLE)
         self._watcher.start(self._on_readable)
@@ -90,11 +90,11 @@ class Connection:
         if self._watcher is not None:
             self._end()
 
-    # -- in the loop's callbacks ---------------------------------------------------------------------------------
+    # -- in event loop callbacks ---------------------------------------------------------------------------------
 
     def _on_readable(self) -> None:
         if self.idle_since is None:
-            self._watcher.stop()  # the request in progress reads its own input, and starts the watcher again at its end
+            self._watcher.stop()  # The request in progress reads its own input, and restarts the watcher when it ends.
             return
         try:
             received = self._receive(HEAD_RECEIVE_BYTES)
@@ -110,9 +110,9 @@ class Connection:
             self._begin()
 
     def _answer_at_once(self, received: bytes) -> bool:
-        """Answer without a runner if `received` is a single head of a read whose answer is in memory.
+        """Send a cached response without using a greenlet, if `received` is exactly one GET or HEAD that has one.
 
-        Otherwise send nothing and return False. What was parsed is kept for the runner.
+        Otherwise send nothing and return False. The parsed head is kept, so that it need not be parsed again.
         """
         service = self._service
         block = received[:-4]
@@ -143,7 +143,7 @@ class Connection:
         return True
 
     def _read_single(self, block: bytes) -> Remembered | None:
-        """Parse a GET or HEAD without a body. Return None for anything else, and for a head that will be refused."""
+        """Parse a GET or HEAD without a body. Return None for any other request, and for an invalid request head."""
         if block[:4] not in _READS or b"\r\n\r\n" in block:
             return None
         service = self._service
@@ -168,11 +168,11 @@ class Connection:
         self._service.runners.run(partial(self._serve, self._serve_one))
 
     def _await_next(self) -> None:
-        """Be idle until the next request. One that has already arrived is served in the next turn, after others."""
+        """Mark the connection idle. If a pipelined request is already buffered, serve it in the next loop iteration."""
         self.idle_since = monotonic()
         self._transport.rouse_at(1)
         if self._transport.buffered:
-            # Receive nothing until then: a client may be any number of requests ahead, and all would be buffered.
+            # Stop receiving until then. Otherwise a client could make the server buffer any number of requests.
             self._watcher.stop()
             self._service.turns.call_next(self._begin_next)
         elif not self._watcher.active:
@@ -190,10 +190,10 @@ class Connection:
         self._transport.close()
         self._service.leave(self)
 
-    # -- in a runner ---------------------------------------------------------------------------------------------
+    # -- in a pooled greenlet ------------------------------------------------------------------------------------
 
     def _serve(self, serve: Callable[[], bool]) -> None:
-        """Call `serve`, which returns whether the connection may bring another request. Then wait for it, or close."""
+        """Call `serve`. If it returns True, wait for the next request. Otherwise close the connection."""
         keeps = False
         try:
             keeps = serve()
@@ -213,13 +213,13 @@ class Connection:
     # -- one request ---------------------------------------------------------------------------------------------
 
     def _serve_one(self) -> bool:
-        """Serve one request. Return whether the connection may bring another."""
+        """Serve one request. Return whether the connection can be reused."""
         try:
             block = self._receive_head()
             if block is None:
                 return False
             early, self._early = self._early, None
-            is_tried = early is not None and early[0] == block  # its answer is not in memory
+            is_tried = early is not None and early[0] == block  # the response cache has already missed
             read = early[1] if early is not None and is_tried else self._service.remembered.find(block)
             head = self._heads.read(block) if read is None else read.head
         except S3Error as error:
@@ -240,9 +240,10 @@ class Connection:
     def _answer(
         self, block: bytes, head: RequestHead, wire: Wire | NoBody, read: Remembered | None, *, is_tried: bool
     ) -> bool:
-        """Run the application and send its answer. Return whether the connection stays usable.
+        """Run the application and send its response. Return whether the connection can be reused.
 
-        `read` is what was parsed of the head before. `is_tried`: it is known that the answer is not in memory.
+        `read` is the head with its route, if that is already known. `is_tried` is True if the response cache has
+        already missed.
         """
         response = Response(self._transport, head, wire, self._service.limits)
         body: Any = None
@@ -264,7 +265,7 @@ class Connection:
                 close()
 
     def _route(self, block: bytes, head: RequestHead, wire: Wire | NoBody) -> Routed | None:
-        """Return the route of an S3 request, or None if only the long way can tell what it is."""
+        """Return the route of an S3 request, or None if routing is left to the WSGI path."""
         short_way = self._service.short_way
         routed = None if short_way is None else short_way.route(head.method, head.target, head.fields)
         if routed is not None and head.method in READING_METHODS and wire is NO_BODY:
@@ -272,43 +273,41 @@ class Connection:
         return routed
 
     def _note(self, block: bytes, head: RequestHead, routed: Routed) -> None:
-        """Remember the head if it has come before and takes the short way."""
+        """Offer a request head to the head cache, if the request takes the fast path."""
         service = self._service
         if service.short_way is not None and service.short_way.takes(routed):
             service.remembered.note(block, head, routed, service.short_way.prove)
 
     def _run(self, head: RequestHead, wire: Wire | NoBody, routed: Routed | None, response: Response) -> Any:
-        """Run the application by the short way or through WSGI, and return the answer's body."""
+        """Run the application on the fast path or through WSGI, and return the response body."""
         service, protocols = self._service, self._protocols[head.minor_version]
         if routed is not None and service.short_way is not None and service.short_way.takes(routed):
             peer, is_secure = self._peer[0], service.tls is not None
             incoming = Incoming(head.method, head.target, head.fields, wire, peer, is_secure, protocols)
             return service.short_way.answer(incoming, response.start_response, routed)
-        if wire is NO_BODY:  # it belongs to no connection, so it cannot tell long work that its client has left
+        # The shared NO_BODY has no connection, so long-running work could not detect a client disconnect.
+        if wire is NO_BODY:
             wire = Wire(self._transport, head, service.limits)
         environ = make_environ(self._base_environ, head, wire, self._peer)
         environ["bleepstore.routed"], environ["bleepstore.protocols"] = routed, protocols
         return service.application(environ, response.start_response)
 
     def _known_answer(self, head: RequestHead, routed: Routed) -> Repeat | None:
-        """Return the whole answer if it is in memory and the connection stays open, else None."""
+        """Return the cached response, or None if there is none or this is not an HTTP/1.1 keep-alive connection."""
         service = self._service
         if service.short_way is None or service.is_stopping or not head.keeps_alive or head.minor_version == 0:
             return None
         return service.short_way.repeat(routed, head.fields, self._peer[0])
 
     def _send_known(self, answer: Repeat) -> bool:
-        """Send an answer from memory. Return whether the connection may bring another request.
-
-        Raises: TooSlow, Disconnected.
-        """
+        """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
         data = repeated(answer)
         return self._send_rest(answer, data, self._send_at_once(answer, data))
 
     def _send_at_once(self, answer: Repeat, data: bytes) -> int:
-        """Send what the kernel takes without waiting, and return how many bytes that was.
+        """Send as much as the kernel accepts without waiting, and return the number of bytes sent.
 
-        Raises: Disconnected, after reporting the end of the answer.
+        Raises: Disconnected, after recording the response as finished.
         """
         try:
             return self._transport.send_now(data)
@@ -317,7 +316,7 @@ class Connection:
             raise
 
     def _send_rest(self, answer: Repeat, data: bytes, sent: int) -> bool:
-        """Do as `_send_known` for an answer of which the first `sent` bytes have gone out."""
+        """Finish sending a cached response after its first `sent` bytes. Return whether the connection can be reused."""
         has_waited = sent < len(data)
         try:
             if has_waited:
@@ -328,9 +327,9 @@ class Connection:
         return not self._service.is_stopping
 
     def _answer_failure(self, error: Exception, head: RequestHead, response: Response, *, is_counted: bool) -> bool:
-        """Answer with an error that the application raised, if no answer has begun. Return False to end the connection.
+        """Send an error response for an application exception, unless a response has started. Always return False.
 
-        `is_counted`: the pipeline counts this request itself, when the body is closed.
+        `is_counted` is True if the pipeline counts this request itself when the body is closed.
         """
         if not isinstance(error, S3Error):
             _log.error("request.failed", extra={"method": head.method}, exc_info=error)
@@ -341,10 +340,10 @@ class Connection:
             self._refuse(error, head.method, head.target.partition("?")[0])
         return False
 
-    # -- the head ------------------------------------------------------------------------------------------------
+    # -- the request head ----------------------------------------------------------------------------------------
 
     def _receive_head(self) -> bytes | None:
-        """Return the next head without the empty line after it, or None if the client sends no further request.
+        """Return the next request head without its final empty line, or None if the client sends no more requests.
 
         The head stays in the buffer. Raises: S3Error.
         """
@@ -352,7 +351,7 @@ class Connection:
         if not self._transport.buffered and not self._await_request():
             return None
         deadline = 0.0
-        may_skip = True  # one empty line, which old clients send after a body (RFC 9112 section 2.2)
+        may_skip = True  # skip one empty line, which old clients send after a body (RFC 9112 section 2.2)
         while True:
             received = self._transport.peek()
             if may_skip and received.startswith(b"\r\n"):
@@ -369,16 +368,18 @@ class Connection:
                 return None
 
     def _await_request(self) -> bool:
-        """Wait for the next request and return whether it came.
+        """Wait for the next request and return whether it arrived.
 
-        Without TLS there is nothing to wait for: a request is started only when its first bytes are buffered.
+        Only TLS connections wait here. Without TLS, a request starts only after its first bytes are buffered.
         """
         return False
 
     def _fill_before(self, deadline: float) -> bool:
-        """Receive more of the head. Return False if the client has left or sent nothing by the deadline.
+        """Receive more of the request head.
 
-        Raises: RequestTimeout if the client has sent only a part of the head by then.
+        Return False if the client has disconnected or sent nothing by the deadline.
+
+        Raises: RequestTimeout if the client has sent only part of the head by the deadline.
         """
         wait_s = deadline - monotonic()
         try:
@@ -390,7 +391,7 @@ class Connection:
             raise RequestTimeout
         return False
 
-    # -- refusals ------------------------------------------------------------------------------------------------
+    # -- rejections ----------------------------------------------------------------------------------------------
 
     def _refuse_head(self, error: S3Error) -> None:
         self._service.note_rejected("head_timeout" if isinstance(error, RequestTimeout) else "bad_request")

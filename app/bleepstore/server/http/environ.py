@@ -1,4 +1,4 @@
-"""The WSGI environ of one request (PEP 3333), plus what WSGI loses: exact target, exact headers and the wire."""
+"""Builds a request's WSGI environ (PEP 3333), with extra keys for the exact target, exact headers and body reader."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.server.http.parser import RequestHead
 def base_environ(
     server_name: str, server_port: str, *, is_secure: bool, is_multiprocess: bool, listener: str
 ) -> dict[str, Any]:
-    """Return the part that is the same for all requests of a listener. Forwarding headers are never interpreted."""
+    """Return the environ entries that all requests on a listener share. Forwarding headers are never interpreted."""
     return {
         "wsgi.version": (1, 0),
         "wsgi.url_scheme": "https" if is_secure else "http",

@@ -1,4 +1,4 @@
-"""Responses to requests that the server itself refuses, as S3 error documents."""
+"""Renders S3 error responses for requests that the HTTP layer itself rejects."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ _RESOURCE_MAX_CHARS = 1_024
 
 
 def render_refusal(error: S3Error, *, resource: str = "/", with_body: bool = True) -> bytes:
-    """Return a whole error response, after which the connection must be closed.
+    """Return a complete error response. The caller must close the connection after sending it.
 
-    `resource` is the path as it was received; it may contain any printable characters, and a long one is cut.
-    `with_body` is False for HEAD, whose Content-Length is still that of the document.
+    `resource` is the path as received. It may contain any printable characters, and is truncated if it is long.
+    `with_body` is False for HEAD, which still gets the Content-Length of the error document.
     """
     request_id = new_request_id()
     document = (

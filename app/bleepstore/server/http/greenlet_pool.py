@@ -1,9 +1,9 @@
-"""Runners: greenlets that are reused. Each serves a request and then waits on a shelf for the next one.
+"""A pool of reusable greenlets for serving requests.
 
-A new greenlet costs more than all the rest of a small request, because CPython maps a new stack of frames for each.
-`run` starts the function at once, inside the loop's callback that calls it. A function that never waits has ended when
-`run` returns. If it waits, `run` returns at that point, and the loop resumes the function later like any other
-greenlet.
+Creating a greenlet costs more than all the rest of a small request, because CPython maps a new frame stack for each.
+
+`run` starts a function immediately, inside the calling event loop callback. If the function never waits, it has
+finished when `run` returns. Otherwise `run` returns at the first wait, and the loop resumes the greenlet later.
 """
 
 from __future__ import annotations
@@ -16,21 +16,22 @@ from greenlet import getcurrent, greenlet
 
 RUNNERS_KEPT_MAX = 256
 
-_switch = greenlet.switch  # gevent's own version looks for hooks that a runner does not have
+_switch = greenlet.switch  # gevent's own switch checks for hooks that a pooled greenlet does not have
 
 
 class Runners:
-    """The runners of one worker. `hub` is the loop's greenlet, to which every runner returns."""
+    """One worker's pool of greenlets. `hub` is the gevent hub, to which each greenlet returns when it is done."""
 
     def __init__(self, hub: Any) -> None:
         self._hub = hub
         self._shelf: list[greenlet] = []
-        self._first: Callable[[], object] = _nothing  # for a new runner; an argument would live as long as the runner
+        # The function for a new greenlet. If passed as an argument, it would stay alive as long as the greenlet.
+        self._first: Callable[[], object] = _nothing
 
     def run(self, function: Callable[[], object]) -> None:
-        """Start a function in a runner. Call this only in callbacks of the loop, because a runner returns to the hub.
+        """Start a function in a pooled greenlet. The hub reports any exception that the function raises.
 
-        The loop reports what the function raises.
+        Call this only from an event loop callback, because the greenlet switches back to the hub, not to the caller.
         """
         shelf = self._shelf
         if shelf:
@@ -49,7 +50,7 @@ class Runners:
                 hub.handle_error(function, *sys.exc_info())
             if len(shelf) >= RUNNERS_KEPT_MAX:
                 return
-            # A runner on the shelf must not keep a connection alive, or a context variable that a request has set.
+            # An idle greenlet must not keep a connection or a request's context variables alive.
             this.gr_context = None
             del function
             shelf.append(this)
@@ -57,4 +58,4 @@ class Runners:
 
 
 def _nothing() -> None:
-    """Do nothing: the value of `_first` while no runner is starting."""
+    """Do nothing. This is the value of `_first` while no greenlet is starting."""

@@ -1,7 +1,6 @@
-"""A cache of parsed heads that arrive again byte for byte: reads by one presigned URL, or of public objects.
+"""Caches parsed request heads that recur byte for byte, such as reads of a presigned URL or of a public object.
 
-Only the parsing is saved. Everything that is decided about a request, from its signature to the object's state, is
-decided each time.
+Only the parsing is skipped. The signature, the permissions and the object's state are checked for every request.
 """
 
 from __future__ import annotations
@@ -14,45 +13,44 @@ from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Routed
 from bleepstore.server.http.parser import RequestHead
 
-Prove = Callable[[Routed, Headers], Routed | None]  # ShortWay.prove
+Prove = Callable[[Routed, Headers], Routed | None]  # FastPath.prove
 
-GENERATION_MAX_BYTES = 8 << 20  # memory of each of the two generations
-PARSED_BYTES = 3_000  # memory of a parsed head, besides its bytes
-SEEN_MAX = 1 << 16  # hashes of heads that have arrived once
-BLOCK_MAX_BYTES = 2_048  # longer heads are not kept; most have 500 bytes
-# If kept heads are seldom found again, keep only one new head in so many. Otherwise clients that go through more heads
-# than fit into the cache would pay for keeping each of them, without any use. Keeping one costs a quarter of what finding
-# it saves.
+GENERATION_MAX_BYTES = 8 << 20  # the memory limit for each of the two generations
+PARSED_BYTES = 3_000  # the memory that a parsed head needs in addition to its raw bytes
+SEEN_MAX = 1 << 16  # how many hashes of heads seen once are kept
+BLOCK_MAX_BYTES = 2_048  # longer heads are not cached; most have about 500 bytes
+# When the hit rate is low, cache only one in this many new heads. Otherwise clients that cycle through more heads than
+# the cache holds would pay for every insertion and gain nothing. An insertion costs a quarter of what a hit saves.
 ADMITTED_OF = 8
-WINDOW = 4_096  # heads that were not found, after which it is decided anew
+WINDOW = 4_096  # the hit rate is evaluated again after this many misses
 
 
 class Remembered(NamedTuple):
-    """A parsed head. `routed` is the rule that the request leads to, and what it signed; None if that is not known."""
+    """A parsed request head. `routed` holds its route and parsed signature, or is None if the route is unknown."""
 
     head: RequestHead
     routed: Routed | None
 
 
 class RememberedHeads:
-    """The remembered heads of one worker. A head is kept when it arrives for the second time.
+    """One worker's cache of request heads. A head is cached the second time that it arrives.
 
-    There are two generations. A head that is found in the old one moves to the young one. When the young one is full,
-    it replaces the old one. So heads that no longer arrive make room for others: most signatures expire after a quarter
-    of an hour.
+    There are two generations. A hit in the old generation moves the head to the young one. When the young generation is
+    full, it replaces the old one. This evicts heads that have stopped arriving, as most do when their signature expires
+    after 15 minutes.
     """
 
     def __init__(self) -> None:
         self._young: dict[bytes, Remembered] = {}
         self._old: dict[bytes, Remembered] = {}
         self._young_bytes = 0
-        # The last bits of a hash choose two places, which hold the latest two hashes. Unused pages take no memory.
+        # A two-way hash table of recently seen hashes, indexed by their low bits. Untouched pages use no memory.
         self._seen = memoryview(mmap(-1, SEEN_MAX * 8, MAP_PRIVATE | MAP_ANONYMOUS)).cast("q")
-        self._found = self._missed = 0  # in this window; only heads that have arrived before are missed
+        self._found = self._missed = 0  # in this window; a miss counts only for a head that was seen before
         self._is_useful = True
 
     def find(self, block: bytes) -> Remembered | None:
-        """Return what is remembered of a head, or None. `block` is the head without the empty line after it."""
+        """Return the cached head, or None. `block` is the raw request head without its final empty line."""
         found = self._young.get(block)
         if found is None:
             if not self._old:
@@ -65,9 +63,9 @@ class RememberedHeads:
         return found
 
     def note(self, block: bytes, head: RequestHead, routed: Routed, prove: Prove) -> None:
-        """Record the head of a request without a body that takes the short way, and keep it if it has arrived before.
+        """Record a request head that `find` has missed, and cache it if it was seen before.
 
-        `find` has returned None for this head.
+        The request must take the fast path and have no body.
         """
         mark, seen = hash(block), self._seen
         place = mark % SEEN_MAX & ~1

@@ -1,7 +1,7 @@
-"""Read the heads of signed reads that differ from an earlier one only in what a client changes each time.
+"""Parses signed GET and HEAD requests quickly, by matching them against an earlier request on the same connection.
 
-A client that reads many objects sends almost the same head again and again, with another target, time and signature. These
-are cut out at their known places, and everything else is compared with the earlier head at once.
+A client that reads many objects sends nearly the same request head each time, with a different target, timestamp and
+signature. Those values are extracted at known offsets, and the rest is compared with the earlier head in one step.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from bleepstore.server.http.parser import RequestHead
 
 LINE_MAX_CHARS = 2_048
 
-# A path in canonical form without escapes, and perhaps a query of printable ASCII without "#".
+# A canonical path without escapes, optionally followed by a query of printable ASCII without "#".
 _PLAIN_TARGET = re.compile(r"[A-Za-z0-9\-._~/]++(?:\?[!-\"$-~]*+)?").fullmatch
 _PLAIN_ID = re.compile(r"[A-Za-z0-9\-._~/]++").fullmatch
 
 
 class Sample:
-    """One signed GET or HEAD, to read the heads of others that are like it."""
+    """The head of one signed GET or HEAD request, used as a template for parsing similar requests."""
 
     __slots__ = (
         "_authorization", "_before_path", "_constants", "_date", "_head", "_id", "_length", "_router", "_signature",
@@ -32,9 +32,9 @@ class Sample:
     )  # fmt: skip
 
     def __init__(self, section: str, head: RequestHead, router: RoutedAlike) -> None:
-        """`section` are the header lines of `head`, of which one is x-amz-date and one Authorization.
+        """`section` is the raw header section of `head`. It must include x-amz-date and Authorization.
 
-        Raises: ValueError if a line is written in an unusual way or a header is repeated.
+        Raises: ValueError if a line has unusual whitespace or a header is repeated.
         """
         fields = list(head.fields)
         if "\r\n".join([f"{name}: {value}" for name, value in head.headers]) != section:
@@ -63,9 +63,9 @@ class Sample:
         self._constants = [section[each] for each in self._slices]
 
     def read(self, block: bytes) -> Remembered | None:
-        """Return the parsed head with its route, or None if it is not like the sample or has to be parsed fully.
+        """Return the parsed head with its route, or None if it does not match the template and needs a full parse.
 
-        `block` is the head without the empty line after it.
+        `block` is the raw request head without its final empty line.
         """
         line, _, section = block.decode("latin-1").partition("\r\n")
         if len(section) != self._length or [section[each] for each in self._slices] != self._constants:
@@ -102,10 +102,10 @@ class Sample:
 
 
 class Samples:
-    """The sample of one connection.
+    """Holds one connection's `HeadTemplate`, and replaces it when requests stop matching.
 
-    It is replaced after the first, second, fourth, eighth … read that is not like it. So a connection on which different
-    clients take turns does not pay for a new sample each time.
+    The template is replaced after the 1st, 2nd, 4th, 8th … mismatch, so a connection that several clients share does
+    not pay for a new template on every request.
     """
 
     __slots__ = ("_sample", "_unlike")
@@ -115,13 +115,13 @@ class Samples:
         self._unlike = 0
 
     def read(self, block: bytes) -> Remembered | None:
-        """Return the parsed head with its route, or None if it has to be parsed fully."""
+        """Return the parsed head with its route, or None if it needs a full parse."""
         return None if self._sample is None else self._sample.read(block)
 
     def learn(
         self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], RoutedAlike | None]
     ) -> None:
-        """Take note of a read that had to be parsed fully. `alike` is `ShortWay.alike`."""
+        """Record a request that needed a full parse, and possibly make it the template. `alike` is `FastPath.alike`."""
         if head.minor_version == 0 or "authorization" not in head.fields:
             return
         self._unlike += 1

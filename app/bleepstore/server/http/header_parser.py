@@ -1,7 +1,7 @@
-"""Parse the header section of a request strictly: names and values, in the order received.
+"""A strict parser for a request's header section. It returns names and values in the order received.
 
-What two HTTP implementations might read differently is refused: bare LF, folded lines, blanks before a colon.
-Source: RFC 9112 section 5, RFC 9110 section 5.5.
+It rejects anything that two HTTP implementations might interpret differently: bare LF, folded lines, and whitespace
+before a colon. Source: RFC 9112 section 5, RFC 9110 section 5.5.
 """
 
 from __future__ import annotations
@@ -13,19 +13,19 @@ from functools import lru_cache
 from bleepstore.domain.errors import BadRequest, RequestHeaderSectionTooLarge, S3Error
 from bleepstore.server.http.limits import WireLimits
 
-# A name, a colon, then visible characters, blanks and bytes above 127, which user metadata may hold. The quantifiers
-# are possessive, so the match cannot backtrack.
+# A header line: a name, a colon, then visible characters, whitespace and bytes above 127, which user metadata may
+# contain. The quantifiers are possessive, so the match cannot backtrack.
 _NAME = r"[0-9A-Za-z!#$%&'*+.^_`|~-]++"
 FIELD_LINE = rf"(?:{_NAME}:[\t -~\x80-\xff]*+)"
 _SECTION = re.compile(rf"{FIELD_LINE}(?:\r\n{FIELD_LINE})*+")
 
-# A line as almost every client writes it, with one blank before the value and none behind it.
+# A header line as almost every client writes it, with one space before the value and none after it.
 _USUAL_LINE = rf"({_NAME}): ([!-~\x80-\xff][\t -~\x80-\xff]*+)(?<![\t ])"
-USUAL_MAX = 24  # headers, for which there is a pattern
+USUAL_MAX = 24  # sections with up to this many headers are parsed with a single pattern
 
 
 def parse_section(section: str, limits: WireLimits) -> tuple[tuple[str, ...], Sequence[str]]:
-    """Return the names and the values, without blanks around them. Raises: BadRequest, RequestHeaderSectionTooLarge."""
+    """Return the header names and their trimmed values. Raises: BadRequest, RequestHeaderSectionTooLarge."""
     if len(section) > limits.header_section_max_bytes:
         raise section_too_large(limits)
     count = section.count("\r\n") + 1
@@ -48,7 +48,7 @@ def parse_section(section: str, limits: WireLimits) -> tuple[tuple[str, ...], Se
 
 @lru_cache(maxsize=USUAL_MAX)
 def _usual_section(count: int) -> Callable[[str], re.Match[str] | None]:
-    """Return a matcher whose groups are the names and values of so many usual lines, in turns."""
+    """Return a matcher for `count` ordinary header lines. Its groups alternate between names and values."""
     return re.compile(r"\r\n".join([_USUAL_LINE] * count)).fullmatch
 
 

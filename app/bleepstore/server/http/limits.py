@@ -1,4 +1,4 @@
-"""The limits of the HTTP layer: sizes and times that no client can exceed."""
+"""The size and time limits that the HTTP layer enforces on every client."""
 
 from __future__ import annotations
 
@@ -13,34 +13,37 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class WireLimits:
-    """The limits for each connection. The configuration replaces some of them, and tests shorten the times."""
+    """The limits for each connection. The configuration overrides some of them, and tests shorten the timeouts."""
 
     # A 1,024-byte key percent-encoded is 3 KiB; a presigned query with a session token adds up to 4 KiB.
     request_line_max_bytes: int = 8_190
     header_field_max_bytes: int = 8_190
-    # AWS bounds a PUT's headers to 8 KiB; tokens, cookies of a shared domain and proxies' additions need more.
+    # AWS limits a PUT's headers to 8 KiB. Tokens, cookies of a shared domain and headers added by proxies need more.
     header_section_max_bytes: int = 32_768
     headers_max: int = 200
 
-    # From a request's first byte to the end of its head. A new connection has as long to begin its first request.
+    # The time from a request's first byte to the end of its headers. A new connection also has this long to start its
+    # first request.
     head_timeout_ms: int = 20_000
     idle_timeout_ms: int = 65_000  # between two requests
     body_stall_ms: int = 30_000  # the longest time without any byte of a body
     body_rate_min_bytes_per_s: int = 1_024  # required over each `body_window_ms` spent waiting for the client; 0: off
     body_window_ms: int = 30_000  # also the grace period at a body's start, since the rate is checked at a window's end
-    send_stall_ms: int = 60_000  # the longest time without progress of a response
+    send_stall_ms: int = 60_000  # the longest time without any progress in sending a response
     send_rate_min_bytes_per_s: int = 256  # required over each `send_stall_ms` spent waiting for the client
 
-    rest_max_bytes: int = 65_536  # an unread rest of a body ends the connection unless it has arrived and is no larger
-    linger_timeout_ms: int = 2_000  # how long a closing connection drops input, so that the client can read the answer
-    linger_max_bytes: int = 262_144  # how much input it drops at most
+    # An unread remainder of a body closes the connection, unless it has already arrived and is at most this large.
+    rest_max_bytes: int = 65_536
+    # How long a closing connection discards input, so that the client can still read the response.
+    linger_timeout_ms: int = 2_000
+    linger_max_bytes: int = 262_144  # the most input that a closing connection discards
 
     connections_max: int = 1_000  # per worker
     fresh_grace_ms: int = 1_000  # how long a stopping worker waits for the first request of a new connection
     evictable_after_ms: int = 1_000  # a full worker may close connections that have been idle for this long
 
     def send_pace(self) -> Pace:
-        """Return a new pace for sending one response."""
+        """Return a new minimum-rate check for sending one response."""
         return Pace(self.send_stall_ms, self.send_stall_ms, self.send_rate_min_bytes_per_s)
 
 

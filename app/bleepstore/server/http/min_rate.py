@@ -1,17 +1,17 @@
-"""How slow a client may be: a maximum time of silence, and a minimum number of bytes in every window of waiting."""
+"""Detects slow clients, by a maximum stall time and a minimum number of bytes per time window."""
 
 from __future__ import annotations
 
 
 class TooSlow(Exception):
-    """The client did not keep the required pace."""
+    """The client stalled or fell below the minimum transfer rate."""
 
 
 class Pace:
-    """Count the time spent waiting for one client in one direction. Time that the server itself needs does not count.
+    """Enforces a minimum transfer rate on one client in one direction. Only time spent waiting for the client counts.
 
-    A new window begins when one is used up, so a fast start does not permit a slow rest. The first window is the grace
-    period.
+    The rate is checked separately for each window, so a fast start does not make up for a slow finish. The first window
+    acts as a grace period.
     """
 
     __slots__ = ("_asked_bytes", "_moved_bytes", "_silent_s", "_stall_s", "_waited_s", "_window_s")
@@ -29,7 +29,7 @@ class Pace:
         return max(0.001, min(self._stall_s - self._silent_s, self._window_s - self._waited_s))
 
     def note(self, waited_s: float, moved_bytes: int) -> None:
-        """Record that a wait has ended and how many bytes it moved, possibly none. Raises: TooSlow."""
+        """Record a finished wait and the number of bytes transferred, which may be 0. Raises: TooSlow."""
         self._silent_s = 0.0 if moved_bytes else self._silent_s + waited_s
         self._waited_s += waited_s
         self._moved_bytes += moved_bytes

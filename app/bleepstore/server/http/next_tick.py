@@ -1,7 +1,7 @@
-"""Turns of the event loop: call functions only after every socket has been checked once more.
+"""Defers calls to the next event loop iteration, after every socket has been polled again.
 
-A timer would also work, but libev waits at least a millisecond for it, and usually three. The loop's callbacks would
-not work: those that are added while callbacks run are run at once, up to a thousand before sockets are checked again.
+A timer would also work, but libev waits at least a millisecond for it, and usually three. gevent's callbacks would not
+work: a callback that is added by another callback runs immediately, up to a thousand times before sockets are polled.
 """
 
 from __future__ import annotations
@@ -15,29 +15,29 @@ from gevent.hub import Waiter
 
 
 class Turns:
-    """The functions that wait for the next turn of one worker's loop. `hub` is the loop's greenlet."""
+    """The calls that are waiting for the next iteration of a worker's event loop. `hub` is the gevent hub."""
 
     def __init__(self, hub: Any) -> None:
         self._hub = hub
         self._waiting: list[Callable[[], object]] = []
-        self._check = hub.loop.check()  # called in each turn, right after the sockets were checked
-        self._idle = hub.loop.idle()  # while this is started, the loop does not sleep when it checks the sockets
+        self._check = hub.loop.check()  # fires in each iteration, right after the sockets have been polled
+        self._idle = hub.loop.idle()  # while this watcher is active, polling does not block
 
     def call_next(self, function: Callable[[], object]) -> None:
-        """Call a function once, in the next turn. The loop reports what it raises."""
+        """Call a function once, in the next loop iteration. The hub reports any exception that it raises."""
         if not self._waiting:
             self._check.start(self._on_turn)
             self._idle.start(_nothing)
         self._waiting.append(function)
 
     def wait_for_next(self) -> None:
-        """Wait for the next turn, so that other connections go first. Not for the hub's own greenlet."""
+        """Wait for the next loop iteration, so that other connections can run. The hub itself must not call this."""
         waiter = Waiter(self._hub)
         self.call_next(partial(waiter.switch, None))
         waiter.get()
 
     def _on_turn(self) -> None:
-        """Call the functions of this turn. Functions that they add in the meantime wait for the next one."""
+        """Run the waiting calls. Any calls that they add are deferred to the next iteration."""
         waiting, self._waiting = self._waiting, []
         for function in waiting:
             try:
@@ -50,4 +50,4 @@ class Turns:
 
 
 def _nothing() -> None:
-    """Do nothing: the idle watcher needs a callback, but only its being started matters."""
+    """Do nothing. The idle watcher needs a callback, but it only has to be active."""

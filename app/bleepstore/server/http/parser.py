@@ -1,7 +1,8 @@
-"""A strict parser for a request's head: the request line, the header section and what they say about the body.
+"""A strict parser for a request head: the request line, the headers, and the body framing that they declare.
 
-These are pure functions. They refuse everything that two HTTP implementations might read differently, because behind a
-proxy such a difference allows request smuggling. Texts are latin-1, one character for each byte.
+The parser does no I/O. It rejects anything that two HTTP implementations might interpret differently, because behind a
+proxy such a difference allows request smuggling. Strings are decoded as latin-1, one character per byte.
+
 Source: RFC 9112 sections 2 to 7, RFC 9110 section 5.
 """
 
@@ -33,11 +34,11 @@ NO_FIELDS = Headers([])
 
 @dataclass(slots=True)
 class RequestHead:
-    """The parsed head of one request.
+    """The parsed request line and headers of one request.
 
-    `names` are the headers' names as received, in order.
-    `content_length` is None without that header. `keeps_alive` tells whether the client wants to keep the connection.
-    `fields` are the same headers in the form that the S3 code uses.
+    `names` holds the header names as received, in order. `fields` holds the same headers in the form that the S3 code
+    uses. `content_length` is None if that header is absent. `keeps_alive` is True if the client wants to reuse the
+    connection.
     """
 
     method: str
@@ -52,14 +53,14 @@ class RequestHead:
 
     @property
     def headers(self) -> list[tuple[str, str]]:
-        """Names and values as received, in order and decoded as latin-1. Only blanks around a value are removed."""
+        """The (name, value) pairs as received, in order and decoded as latin-1. Values are trimmed of whitespace."""
         return [(name, value) for name, (_, value) in zip(self.names, self.fields, strict=True)]
 
 
 class HeadReader:
-    """Parse the heads of one connection.
+    """Parses the request heads of one connection.
 
-    Clients often send the same headers again, so a header section equal to the previous one is not parsed again.
+    Clients often repeat their headers, so a header section that equals the previous one is not parsed again.
     """
 
     __slots__ = ("_limits", "_minor_version", "_parsed", "_section")
@@ -71,7 +72,7 @@ class HeadReader:
         self._parsed: RequestHead | None = None
 
     def read(self, block: bytes) -> RequestHead:
-        """Parse a head, given without the empty line after it.
+        """Parse a request head, given without its final empty line.
 
         Raises: BadRequest, InvalidURI, MethodNotAllowed, RequestHeaderSectionTooLarge, S3NotImplemented.
         """
@@ -92,21 +93,21 @@ class HeadReader:
         return head
 
 
-# Strangers may fill this cache, so long lists are left out.
+# Unauthenticated clients can fill this cache, so long lists of names are not cached.
 _KNOWN_NAMES_MAX = 24
 _known_names = lru_cache(maxsize=256)(Names.of)
 
 
 def parse_head(block: bytes, limits: WireLimits) -> RequestHead:
-    """Parse a single head, as `HeadReader.read` does."""
+    """Parse a single request head, as `HeadReader.read` does."""
     return HeadReader(limits).read(block)
 
 
 def check_arriving(received: bytes, limits: WireLimits) -> None:
-    """Refuse an incomplete head as soon as it can no longer become a valid request.
+    """Reject an incomplete request head as soon as it cannot become valid.
 
-    `received` has no empty line yet. Without this check the server would wait for the rest of garbage until the
-    deadline. Raises: as `parse_head`.
+    `received` does not contain the final empty line yet. Without this check, the server would wait for the rest of a
+    malformed request until the deadline. Raises: as `parse_head`.
     """
     end = received.find(b"\n")
     if end < 0:
@@ -145,7 +146,7 @@ def parse_request_line(line: str, limits: WireLimits) -> tuple[str, str, int]:
 
 
 def refused_request(received: bytes) -> tuple[str, str]:
-    """Return (method, path) of a refused head, as far as they can be read, for the text of the refusal."""
+    """Extract (method, path) from a rejected request as far as possible, for use in the error response."""
     words = received.lstrip(b"\r\n").partition(b"\r\n")[0].decode("latin-1").split(" ")
     if len(words) < 2 or not _METHOD.fullmatch(words[0]):
         return "", "/"
@@ -165,7 +166,7 @@ def _check_form(method: str, target: str) -> None:
 
 
 def _read_framing(head: RequestHead, names: Names) -> None:
-    """Set the fields of `head` that say how the message is framed. Raises: BadRequest, S3NotImplemented."""
+    """Set the framing fields of `head` from its headers. Raises: BadRequest, S3NotImplemented."""
     fields = head.fields
     if names.are_unique and not names.may_frame:
         host = fields.get("host")
@@ -173,8 +174,8 @@ def _read_framing(head: RequestHead, names: Names) -> None:
         head.keeps_alive = head.minor_version == 1
         return
     hosts, lengths = fields.get_all("host"), fields.get_all("content-length")
-    # Expectations of HTTP/1.0 clients are ignored (RFC 9110 section 10.1.1). So are unknown ones: the RFC allows
-    # the answer 417, but old clients send odd values and other servers serve them.
+    # Ignore Expect from HTTP/1.0 clients (RFC 9110 section 10.1.1). Also ignore unknown expectations: the RFC allows a
+    # 417 response, but old clients send odd values and other servers accept them.
     expected = fields.get("expect")
     if expected is not None and head.minor_version == 1:
         head.expects_continue = "100-continue" in [value.lower() for value in fields.get_all("expect")]

@@ -1,7 +1,7 @@
-"""The receiving half of a client's socket: through a small buffer, in the connection's greenlet or in threads.
+"""The buffered receiving side of a client socket, used by the connection's greenlet and by threads.
 
-Greenlets wait cooperatively through gevent's sockets. Every network failure is raised as `Disconnected`, so that it can
-never be taken for an error of the application.
+Greenlets wait cooperatively through gevent's sockets. Every network failure is raised as `Disconnected`, so that it
+cannot be mistaken for an application error.
 """
 
 from __future__ import annotations
@@ -20,25 +20,26 @@ from gevent import socket
 
 from bleepstore.server.http.min_rate import Pace
 
-RECEIVE_MAX_BYTES = 1 << 20  # by one recv of a body; larger ones only cost memory
-HEAD_RECEIVE_BYTES = (1 << 16) + (1 << 13)  # one call can receive a head together with a body that is stored inline
+RECEIVE_MAX_BYTES = 1 << 20  # the limit for one recv of a body; larger reads only cost memory
+# Large enough to receive a request head and an inline-sized body in one call.
+HEAD_RECEIVE_BYTES = (1 << 16) + (1 << 13)
 TLS_RECORD_BYTES = 1 << 14
-FAST_S = 1.0  # a client that needs longer to send the awaited bytes is a slow one
-SLOW_ROUSE_BYTES = 1 << 16  # the hub does not wait for more than this from a slow client
+FAST_S = 1.0  # a client that needs longer than this to send the awaited bytes counts as slow
+SLOW_ROUSE_BYTES = 1 << 16  # the low-water mark for a slow client is at most this many bytes
 
 
 class Disconnected(Exception):
-    """The client is gone, or treated as gone."""
+    """The client has disconnected, or is treated as if it had."""
 
 
 class TimedOut(Disconnected):
-    """Nothing arrived in time."""
+    """No input arrived before the timeout."""
 
 
 class Receiver:
-    """Receives from a socket. `is_secure`: `sock` is a TLS socket.
+    """Receives from a client socket through a buffer. `is_secure` is True for a TLS socket.
 
-    Owned by one greenlet: only that one reads, writes and closes, or a thread for which it waits.
+    One greenlet owns the socket. Only that greenlet, or a thread that it is waiting for, may read, write or close it.
     """
 
     __slots__ = ("_at", "_data", "_fd", "_least_bytes", "_sock", "is_secure")
@@ -49,7 +50,7 @@ class Receiver:
         self._data = b""  # received and not yet taken: _data[_at:]
         self._at = 0
         self._fd = sock.fileno()
-        self._least_bytes = 1  # of input, from which on the kernel reports the socket readable
+        self._least_bytes = 1  # the socket's current low-water mark (SO_RCVLOWAT)
 
     @property
     def buffered(self) -> int:
@@ -70,7 +71,7 @@ class Receiver:
         return taken
 
     def put(self, received: bytes) -> None:
-        """Add bytes to the buffer that the caller has received from the socket."""
+        """Append bytes that the caller has read from the socket to the buffer."""
         self._data = self._data[self._at :] + received if self._data else received
         self._at = 0
 
@@ -95,7 +96,7 @@ class Receiver:
         return bool(received)
 
     def fill_arrived(self, wanted: int) -> bool:
-        """Buffer input that has already arrived, without waiting. Return whether `wanted` bytes are buffered then."""
+        """Buffer the input that has already arrived, without waiting. Return whether `wanted` bytes are buffered."""
         while self.buffered < wanted:
             try:
                 if not self.fill(0.0):
@@ -105,7 +106,7 @@ class Receiver:
         return True
 
     def receive(self, max_bytes: int, timeout_s: float) -> bytes:
-        """Return bytes from the network, past the buffer; b"" at the end of input. Raises: TimedOut, Disconnected."""
+        """Read from the socket, bypassing the buffer. Return b"" at the end of input. Raises: TimedOut, Disconnected."""
         self._sock.settimeout(timeout_s)
         try:
             if self.is_secure:
@@ -118,7 +119,7 @@ class Receiver:
         return received
 
     def _receive_records(self, max_bytes: int) -> bytes:
-        """Receive over TLS. One call returns one record, so join further records that have already arrived."""
+        """Receive over TLS. Each recv returns only one record, so join all records that have already arrived."""
         pieces = [self._sock.recv(min(max_bytes, TLS_RECORD_BYTES))]
         left = max_bytes - len(pieces[0])
         self._sock.settimeout(0.0)
@@ -131,7 +132,7 @@ class Receiver:
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
     def receive_paced(self, max_bytes: int, pace: Pace) -> bytes:
-        """Do as `receive`, but wait for as long as the client keeps the pace. Raises: TooSlow, Disconnected."""
+        """Like `receive`, but wait as long as the client meets the minimum rate. Raises: TooSlow, Disconnected."""
         while True:
             began = monotonic()
             try:
@@ -144,7 +145,7 @@ class Receiver:
             return received
 
     def fill_paced(self, pace: Pace) -> bool:
-        """Do as `fill`, but wait for as long as the client keeps the pace. Raises: TooSlow, Disconnected."""
+        """Like `fill`, but wait as long as the client meets the minimum rate. Raises: TooSlow, Disconnected."""
         received = self.receive_paced(HEAD_RECEIVE_BYTES, pace)
         self._data, self._at = self._data[self._at :] + received, 0
         return bool(received)
@@ -152,11 +153,11 @@ class Receiver:
     # -- for threads, not for TLS --------------------------------------------------------------------------------
 
     def wait_paced(self, pace: Pace, least_bytes: int) -> float:
-        """Wait on the hub until about `least_bytes`, or the end of input, has arrived.
+        """Wait on the hub until about `least_bytes` have arrived, or the input has ended. Raises: TooSlow.
 
-        Return the seconds waited since the last report to `pace`, which the caller reports with the bytes it reads.
-        Fewer bytes are enough from a slow client, because the kernel cannot buffer `least_bytes` for every connection.
-        When the client's time is up, any input is enough. Raises: TooSlow.
+        Return the seconds waited since the last report to `pace`. The caller reports them together with the bytes that
+        it reads. For a slow client the wait ends at fewer bytes, because the kernel cannot buffer `least_bytes` for
+        every connection. At the client's deadline, any input ends the wait.
         """
         while True:
             began = monotonic()
@@ -170,7 +171,7 @@ class Receiver:
             pace.note(monotonic() - began, 0)
 
     def _is_roused(self, least_bytes: int, timeout_s: float) -> bool:
-        """Return whether `least_bytes`, or the end of input, arrived in time."""
+        """Wait until `least_bytes` have arrived or the input has ended. Return False on timeout."""
         self.rouse_at(least_bytes)
         try:
             socket.wait_read(self._fd, timeout=timeout_s)
@@ -179,19 +180,21 @@ class Receiver:
         return True
 
     def rouse_at(self, least_bytes: int) -> None:
-        """Have the kernel report the socket readable only when `least_bytes`, or the end of input, has arrived.
+        """Set SO_RCVLOWAT, so that the socket becomes readable only with `least_bytes` of input or at the end of input.
 
-        Must be 1 wherever fewer bytes may be all that comes.
+        Reset it to 1 whenever the client may send fewer bytes than that.
         """
         if least_bytes != self._least_bytes:
             self._least_bytes = least_bytes
-            with contextlib.suppress(OSError):  # a socket without this option is readable from the first byte on
+            with contextlib.suppress(OSError):  # without this option, the socket is readable from the first byte
                 self._sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, least_bytes)
 
     def take_into(self, room: memoryview) -> int | None:
-        """Copy input that has arrived into `room`. Return how many bytes, 0 at the end of input, None if there is none.
+        """Copy available input into `room`.
 
-        May be called in any thread while the owning greenlet waits for that thread. Raises: Disconnected.
+        Return the byte count, 0 at the end of input, or None if nothing has arrived.
+
+        Any thread may call this while the owning greenlet waits for that thread. Raises: Disconnected.
         """
         if self.buffered:
             taken = self.take(len(room))
@@ -205,7 +208,7 @@ class Receiver:
             raise Disconnected from error
 
     def take_arrived(self, max_bytes: int) -> bytes | None:
-        """Do as `take_into`, but return the bytes; b"" at the end of input."""
+        """Like `take_into`, but return the bytes, or b"" at the end of input."""
         if self.buffered:
             return self.take(max_bytes)
         try:
@@ -216,19 +219,19 @@ class Receiver:
             raise Disconnected from error
 
     def linger_for_input(self, patience_ms: int) -> bool:
-        """Wait for input and return whether it came. Blocks the calling thread, so wait for a few milliseconds only."""
+        """Wait for input and return whether any arrived. This blocks the thread, so pass only a few milliseconds."""
         poll = select.poll()
         poll.register(self._fd, select.POLLIN)
         return bool(poll.poll(patience_ms))
 
     def has_hung_up(self) -> bool:
-        """Return whether the client has closed or reset the connection, even if input is still unread. Also for TLS."""
+        """Return whether the client has closed or reset the connection, even if input is unread. Also works for TLS."""
         poll = select.poll()
         poll.register(self._fd, select.POLLRDHUP)
         return bool(poll.poll(0))
 
     def has_arrived(self) -> bool:
-        """Return whether the kernel holds input, TLS records included. May be called in any greenlet."""
+        """Return whether the kernel has unread input, including TLS records. Safe to call from any greenlet."""
         try:
             answer = fcntl.ioctl(self._sock.fileno(), termios.FIONREAD, b"\0\0\0\0")
         except (OSError, ValueError):  # ValueError: the socket was closed in the meantime

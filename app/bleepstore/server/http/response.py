@@ -1,7 +1,7 @@
-"""One response: the application's headers, one Date, one Server, correct framing, and the body sent the fastest way.
+"""Sends one HTTP response. Adds the Date and Server headers, frames the body, and picks the fastest way to send it.
 
-If a body turns out shorter or longer than declared, or fails on the way, the connection is closed: once the headers are
-sent, a short body is the only way to tell the client.
+If a body is shorter or longer than declared, or fails partway, the connection is closed. Once the headers have been
+sent, that is the only way to signal an error to the client.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from bleepstore.server.http.min_rate import Pace
 from bleepstore.server.http.parser import RequestHead
 from bleepstore.server.http.transport import Transport
 
-JOIN_MAX_BYTES = 1 << 16  # copying up to this much costs less than another system call
-COPY_MAX_BYTES = 1 << 13  # copying up to this much costs less than one system call that gathers two buffers
+JOIN_MAX_BYTES = 1 << 16  # joining buffers up to this size is cheaper than another system call
+COPY_MAX_BYTES = 1 << 13  # joining buffers up to this size is cheaper than a sendmsg with two buffers
 
 ExcInfo = tuple[type[BaseException], BaseException, TracebackType]
 
@@ -42,8 +42,8 @@ class BadResponse(Exception):
 class Response:
     """The response to one request.
 
-    `is_begun`: bytes have been sent, so no other answer is possible. `keeps_alive`: the connection stays open
-    afterwards.
+    `is_begun` is True once bytes have been sent, after which no other response is possible. `keeps_alive` is True if
+    the connection will stay open.
     """
 
     __slots__ = (
@@ -78,7 +78,7 @@ class Response:
     def start_response(
         self, status: str, headers: list[tuple[str, str]], exc_info: ExcInfo | None = None
     ) -> Callable[[bytes], None]:
-        """Accept the status and headers, as PEP 3333 describes. They are sent with the first piece of the body."""
+        """Store the status and headers (PEP 3333). They are sent with the first chunk of the body."""
         if exc_info is not None and self.is_begun:
             raise exc_info[1].with_traceback(exc_info[2])
         if exc_info is None and self._status:
@@ -88,9 +88,9 @@ class Response:
         return self._write_piece
 
     def send(self, body: Iterable[bytes], *, may_keep: bool) -> bool:
-        """Send the whole response. Return whether the connection may serve another request.
+        """Send the whole response. Return whether the connection can be reused.
 
-        Raises: TooSlow, Disconnected, and whatever the body raises.
+        Raises: TooSlow, Disconnected, and any exception from the body.
         """
         if not self._status:
             raise BadResponse("start_response was not called")
@@ -101,7 +101,7 @@ class Response:
         if isinstance(body, SentBody) and body.whole is not None:
             self._send_whole(body, body.whole)
             return self.keeps_alive
-        span: FileSpan | None = getattr(body, "span", None)  # any WSGI body may offer one for sendfile
+        span: FileSpan | None = getattr(body, "span", None)  # any WSGI body may offer a span for sendfile
         if self._is_bodiless():
             self._begin(self._make_head(None, has_body=False))
         elif span is not None and not self._transport.is_secure:
@@ -113,7 +113,7 @@ class Response:
     # -- the body ------------------------------------------------------------------------------------------------
 
     def _send_whole(self, body: SentBody, whole: bytes) -> None:
-        """Send an answer of the pipeline whose whole body is in memory."""
+        """Send a response from the S3 pipeline whose whole body is in memory."""
         if self._is_bodiless():
             head = self._make_own_head()
             body.begin(0)
@@ -164,7 +164,7 @@ class Response:
             _log.error("response.too_short", extra={"missing_bytes": self._left})
 
     def _send_first(self, piece: bytes, length: int | None = None) -> None:
-        """Send the head, if it has not been sent, and the first piece (b"": none), in one call if they are small."""
+        """Send the headers, if still unsent, and the first chunk, which may be empty. Use one call if both are small."""
         head = b"" if self.is_begun else self._make_head(length)
         framed = self._framed(piece) if piece else b""
         if len(head) + len(framed) <= JOIN_MAX_BYTES:
@@ -174,7 +174,7 @@ class Response:
             self._send(framed)
 
     def _large(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
-        """Join small pieces if the length is known. If not, yield each at once: the client may be waiting for it."""
+        """Merge small chunks if the body's length is known. Otherwise yield each at once, as the client may be waiting."""
         if self._left is None:
             yield from (piece for piece in pieces if piece)
             return
@@ -190,9 +190,9 @@ class Response:
             yield b"".join(waiting)
 
     def _framed(self, piece: bytes) -> bytes:
-        """Return a piece as it is sent. Bytes beyond the declared length are cut off.
+        """Return a chunk with its transfer framing.
 
-        The client would read them as the next response.
+        Bytes beyond the declared length are dropped, because the client would read them as the next response.
         """
         if self._is_chunked:
             return b"%x\r\n%b\r\n" % (len(piece), piece)
@@ -205,18 +205,18 @@ class Response:
         return piece
 
     def _write_piece(self, piece: bytes) -> None:
-        """WSGI's `write`, for old applications. The connection is closed after the response."""
+        """Implement WSGI's legacy `write` callable. The connection is closed after the response."""
         if not self._is_bodiless():
             self._send_first(piece)
 
-    # -- the head ------------------------------------------------------------------------------------------------
+    # -- the response head ---------------------------------------------------------------------------------------
 
     def _is_bodiless(self) -> bool:
         """Return whether the response has no body (RFC 9110 section 6.4.1)."""
         return self._request.method == "HEAD" or self._status[:3] in ("204", "304")
 
     def _make_head(self, length: int | None, *, has_body: bool = True) -> bytes:
-        """Return the head's bytes and decide the framing. `length` is the body's, if known. Raises: BadResponse."""
+        """Build the response head and choose the framing. `length` is the body length, if known. Raises: BadResponse."""
         lines = [_opening(self._status, int(time()))]
         forbids_length = self._status[:3] in ("204", "304")
         has_length = False
@@ -240,13 +240,13 @@ class Response:
         return _joined(lines, len(lines) + _OPENING_LINES)
 
     def _make_own_head(self) -> bytes:
-        """Do as `_make_head` for the pipeline's headers, which include the length and none of the server's own."""
+        """Build the head for a pipeline response, whose headers include Content-Length and need no filtering."""
         lines = [_opening(self._status, int(time())), *map(": ".join, self._headers)]
         self._add_connection(lines)
         return _joined(lines, len(lines) + _OPENING_LINES)
 
     def _frame_by_chunks(self, lines: list[str]) -> None:
-        """Frame a body of unknown length: in chunks if the client understands them, else by closing the connection."""
+        """Frame a body of unknown length: with chunked coding for HTTP/1.1, or by closing the connection for HTTP/1.0."""
         if self._request.minor_version == 1:
             self._is_chunked = True
             lines.append("Transfer-Encoding: chunked")
@@ -259,14 +259,14 @@ class Response:
         elif self._request.minor_version == 0:
             lines.append("Connection: keep-alive")
 
-    # -- the wire ------------------------------------------------------------------------------------------------
+    # -- sending -------------------------------------------------------------------------------------------------
 
     def _begin(self, data: bytes, *, more: bool = False) -> None:
         self.is_begun = True
         self._send(data, more=more)
 
     def _begin_gathered(self, head: bytes, whole: bytes) -> None:
-        """Send head and body in one call without joining them: a copy would push all else out of the CPU cache."""
+        """Send the head and the body in one call without joining them, because the copy would flush the CPU cache."""
         self.is_begun = True
         sent = self._transport.send_now(head, whole)
         if sent < len(head):
@@ -276,7 +276,7 @@ class Response:
             self._transport.send(memoryview(whole)[sent - len(head) :], self._paced())
 
     def _send(self, data: bytes, *, more: bool = False) -> None:
-        """Send all of `data`. The kernel takes most answers at once; only the rest waits, at the client's pace."""
+        """Send all of `data`. The kernel usually accepts it at once, and any remainder is subject to the minimum rate."""
         sent = self._transport.send_now(data, more=more)
         if sent < len(data):
             self._transport.send(data[sent:] if sent else data, self._paced(), more=more)
@@ -289,7 +289,7 @@ class Response:
 
 @lru_cache(maxsize=256)
 def _meaning(name: str) -> str | None:
-    """Return the name in lower case if only the server sets this header or if it frames the body, else None."""
+    """Return the lower-case name for Content-Length and for headers that only the server sets, otherwise None."""
     lowered = name.lower()
     return lowered if lowered in _OURS or lowered == "content-length" else None
 
@@ -301,7 +301,7 @@ def _length(value: str) -> int:
 
 
 class _DateCache:
-    """Caches the Date header for a second, because formatting it costs more than all the rest of a head."""
+    """Caches the Date header for a second, because formatting it costs more than all the other headers together."""
 
     def __init__(self) -> None:
         self._second = -1
@@ -318,7 +318,7 @@ http_date = _DateCache()
 
 
 def repeated(answer: Repeat) -> bytes:
-    """Return all bytes of an answer from memory, for an HTTP/1.1 client that keeps the connection."""
+    """Serialise a cached response for an HTTP/1.1 keep-alive connection."""
     before, behind, _, _ = answer.described
     return b"".join((_opening_bytes(int(time())), before, answer.outcome.request_id.encode(), behind, answer.body))
 
@@ -330,7 +330,7 @@ def _opening_bytes(second: int) -> bytes:
 
 @lru_cache(maxsize=32)
 def _opening(status: str, second: int) -> str:
-    """Return the lines with which every head begins."""
+    """Return the status line and the Date and Server headers, with which every response begins."""
     return f"HTTP/1.1 {status}\r\nDate: {http_date(second)}\r\nServer: {SERVER_NAME}"
 
 
@@ -338,7 +338,7 @@ _OPENING_LINES = 3
 
 
 def _joined(lines: list[str], line_ends: int) -> bytes:
-    """Return the head's bytes. Raises: BadResponse if a name or value would begin another line, or is not latin-1."""
+    """Encode the lines of a response head. Raises: BadResponse if a header contains CR, LF or NUL, or is not latin-1."""
     lines += ("", "")
     text = "\r\n".join(lines)
     if text.count("\n") != line_ends or text.count("\r") != line_ends or "\0" in text:

@@ -1,4 +1,4 @@
-"""One client's connection over TLS. It keeps a runner even while idle, because only TLS knows what it has buffered."""
+"""A client connection over TLS. It keeps its greenlet while idle, because the kernel cannot see TLS's buffered input."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class SecureConnection(Connection):
 
     def __init__(self, sock: Any, address: Any, base_environ: dict[str, Any], service: Service) -> None:
         super().__init__(sock, address, base_environ, service)
-        self._waiting: greenlet | None = None  # the runner, while it waits for a request to begin
+        self._waiting: greenlet | None = None  # the connection's greenlet, while it waits for a request to start
 
     def start(self) -> None:
         self._service.enter(self)
@@ -35,30 +35,30 @@ class SecureConnection(Connection):
 
     def _leave_idle(self) -> None:
         if self._waiting is not None:
-            self.idle_since = None  # so that it is not given up twice
+            self.idle_since = None  # so that it is not closed twice
             self._service.loop.run_callback(self._interrupt)
 
     def _interrupt(self) -> None:
-        """End the runner's wait, unless it has ended by itself: then the runner may already serve another client."""
+        """Interrupt the greenlet's wait. If the wait is already over, do nothing: it may be serving another client."""
         runner, self._waiting = self._waiting, None
         if runner is not None:
             runner.throw(Disconnected())
 
-    # -- in a runner ---------------------------------------------------------------------------------------------
+    # -- in a pooled greenlet ------------------------------------------------------------------------------------
 
     def _serve_tls(self) -> None:
         try:
             self._begin_tls()
             while self._serve_one():
                 if self._transport.buffered or self._transport.has_arrived():
-                    self._service.turns.wait_for_next()  # else a fast client would keep the hub to itself
+                    self._service.turns.wait_for_next()  # otherwise a fast client would monopolise the hub
         except (Disconnected, TooSlow) as error:
             self._note_lost(error)
         finally:
             self._end()
 
     def _await_request(self) -> bool:
-        """Be idle until a request begins. Return False if the client leaves or sends nothing in time."""
+        """Wait for the next request. Return False if the client disconnects or sends nothing in time."""
         service = self._service
         limits = service.limits
         if self.requests_served and service.is_stopping and not self._transport.has_arrived():
@@ -74,9 +74,9 @@ class SecureConnection(Connection):
             self.idle_since = self._waiting = None
 
     def _begin_tls(self) -> None:
-        """Do the TLS handshake, which may last as long as a request's head.
+        """Perform the TLS handshake, under the same timeout as a request head.
 
-        A client that speaks plain HTTP gets an error that says so. Raises: Disconnected.
+        A client that sends plain HTTP gets an error response that explains the problem. Raises: Disconnected.
         """
         context = self._service.tls
         assert context is not None
@@ -86,7 +86,7 @@ class SecureConnection(Connection):
         try:
             secure = context.wrap_socket(self._sock, server_side=True, do_handshake_on_connect=False)
             self._transport = Transport(secure, self._service.turns, is_secure=True)
-            with Timeout(timeout_s, TimeoutError()):  # the socket's own timeout begins again with each byte
+            with Timeout(timeout_s, TimeoutError()):  # the socket's own timeout restarts with each byte
                 secure.do_handshake()
             self._protocols = over_tls(secure.version(), secure.cipher())
         except OSError as error:  # SSLError and TimeoutError are OSErrors

@@ -1,4 +1,4 @@
-"""The sending half of a client's socket, with deadlines on progress and sendfile for files; also closes the socket."""
+"""The sending side of a client socket: writes with progress deadlines, sendfile for files, and closing."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, TLS_RECORD_BYTES
 
 SENDFILE_SLICE_BYTES = 1 << 20
 SOCKET_ROOM_BYTES = 1 << 14  # at least this much has been sent when a full socket becomes writable again
-TURN_BYTES = 1 << 20  # sent without a pause before other connections get a turn
+TURN_BYTES = 1 << 20  # a connection yields to the others after sending this many bytes
 
 _PROBE = (bytearray(1),)  # a buffer whose content is never used
 
@@ -27,7 +27,7 @@ _NETWORK_ERRORS = frozenset(
 
 
 class Transport(Receiver):
-    """A client's socket, both halves. Network failures are raised as `Disconnected`."""
+    """Both directions of a client socket. Network failures are raised as `Disconnected`."""
 
     __slots__ = ("_slice_left", "_turns", "_unyielded")
 
@@ -35,12 +35,12 @@ class Transport(Receiver):
         super().__init__(sock, is_secure=is_secure)
         self._turns = turns
         self._unyielded = 0
-        self._slice_left = 0  # bytes left of the current slice of a file, which was found in memory
+        self._slice_left = 0  # bytes left in the current file slice, which is known to be in the page cache
 
     def send_now(self, data: bytes, behind: bytes = b"", *, more: bool = False) -> int:
-        """Send what the kernel takes at once of `data` and `behind`. Return how many bytes that was; over TLS always 0.
+        """Send as much of `data` and then `tail` as the kernel accepts without waiting. Raises: Disconnected.
 
-        Raises: Disconnected.
+        Return the number of bytes sent, which is always 0 over TLS.
         """
         if self.is_secure:
             return 0
@@ -54,7 +54,7 @@ class Transport(Receiver):
             raise Disconnected from error
 
     def send(self, data: bytes | memoryview, pace: Pace, *, more: bool = False) -> None:
-        """Send all of `data`. `more`: the kernel may wait for the data that follows and send both in one segment.
+        """Send all of `data`. With `more`, the kernel may hold it back to share a segment with the data that follows.
 
         Raises: TooSlow, Disconnected.
         """
@@ -87,9 +87,9 @@ class Transport(Receiver):
                 return sent
 
     def _send_slice(self, fd: int, offset: int, count: int) -> int:
-        """Send bytes of one slice of a file. Each slice is checked once for being in memory.
+        """Send part of a file with sendfile, checking once per slice that the slice is in the page cache.
 
-        If it is not, a thread of the disk pool sends it: here sendfile would block the hub for the disk (I8).
+        An uncached slice is sent from the disk pool, because sendfile would block the gevent hub on the disk (I8).
         """
         if self._slice_left:
             count = min(count, self._slice_left)
@@ -127,18 +127,19 @@ class Transport(Receiver):
             return
 
     def _take_turns(self, sent: int) -> None:
-        """Let other connections go first after each TURN_BYTES. Else a fast client would keep the hub to itself."""
+        """Yield to other connections after every YIELD_AFTER_BYTES, so that a fast client cannot monopolise the hub."""
         self._unyielded += sent
         if self._unyielded >= TURN_BYTES:
             self._unyielded = 0
             self._turns.wait_for_next()
 
-    # -- end -----------------------------------------------------------------------------------------------------
+    # -- closing -------------------------------------------------------------------------------------------------
 
     def linger(self, timeout_s: float, max_bytes: int) -> None:
-        """Signal that nothing more will be sent, then drop input for a bounded time.
+        """Shut down the sending side, then discard input for a bounded time.
 
-        Closing with unread input resets the connection, and a reset may destroy the answer before the client reads it.
+        Closing a socket with unread input resets the connection, which may destroy the response before the client reads
+        it.
         """
         deadline = monotonic() + timeout_s
         self.rouse_at(1)
@@ -158,15 +159,18 @@ class Transport(Receiver):
 
 
 def _send_cold(socket_fd: int, fd: int, offset: int, count: int) -> int:
-    """Send bytes of a file from the disk. After a short first read the kernel reads ahead while the first bytes go out."""
+    """Send file bytes that are not in the page cache.
+
+    A short first read starts read-ahead while the first bytes are sent.
+    """
     os.preadv(fd, _PROBE, offset)
     return os.sendfile(socket_fd, fd, offset, count)
 
 
 def is_warm(fd: int, offset: int, count: int) -> bool:
-    """Return whether a range of a file seems to be in memory, judging by its first and last byte.
+    """Return whether a range of a file appears to be in the page cache, judging by its first and last byte.
 
-    True if the system cannot tell.
+    Return True if the system cannot tell.
     """
     try:
         for place in (offset, offset + count - 1):
@@ -174,5 +178,5 @@ def is_warm(fd: int, offset: int, count: int) -> bool:
     except BlockingIOError:
         return False
     except OSError:
-        pass  # sendfile will report what is wrong
+        pass  # sendfile will report the error
     return True

@@ -1,4 +1,4 @@
-"""What the connections of one worker share: the application, the limits, and the state that all of them affect."""
+"""The state that a worker's connections on one listener share: the application, the limits, caches and greenlets."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ if TYPE_CHECKING:
 
 Application = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
 
-IDLE_LOOK_MAX_S = 0.25  # the longest delay until a connection whose time is up is closed
-EVICTED_AT_ONCE = 32  # several, because finding those idle for longest takes a walk over all connections
+IDLE_LOOK_MAX_S = 0.25  # the longest delay before a timed-out connection is closed
+EVICTED_AT_ONCE = 32  # evict in batches, because finding the longest-idle connections requires a full scan
 
 
 class Connected(Protocol):
-    """A connection, as `Service` sees it.
+    """The interface that `Service` needs from a connection.
 
-    `idle_since` is the monotonic time since which no request has been in progress, or None during a request.
+    `idle_since` is the monotonic time at which the connection became idle, or None during a request.
     """
 
     idle_since: float | None
@@ -38,10 +38,10 @@ class Connected(Protocol):
 
 
 class Service:
-    """The connections of one listener in one worker, and what they share. Connections enter and leave by themselves.
+    """One worker's connections on one listener, and their shared state. Connections register and deregister themselves.
 
-    `short_way` answers some requests without WSGI, if the application has one. `note_connections` is called with the
-    number of connections whenever it changes, `note_rejected` with a short reason when the server refuses a request.
+    `short_way` is the application's fast path, if it has one. `note_connections` receives the connection count whenever
+    it changes. `note_rejected` receives a short reason whenever the HTTP layer rejects a request.
     """
 
     def __init__(
@@ -88,7 +88,7 @@ class Service:
             self.is_empty.set()
 
     def make_room(self) -> bool:
-        """Return whether one more connection may be accepted. If full, first close those that are idle for longest."""
+        """Return whether another connection may be accepted. At the limit, first close the longest-idle connections."""
         if len(self._connections) < self.limits.connections_max:
             return True
         since_max_s = monotonic() - self.limits.evictable_after_ms / 1_000
@@ -98,9 +98,10 @@ class Service:
         return len(self._connections) < self.limits.connections_max
 
     def stop(self) -> None:
-        """Stop serving, after answering the requests that have already arrived.
+        """Begin shutting down. Requests that have already arrived are still served.
 
-        Idle connections are closed at once. New ones still have `fresh_grace_ms` for a first request (`end_idle`).
+        Idle connections are closed immediately. New ones get `fresh_grace_ms` for a first request, until `end_idle`
+        runs.
         """
         self.is_stopping = True
         for connection in list(self._connections):
@@ -113,7 +114,10 @@ class Service:
                 connection.give_up()
 
     def _end_overdue(self) -> None:
-        """Close connections that have been idle for too long. The first request has less time than later ones."""
+        """Close connections that have been idle for too long.
+
+        A connection without any request yet has a shorter timeout.
+        """
         now = monotonic()
         further_s, first_s = self.limits.idle_timeout_ms / 1_000, self.limits.head_timeout_ms / 1_000
         for connection in list(self._connections):
@@ -123,7 +127,7 @@ class Service:
 
 
 def _nothing(told: object) -> None:
-    """Do nothing: the default of both callbacks."""
+    """Do nothing. The default for both callbacks."""
 
 
 def _idle_since(connection: Connected) -> float:
