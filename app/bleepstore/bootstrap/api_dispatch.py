@@ -34,8 +34,8 @@ def _is_for_minio_admin(incoming: Incoming) -> bool:
     return "//s3/aws4_request" in (incoming.headers.get("authorization") or "")
 
 
-def _api(is_for: Any, module: str) -> Api:
-    return Api(is_for, Later(module))
+def _api(matches: Any, module: str) -> Api:
+    return Api(matches, Later(module))
 
 
 APIS: Final = (_api(_is_for_iam, "bleepstore.iam.wire"), _api(_is_for_minio_admin, "bleepstore.admin.minio.api"))

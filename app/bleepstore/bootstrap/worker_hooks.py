@@ -111,10 +111,10 @@ def _open_storage(store: Store) -> bool:
 
     try:
         store.storage.open()
-    except (MetadataUnavailable, OutcomeUnknown, SlowDown) as refusal:
+    except (MetadataUnavailable, OutcomeUnknown, SlowDown) as error:
         if not (store.metadata.is_remote and store.storage.keeps_mark):
             raise
-        reason = refusal.advice if isinstance(refusal, MetadataUnavailable) else refusal.message
+        reason = error.advice if isinstance(error, MetadataUnavailable) else error.message
         fields = {"pid": os.getpid(), "reason": reason}
         getLogger("bleepstore.server").warning("worker.started_without_metadata", extra=fields)
         return False

@@ -49,7 +49,7 @@ class Threads:
         self.threads_max = threads_max
         self._wait_max_s = wait_max_s
         self._pool: Any = None  # created when it is first needed, in the hub's thread
-        self._room: Any = None
+        self._free_threads: Any = None
 
     def offload(self, function: Callable[..., R], *args: Any) -> R:
         """Run the function in a thread and return its result. Outside the hub's thread, call it directly.
@@ -60,16 +60,16 @@ class Threads:
             return function(*args)
         if self._pool is None:
             self._pool = _gevent.ThreadPool(self.threads_max)
-            self._room = _gevent.Semaphore(self.threads_max)
+            self._free_threads = _gevent.Semaphore(self.threads_max)
         if self._wait_max_s is None:
             outcome: Outcome[R] = self._pool.apply(_attempt, (function, args))
             return _unwrap(outcome)
-        if not self._room.acquire(timeout=self._wait_max_s):
+        if not self._free_threads.acquire(timeout=self._wait_max_s):
             raise SlowDown("A service that this request needs is slow to answer. Please reduce your request rate.")
         try:
             outcome = self._pool.apply(_attempt, (function, args))
         finally:
-            self._room.release()
+            self._free_threads.release()
         return _unwrap(outcome)
 
     def begin(self, function: Callable[..., R], *args: Any) -> Callable[[], R] | None:
@@ -265,9 +265,9 @@ class SerialThread(QueueThread[T, R]):
         withdrawn = [ticket for ticket in late if self._withdraw(ticket)]
         for ticket in withdrawn:
             ticket.error = SlowDown("The metadata writer is busy. Please reduce your request rate.")
-        self._answer(withdrawn)
+        self._complete(withdrawn)
 
-    def _answer(self, tickets: list[Ticket[T, R]]) -> None:
+    def _complete(self, tickets: list[Ticket[T, R]]) -> None:
         """Wake the submitters of these tickets."""
         is_for_hub = False
         for ticket in tickets:
@@ -276,7 +276,7 @@ class SerialThread(QueueThread[T, R]):
             else:
                 ticket.lock.release()
         if is_for_hub and _gevent is not None:
-            _gevent.answer(tickets)
+            _gevent.complete(tickets)
 
 
 def _taken_lock() -> Any:

@@ -32,7 +32,7 @@ class GeventHub:
         self._thread_id = self._thread_ident()
         self.sleep = gevent.sleep
         self.current = gevent.getcurrent
-        self._answered: deque[list[Ticket[Any, Any]]] = deque()
+        self._completed: deque[list[Ticket[Any, Any]]] = deque()
         # A single wake-up of the event loop delivers all tickets that have completed by then.
         self._bell = self.hub.loop.async_()
         self._bell.start(self._wake)
@@ -101,15 +101,15 @@ class GeventHub:
             timeout.close()
         return True
 
-    def answer(self, tickets: list[Ticket[Any, Any]]) -> None:
+    def complete(self, tickets: list[Ticket[Any, Any]]) -> None:
         """Wake the greenlets that wait for these tickets, in the next loop iteration. Safe to call from any thread."""
-        self._answered.append(tickets)
+        self._completed.append(tickets)
         self._bell.send()
 
     def _wake(self) -> None:
-        answered = self._answered
-        while answered:
-            for ticket in answered.popleft():
+        completed = self._completed
+        while completed:
+            for ticket in completed.popleft():
                 ticket.is_done = True
                 greenlet = ticket.greenlet
                 if greenlet is None:

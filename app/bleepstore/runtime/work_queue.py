@@ -85,7 +85,7 @@ class QueueThread(ABC, Generic[T, R]):
         return len(self._queue)
 
     @abstractmethod
-    def _answer(self, tickets: list[Ticket[T, R]]) -> None:
+    def _complete(self, tickets: list[Ticket[T, R]]) -> None:
         """Wake the submitters of these tickets."""
 
     def _put(self, tickets: Sequence[Ticket[T, R]]) -> None:
@@ -113,7 +113,7 @@ class QueueThread(ABC, Generic[T, R]):
             # The group is empty if all tickets were withdrawn in the meantime. `perform` and `settle` must still run,
             # to finish the work that `prepare` started.
             self._perform(group)
-            self._answer(group)
+            self._complete(group)
             self._settle()
         self._ended.release()
 

@@ -43,7 +43,9 @@ def complaint(settings: Any, config: Config) -> str | None:
     for address, name in zip(settings.address, names_of(settings.bind, config), strict=True):
         if not isinstance(address, tuple):
             continue  # the path of a Unix socket, or an open file descriptor
-        while (error := _try(address)) is not None and error.errno == errno.EADDRINUSE and time.monotonic() < until_s:
+        while (
+            (error := _try_bind(address)) is not None and error.errno == errno.EADDRINUSE and time.monotonic() < until_s
+        ):
             time.sleep(_PAUSE_S)
         if error is None:
             continue
@@ -59,7 +61,7 @@ def obstacles(config: Config) -> Iterator[tuple[OSError, str]]:
     """Yield the error and an explanation for each required address that cannot be bound at the moment."""
     for each in listeners(config):
         address = host_and_port(each.bind)
-        if _is_needed(config, each.name) and (error := _try(address)) is not None:
+        if _is_needed(config, each.name) and (error := _try_bind(address)) is not None:
             yield error, _explained(error, address, each.name)
 
 
@@ -67,7 +69,7 @@ def _is_needed(config: Config, name: str) -> bool:
     return name != ADMIN or config.server.admin_bind != AUTO
 
 
-def _try(address: Sequence[Any]) -> OSError | None:
+def _try_bind(address: Sequence[Any]) -> OSError | None:
     host, port = address
     try:
         with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as probe:

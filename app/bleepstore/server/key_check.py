@@ -36,11 +36,11 @@ def check_in_child(config: Config, *, has_new_keys: bool) -> None:
             os._exit(0)  # skip the master's code, including its exit handlers
     os.close(writing)
     with open(reading, encoding="utf-8") as pipe:
-        answer = pipe.read()
+        result = pipe.read()
     with suppress(ChildProcessError):  # Gunicorn may already have reaped the child
         os.waitpid(child, 0)
-    if answer != _ACCEPTED:
-        raise ConfigError(answer or "the process that checks the keys has failed")
+    if result != _ACCEPTED:
+        raise ConfigError(result or "the process that checks the keys has failed")
 
 
 def _check(config: Config, has_new_keys: bool) -> str:
@@ -56,10 +56,10 @@ def _check(config: Config, has_new_keys: bool) -> str:
                 check_master_keys(config, store, may_read_all=False)
         finally:
             store.metadata.close()
-    except IdentityKeyUnknown as refusal:
-        return refusal.message
-    except MetadataUnavailable as refusal:
-        return f"encryption.keys cannot be checked: {refusal.advice}" if has_new_keys else _ACCEPTED
-    except S3Error as refusal:
-        return refusal.message if has_new_keys else _ACCEPTED
+    except IdentityKeyUnknown as error:
+        return error.message
+    except MetadataUnavailable as error:
+        return f"encryption.keys cannot be checked: {error.advice}" if has_new_keys else _ACCEPTED
+    except S3Error as error:
+        return error.message if has_new_keys else _ACCEPTED
     return _ACCEPTED

@@ -85,7 +85,7 @@ class DataLock:
                 fcntl.flock(fd, operation | fcntl.LOCK_NB)
             except OSError as error:
                 if error.errno not in (errno.EAGAIN, errno.EACCES) or self._monotonic() >= deadline:
-                    holders = self._complain(fd)
+                    holders = self._in_use_message(fd)
                     os.close(fd)
                     raise DataLocked(holders) from error
                 time.sleep(POLL_S)
@@ -97,7 +97,7 @@ class DataLock:
         assert self._fd is not None
         return os.pread(self._fd, CONTENT_MAX_BYTES, 0).decode("utf-8", "replace").strip()
 
-    def _complain(self, fd: int) -> str:
+    def _in_use_message(self, fd: int) -> str:
         """Return an error message that names the lock holders' process ids, if known, and the recorded server."""
         pids = lock_holders(os.fstat(fd).st_ino)
         owner = describe_owner(os.pread(fd, CONTENT_MAX_BYTES, 0).decode("utf-8", "replace").strip())

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 # Modules that every worker needs but that would otherwise be imported only after the fork. The master imports them, so
 # that the workers share their memory and do not have to wait for the import.
-WORKERS_NEED = (
+PRELOADED_MODULES = (
     "bleepstore.core.lifecycle.worker",
     "bleepstore.core.gc.sweep",
     "concurrent.futures.thread",
@@ -47,14 +47,14 @@ WORKERS_NEED = (
     "gevent.time",
 )
 
-SETTLE_WAIT_MS = 1_000  # how long to wait for a killed worker to exit and release its lock
-SETTLE_MAX_S = 10.0
+CHECKPOINT_LOCK_WAIT_MS = 1_000  # how long to wait for a killed worker to exit and release its lock
+CHECKPOINT_MAX_S = 10.0
 
 _log = getLogger("bleepstore.server")
 
 
 @dataclass(frozen=True, slots=True)
-class Reign:
+class MasterState:
     """State that lasts as long as the master process. It is stored on Gunicorn's arbiter, so it survives a reload.
 
     Only the master holds the write end of the lifeline pipe, so the workers see the pipe close however the master dies.
@@ -78,15 +78,15 @@ class MasterHooks:
 
     def on_starting(self, server: Any) -> None:
         """Recover the data before the listeners are bound. Exit if the data or an address cannot be used."""
-        self._observe()
+        self._configure_observability()
         warn(self.config)
         try:
             check_certificate(self.config)
         except ConfigError as error:
             sys.stderr.write(f"bleepstore: cannot start: {error}\n")
             sys.exit(1)
-        server.reign = Reign(secrets.token_hex(8), *os.pipe(), Shares(), self.config)
-        if needs_recovery(self.config) and not recover_in_child(self.config, server.reign.server_id):
+        server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), Shares(), self.config)
+        if needs_recovery(self.config) and not recover_in_child(self.config, server.master_state.server_id):
             sys.exit(1)
         reason = complaint(server.cfg, self.config)
         if reason is not None:
@@ -95,60 +95,62 @@ class MasterHooks:
 
     def when_ready(self, server: Any) -> None:
         """Replace signal handlers, import shared modules and log the addresses, before the first fork."""
-        server.setup = partial(_set_up_where_it_listens, server, server.setup)
-        server.handle_usr2 = _refusal("usr2", "two masters must not share one directory")
+        server.setup = partial(_setup_keeping_listeners, server, server.setup)
+        server.handle_usr2 = _ignoring_handler("usr2", "two masters must not share one directory")
         if self.reloading is not None:
             server.handle_hup = partial(reload, server, server.handle_hup, self.reloading, self.config)
         if not self.shared:
             for name in ("hup", "ttin"):
-                setattr(server, f"handle_{name}", _refusal(name, "the chosen engines allow one process at a time"))
-        for name in WORKERS_NEED:
+                setattr(
+                    server, f"handle_{name}", _ignoring_handler(name, "the chosen engines allow one process at a time")
+                )
+        for name in PRELOADED_MODULES:
             importlib.import_module(name)
         _share_modules(server, self.config)
         announce(self.config, server.cfg.bind)
         _freeze()
 
     def on_reload(self, server: Any) -> None:
-        self._observe()  # the settings for logs and metrics may have changed
+        self._configure_observability()  # the settings for logs and metrics may have changed
         _share_modules(server, self.config)
         _freeze()
 
     def pre_fork(self, server: Any, worker: BleepWorker) -> None:
         worker.limits = self.limits
-        worker.listener_names = names_of(server.cfg.bind, server.reign.config, self.config)
-        worker.data_dir = server.reign.config.data_dir  # a reload does not move data
-        worker.server_id = server.reign.server_id
-        worker.lifeline = server.reign.lifeline_read
-        worker.shares = shares = server.reign.shares
+        worker.listener_names = names_of(server.cfg.bind, server.master_state.config, self.config)
+        worker.data_dir = server.master_state.config.data_dir  # a reload does not move data
+        worker.server_id = server.master_state.server_id
+        worker.lifeline = server.master_state.lifeline_read
+        worker.shares = shares = server.master_state.shares
         worker.slot = shares.take(each.slot for each in server.WORKERS.values())
 
     def post_fork(self, server: Any, worker: BleepWorker) -> None:
-        os.close(server.reign.lifeline_write)
+        os.close(server.master_state.lifeline_write)
 
     def child_exit(self, server: Any, worker: BleepWorker) -> None:
-        server.reign.shares.give_back(worker.slot)
+        server.master_state.shares.give_back(worker.slot)
 
     def on_exit(self, server: Any) -> None:
         """Checkpoint each database's write-ahead log after the last worker has exited.
 
         This helps operators who copy only the main database file. Correctness does not depend on it.
         """
-        config: Config = server.reign.config
+        config: Config = server.master_state.config
         if (data_dir := config.data_dir) is None:
             return
         if not os.path.isdir(data_dir):  # the volume was unmounted, so do not recreate the directory
             return
         try:
-            with DataLock(data_dir).exclusive(SETTLE_WAIT_MS):
+            with DataLock(data_dir).exclusive(CHECKPOINT_LOCK_WAIT_MS):
                 try:
-                    registry.object_storages(config).settle(SETTLE_MAX_S)
+                    registry.object_storages(config).settle(CHECKPOINT_MAX_S)
                 except (ConfigError, S3Error, OSError) as error:
                     _log.warning("storage.not_settled", extra={"reason": str(error)})
-                registry.metadata_store(config.metadata.engine, config).settle(SETTLE_MAX_S)
+                registry.metadata_store(config.metadata.engine, config).settle(CHECKPOINT_MAX_S)
         except (DataLocked, ConfigError, S3Error, OSError) as error:
             _log.warning("metadata.not_settled", extra={"reason": str(error)})
 
-    def _observe(self) -> None:
+    def _configure_observability(self) -> None:
         logging.configure(self.config.server.log_level, self.config.server.log_format)
         metrics.setup(self.config)
 
@@ -178,7 +180,7 @@ def _share_modules(server: Any, config: Config) -> None:
             importlib.import_module("prometheus_client")
 
 
-def _set_up_where_it_listens(server: Any, setup: Callable[[Any], None], app: Any) -> None:
+def _setup_keeping_listeners(server: Any, setup: Callable[[Any], None], app: Any) -> None:
     """Run Gunicorn's `setup` for a reload, but keep the current listeners if only some addresses have changed.
 
     Gunicorn would bind all addresses again, including those on which its workers still listen. That would fail and stop
@@ -192,10 +194,10 @@ def _set_up_where_it_listens(server: Any, setup: Callable[[Any], None], app: Any
         _log.warning("reload.listeners_kept", extra={"kept": ",".join(bound), "wanted": ",".join(wanted)})
 
 
-def _refusal(name: str, reason: str) -> Callable[[], None]:
+def _ignoring_handler(name: str, reason: str) -> Callable[[], None]:
     """Return a signal handler that only logs why the signal is ignored. It replaces Gunicorn's `handle_<name>`."""
 
-    def refuse() -> None:
+    def ignore() -> None:
         _log.warning("signal.refused", extra={"signal": f"SIG{name.upper()}", "reason": reason})
 
-    return refuse
+    return ignore

@@ -23,11 +23,15 @@ def complaint(config: Config) -> str | None:
         if os.path.islink(directory) and not os.path.exists(directory):
             return f"{directory} is a symbolic link to {os.readlink(directory)}, which does not exist"
         lock = os.path.join(directory, LOCK_NAME)
-        text = _complaint(lock, f"chown -R {os.geteuid()} {directory}") if os.path.exists(lock) else _of_new(directory)
+        text = (
+            _check_writable(lock, f"chown -R {os.geteuid()} {directory}")
+            if os.path.exists(lock)
+            else _check_new_directory(directory)
+        )
         if text is not None:
             return text
     root = os.path.abspath(config.storage.local.root_dir)
-    return _of_new(root) if config.storage.backend == "local" and not os.path.isdir(root) else None
+    return _check_new_directory(root) if config.storage.backend == "local" and not os.path.isdir(root) else None
 
 
 def with_path(reason: str, error: Exception) -> str:
@@ -36,21 +40,21 @@ def with_path(reason: str, error: Exception) -> str:
     return f"{reason.removesuffix('.')}: {path}" if path and str(path) not in reason else reason
 
 
-def _of_new(folder: str) -> str | None:
+def _check_new_directory(directory: str) -> str | None:
     """Return why this process cannot create or write to a directory for new data, or None if it can."""
-    above, user = nearest_existing(folder), os.geteuid()
-    if not os.path.isdir(above):
-        return f"{above} is not a folder, so the data cannot be kept in {folder}"
+    existing, user = nearest_existing(directory), os.geteuid()
+    if not os.path.isdir(existing):
+        return f"{existing} is not a folder, so the data cannot be kept in {directory}"
     # Do not suggest chown for a parent directory, which may be /etc.
-    remedy = f"chown {user} {folder}" if above == folder else f"install -d -o {user} {folder}"
-    text = _complaint(above, remedy)
+    remedy = f"chown {user} {directory}" if existing == directory else f"install -d -o {user} {directory}"
+    text = _check_writable(existing, remedy)
     return text and (
         f"{text}; or name another folder by --data-dir, BLEEPSTORE_DATA_DIR, or metadata.sqlite.path and "
         "storage.local.root_dir in the configuration file"
     )
 
 
-def _complaint(path: str, remedy: str) -> str | None:
+def _check_writable(path: str, remedy: str) -> str | None:
     if os.access(path, os.W_OK):
         return None
     if os.statvfs(path).f_flag & os.ST_RDONLY:

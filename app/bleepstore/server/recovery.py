@@ -48,7 +48,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
         _warn_of_unread_sqlite(config, store.metadata)
         unavailable = store.custody.start() if isinstance(store.custody, Custodian) else {}
         for text in unusable_back_ends(unavailable):
-            _say(text)
+            _print(text)
         check_master_keys(config, store)
         if store.metadata.note("identity_key") is not None and store.metadata.keeps_identities:
             store.identities().key.check()
@@ -72,35 +72,35 @@ def unusable_back_ends(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[
 
     Raises: PlaceForeign if the main backend belongs to another store.
     """
-    for name, refusal in unavailable.items():
-        if name == MAIN and isinstance(refusal, PlaceForeign):
-            raise refusal
-        yield f"the storage back end {name} cannot be used: {refusal.advice}"
+    for name, error in unavailable.items():
+        if name == MAIN and isinstance(error, PlaceForeign):
+            raise error
+        yield f"the storage back end {name} cannot be used: {error.advice}"
 
 
 def _migrate(metadata: MetadataStore, master_pid: int | None) -> None:
     """Migrate the metadata. Wait up to SERVER_WAIT_S for a remote metadata server, which may still be starting."""
-    until_s, is_told = time.monotonic() + SERVER_WAIT_S, False
+    until_s, is_announced = time.monotonic() + SERVER_WAIT_S, False
     while True:
         try:
             return metadata.migrate()
-        except MetadataUnavailable as refusal:
+        except MetadataUnavailable as error:
             if not metadata.is_remote or time.monotonic() > until_s:
                 raise
-            if not is_told:
-                _say(f"waiting for the metadata: {refusal.advice}")
-                is_told = True
+            if not is_announced:
+                _print(f"waiting for the metadata: {error.advice}")
+                is_announced = True
             time.sleep(SERVER_POLL_S)
             # The master has died. Stop waiting, because this process's lock would block the next start.
             if master_pid not in (None, os.getppid()):
-                raise MetadataUnavailable("the server was stopped") from refusal
+                raise MetadataUnavailable("the server was stopped") from error
 
 
 def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:
     """Warn if the configured engine is empty but a SQLite database exists, as after a change of metadata.engine."""
     engine, path = config.metadata.engine, config.metadata.sqlite.path
     if engine not in ("sqlite", "memory") and os.path.exists(path) and not metadata.usage(0).buckets:
-        _say(
+        _print(
             f"the metadata engine {engine} has no buckets, and does not read those in {path}. To take them along, run "
             "`bleepstore export --with-secrets` with the engine sqlite, then `bleepstore import` with the new one."
         )
@@ -151,11 +151,11 @@ def recover(config: Config, server_id: str, master_pid: int) -> int:
         with DataLock(config.data_dir).exclusive() as lock:
             run_recovery(config, master_pid)
             lock.claim(server_id, master_pid)
-    except (PlaceUnavailable, MetadataUnavailable) as refusal:
-        _say(f"cannot start: {refusal.advice}")
+    except (PlaceUnavailable, MetadataUnavailable) as error:
+        _print(f"cannot start: {error.advice}")
         return EXIT_REFUSED
-    except (DataLocked, ConfigError, S3Error, OSError) as refusal:
-        _say(f"cannot start: {with_path(str(refusal), refusal)}")
+    except (DataLocked, ConfigError, S3Error, OSError) as error:
+        _print(f"cannot start: {with_path(str(error), error)}")
         return EXIT_REFUSED
     return 0
 
@@ -165,8 +165,8 @@ def _warn_of_replaced_policies(store: Store) -> None:
     from bleepstore.domain.identities import replacement_warning
 
     for name in replaced_built_ins(store.identities()):
-        _say(replacement_warning(name))
+        _print(replacement_warning(name))
 
 
-def _say(text: str) -> None:
+def _print(text: str) -> None:
     sys.stderr.write(f"bleepstore: {text}\n")

@@ -44,7 +44,11 @@ class _HasSettings(Protocol):
 
 
 def reload(
-    server: Any, replace_workers: Callable[[], None], how: Reloading, began: Config, in_force: Config | None = None
+    server: Any,
+    replace_workers: Callable[[], None],
+    reloading: Reloading,
+    at_startup: Config,
+    in_force: Config | None = None,
 ) -> None:
     """Reload the configuration and replace the workers, or log why the new configuration is unusable.
 
@@ -55,39 +59,39 @@ def reload(
     from bleepstore.server.key_check import check_in_child
 
     try:
-        wanted = _with_former_key(in_force or began, how.reread())
-        check_env_file_remains(in_force or began, wanted)
-        config = _with_data_of(began, wanted)
+        wanted = _with_former_key(in_force or at_startup, reloading.reread())
+        check_env_file_remains(in_force or at_startup, wanted)
+        config = _with_data_of(at_startup, wanted)
         check_certificate(config)
         application = create_app(config)
-        check_in_child(config, has_new_keys=config.encryption.keys != (in_force or began).encryption.keys)
+        check_in_child(config, has_new_keys=config.encryption.keys != (in_force or at_startup).encryption.keys)
     except (ConfigError, OSError) as error:
-        _refuse(str(error))
+        _log_rejected(str(error))
         return
     kept = [each.path for each, used in zip(walk(wanted), walk(config), strict=True) if each.default != used.default]
     if kept:
         _log.warning("reload.needs_restart", extra={"settings": ",".join(kept)})
     if isinstance(server.app, _HasSettings):  # otherwise Gunicorn rereads its configuration file
-        server.app.settings = how.settings_of(config)
+        server.app.settings = reloading.settings_of(config)
     before, server.app.callable = server.app.callable, application
     try:
         replace_workers()
     except SystemExit:  # Gunicorn prints an error in its own configuration file, then exits
         server.app.callable = before
-        _refuse("gunicorn's configuration file cannot be used")
+        _log_rejected("gunicorn's configuration file cannot be used")
         return
-    server.handle_hup = partial(reload, server, replace_workers, how, began, config)
+    server.handle_hup = partial(reload, server, replace_workers, reloading, at_startup, config)
     _log.info("reload.done", extra={"users": 1 + len(config.auth.users)})
 
 
-def _refuse(reason: str) -> None:
+def _log_rejected(reason: str) -> None:
     _log.error("reload.refused", extra={"reason": reason, "in_force": "the previous configuration"})
 
 
-def _with_data_of(began: Config, wanted: Config) -> Config:
+def _with_data_of(at_startup: Config, wanted: Config) -> Config:
     """Return `wanted`, with the settings that need a restart taken from `at_startup`."""
-    server = replace(wanted.server, default_buckets=began.server.default_buckets)
-    return replace(wanted, server=server, metadata=began.metadata, storage=began.storage)
+    server = replace(wanted.server, default_buckets=at_startup.server.default_buckets)
+    return replace(wanted, server=server, metadata=at_startup.metadata, storage=at_startup.storage)
 
 
 def _with_former_key(in_force: Config, wanted: Config) -> Config:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from bleepstore.server.reload import Reread
 
 # Gunicorn imports these modules for functions that this server never calls. Deferring them saves over a megabyte.
-GUNICORN_MAY_WAIT_FOR = ("html", "importlib.metadata")
+DEFERRED_GUNICORN_IMPORTS = ("html", "importlib.metadata")
 
 
 def serve(config: Config, reread: Reread | None = None) -> NoReturn:
@@ -42,7 +42,7 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
 
 def run_gunicorn(given: Mapping[str, Any], load: Callable[[], Application]) -> NoReturn:
     """Run gunicorn's master in this process, with these settings. `load` is called once, in the master."""
-    for name in GUNICORN_MAY_WAIT_FOR:
+    for name in DEFERRED_GUNICORN_IMPORTS:
         import_later(name)
     from gunicorn.app.base import BaseApplication
 
@@ -69,7 +69,7 @@ def folder_of_gunicorn() -> str:
 
     settings = Config()
     for arguments in (sys.argv[1:], settings.get_cmd_args_from_env()):
-        folder = settings.parser().parse_known_args(arguments)[0].chdir
-        if folder and os.path.isdir(folder):
-            return os.path.abspath(str(folder))
+        directory = settings.parser().parse_known_args(arguments)[0].chdir
+        if directory and os.path.isdir(directory):
+            return os.path.abspath(str(directory))
     return os.getcwd()

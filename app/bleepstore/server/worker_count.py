@@ -31,9 +31,9 @@ def cpu_quota(cgroup_root: Path) -> int | None:
     unified = _words(cgroup_root / "cpu.max")
     if len(unified) == 2:
         return _rounded_up(unified[0], unified[1])
-    for folder in ("cpu", "cpu,cpuacct"):
-        quota = _words(cgroup_root / folder / "cpu.cfs_quota_us")
-        period = _words(cgroup_root / folder / "cpu.cfs_period_us")
+    for controller in ("cpu", "cpu,cpuacct"):
+        quota = _words(cgroup_root / controller / "cpu.cfs_quota_us")
+        period = _words(cgroup_root / controller / "cpu.cfs_period_us")
         if quota and period:
             return _rounded_up(quota[0], period[0])
     return None

@@ -53,14 +53,14 @@ def make_directory(path: str | os.PathLike[str], owned_like: str | None = None) 
     give(os.fspath(path), owned_like or parent)
 
 
-def give(made: int | str, directory: str) -> None:
+def give(target: int | str, directory: str) -> None:
     """If this process runs as root, change the owner of a new file or directory to the owner of `directory`."""
     if os.geteuid() != 0:
         return
     owner = os.stat(directory)
     if owner.st_uid or owner.st_gid:
         with suppress(OSError):  # the file system may not support ownership
-            os.chown(made, owner.st_uid, owner.st_gid)
+            os.chown(target, owner.st_uid, owner.st_gid)
 
 
 def make_directories(path: str | os.PathLike[str]) -> None:

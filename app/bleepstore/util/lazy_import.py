@@ -29,7 +29,7 @@ class Later:
         return found
 
 
-class _Waiting(ModuleType):
+class _Placeholder(ModuleType):
     """A placeholder in `sys.modules` that imports the real module when one of its attributes is first used."""
 
     def __getattr__(self, name: str) -> Any:
@@ -42,9 +42,9 @@ def import_later(name: str) -> None:
     """Make `import name` return a placeholder, so that a standard library module is loaded only on first use."""
     if name in sys.modules:
         return
-    waiting = _Waiting(name)
-    waiting.__spec__ = find_spec(name)
-    sys.modules[name] = waiting
+    placeholder = _Placeholder(name)
+    placeholder.__spec__ = find_spec(name)
+    sys.modules[name] = placeholder
     parent, _, child = name.rpartition(".")
     if parent:
-        setattr(import_module(parent), child, waiting)
+        setattr(import_module(parent), child, placeholder)

@@ -16,7 +16,7 @@ TEXT_MAX_BYTES: Final = 64 << 20
 SECRET_MAX_BYTES: Final = 64 << 10
 
 # Longer byte order marks come first, because the UTF-32 mark begins with the UTF-16 mark.
-_MARKS = (
+_BOMS = (
     (codecs.BOM_UTF8, "utf-8-sig"),
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
@@ -32,9 +32,9 @@ class TypedNumber(int):
 
     @classmethod
     def of(cls, value: int, text: str) -> TypedNumber:
-        made = cls(value)
-        made.text = text
-        return made
+        number = cls(value)
+        number.text = text
+        return number
 
     def __str__(self) -> str:
         return self.text
@@ -135,7 +135,7 @@ def _read_once(path: str, *_identity: int) -> bytes:
 
 
 def _encoding(start: bytes) -> str:
-    encoding = next((name for mark, name in _MARKS if start.startswith(mark)), "utf-8")
+    encoding = next((name for bom, name in _BOMS if start.startswith(bom)), "utf-8")
     # UTF-16 without a byte order mark: all our formats begin with an ASCII character.
     if encoding == "utf-8" and b"\0" in start[:2]:
         return "utf-16-be" if start.startswith(b"\0") else "utf-16-le"

@@ -49,8 +49,8 @@ class Metrics:
 
     def __init__(self, bucket_labels_max: int = BUCKET_LABELS_MAX) -> None:
         self._bucket_labels_max = bucket_labels_max
-        self._made: Cells | None = None
-        self._making = threading.Lock()
+        self._cells: Cells | None = None
+        self._cells_lock = threading.Lock()
         self._collectors: list[Collector] = []
         self.requests = RequestCounts(self.cells, self._labels)
         self._rejected = Series(self.cells, adder, families.S3_REJECTED)
@@ -105,14 +105,14 @@ class Metrics:
 
     def cells(self) -> Cells:
         """Return this process's memory-mapped counters, creating them on first use. Thread-safe."""
-        with self._making:
-            if self._made is None:
-                self._made = _own_cells(worker_files.directory())
-            return self._made
+        with self._cells_lock:
+            if self._cells is None:
+                self._cells = _own_cells(worker_files.directory())
+            return self._cells
 
     def _labels(self) -> BucketLabels:
-        place = worker_files.directory()
-        return BucketLabels(None if place is None else worker_files.bucket_file(place), self._bucket_labels_max)
+        directory = worker_files.directory()
+        return BucketLabels(None if directory is None else worker_files.bucket_file(directory), self._bucket_labels_max)
 
     # -- a scrape ------------------------------------------------------------------------------------------------
 
@@ -159,14 +159,14 @@ class Metrics:
         return text.encode(), content_type
 
 
-def _own_cells(place: str | None) -> Cells:
+def _own_cells(directory: str | None) -> Cells:
     """Create this process's counters, in a file in the shared metrics directory if there is one.
 
     If the file cannot be created, the counters are private to this process, so that requests can still be served.
     """
-    if place is not None:
+    if directory is not None:
         try:
-            with worker_files.taking(place) as path:
+            with worker_files.taking(directory) as path:
                 return _reset(Cells(path))
         except OSError as error:
             _log.error("metrics.no_room", extra={"error": str(error)})

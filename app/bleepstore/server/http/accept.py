@@ -17,12 +17,12 @@ from bleepstore.server.http.tls_connection import SecureConnection
 from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import S3
 
-TAKEN_AT_ONCE_MAX = 16
+ACCEPT_BATCH_MAX = 16
 FULL_PAUSE_S = 0.1  # a full worker waits this long before it tries to accept again
 YIELD_PAUSE_S = 0.001  # a worker with more connections than another waits this long to let the other accept
 YIELDS_MAX = 5  # the maximum number of consecutive waits, because the other worker may be stuck
-BACKLOG_TAKEN_MAX = 256  # connections that a stopping worker still accepts from the backlog
-DESCRIPTORS_KEPT = 96  # reserved for files, databases and logs
+BACKLOG_DRAIN_MAX = 256  # connections that a stopping worker still accepts from the backlog
+DESCRIPTORS_RESERVED = 96  # reserved for files, databases and logs
 DESCRIPTORS_PER_CONNECTION = 2  # the socket, and the file that is sent through it
 
 _EXHAUSTED = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
@@ -68,7 +68,7 @@ class Acceptor:
         for watcher in (self._watcher, self._pause):
             watcher.stop()
             watcher.close()
-        for _ in range(BACKLOG_TAKEN_MAX):
+        for _ in range(BACKLOG_DRAIN_MAX):
             if not self._accept_one():
                 break
         self._sock.close()
@@ -78,23 +78,23 @@ class Acceptor:
 
         One connection per loop iteration would be too slow, because an iteration of a busy worker takes milliseconds.
         """
-        for taken in range(TAKEN_AT_ONCE_MAX):
+        for taken in range(ACCEPT_BATCH_MAX):
             if not self._service.make_room():
                 if not taken:
                     self._service.note_rejected("connection_limit")  # the listener is readable, so a client is waiting
-                self._look_again(FULL_PAUSE_S)
+                self._retry_after(FULL_PAUSE_S)
                 return
             if self._yields < YIELDS_MAX and self._is_ahead is not None and self._is_ahead():
                 self._yields += 1
-                self._look_again(YIELD_PAUSE_S)
+                self._retry_after(YIELD_PAUSE_S)
                 return
             self._yields = 0
             if not self._accept_one():
                 if self._is_exhausted:
-                    self._look_again(FULL_PAUSE_S)
+                    self._retry_after(FULL_PAUSE_S)
                 return
 
-    def _look_again(self, after_s: float) -> None:
+    def _retry_after(self, after_s: float) -> None:
         self._watcher.stop()
         self._pause.close()
         self._pause = self._service.loop.timer(after_s)
@@ -130,7 +130,7 @@ def fitting_limits(limits: WireLimits, listeners: int = 1) -> WireLimits:
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY:
         return limits
-    affordable = max(1, (soft - DESCRIPTORS_KEPT) // DESCRIPTORS_PER_CONNECTION // listeners)
+    affordable = max(1, (soft - DESCRIPTORS_RESERVED) // DESCRIPTORS_PER_CONNECTION // listeners)
     return replace(limits, connections_max=min(limits.connections_max, affordable))
 
 

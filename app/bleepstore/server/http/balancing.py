@@ -10,7 +10,7 @@ import mmap
 from collections.abc import Iterable
 
 SLOTS_MAX = 64
-_NOBODY = -1
+_FREE = -1
 _BYTES = 8  # per slot
 
 
@@ -23,7 +23,7 @@ class Shares:
     def __init__(self) -> None:
         self._held = memoryview(mmap.mmap(-1, SLOTS_MAX * _BYTES)).cast("q")
         for slot in range(SLOTS_MAX):
-            self._held[slot] = _NOBODY
+            self._held[slot] = _FREE
 
     def take(self, taken: Iterable[int]) -> int:
         """Reserve and return the lowest slot that is not in `taken`. Raises: ValueError if there is none."""
@@ -32,7 +32,7 @@ class Shares:
         return slot
 
     def give_back(self, slot: int) -> None:
-        self._held[slot] = _NOBODY
+        self._held[slot] = _FREE
 
     def note(self, slot: int, connections: int) -> None:
         self._held[slot] = connections

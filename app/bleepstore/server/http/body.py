@@ -9,7 +9,7 @@ from copy import copy
 from typing import TYPE_CHECKING
 
 from bleepstore.domain.errors import IncompleteBody, RequestTimeout, S3Error
-from bleepstore.server.http.chunks import Chunks, Source
+from bleepstore.server.http.chunks import BodySource, ChunkedDecoder
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.min_rate import TooSlow
 from bleepstore.server.http.parser import RequestHead
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
 PIECE_MAX_BYTES = 1 << 18  # the size of one read from a body that must be decoded (TLS or chunked)
-ROUSE_BYTES = 1 << 18  # the hub waits for this many bytes, or the rest of the body, before a thread reads
+LOW_WATER_BYTES = 1 << 18  # the hub waits for this many bytes, or the rest of the body, before a thread reads
 FAST_BYTES = 1 << 16  # each time this many bytes have been read, a thread that finds no input waits BRIEF_WAIT_MS
-MOMENT_MS = 2
+BRIEF_WAIT_MS = 2
 
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
@@ -33,11 +33,11 @@ class Wire:
     def __init__(self, transport: Transport, head: RequestHead, limits: WireLimits) -> None:
         self.length = head.content_length
         self.is_chunked = head.is_chunked
-        self._source = Source(transport, limits)
+        self._source = BodySource(transport, limits)
         self._transport = transport
         self._limits = limits
         self._rest = head.content_length or 0  # bytes of a sized body that have not been received yet
-        self._chunks = Chunks(self._source) if head.is_chunked else None
+        self._chunks = ChunkedDecoder(self._source) if head.is_chunked else None
         self._is_plain = not (head.is_chunked or transport.is_secure)
         self._piece = b""  # decoded but not yet returned, if the body uses TLS or chunked coding
         self._waited_s = 0.0  # time spent waiting for the client, not yet reported to the rate check
@@ -71,7 +71,7 @@ class Wire:
                 received = self._transport.take(wanted)
                 self._rest -= len(received)
                 return received
-        with self._failing():
+        with self._translating_errors():
             if self.awaits_continue:
                 self._send_continue()
             if self._piece:
@@ -89,7 +89,7 @@ class Wire:
 
     def wait(self) -> bool:
         """Wait on the hub until `read_into` has bytes. Return False at the end of the body. Raises: as `receive`."""
-        with self._failing():
+        with self._translating_errors():
             if self.awaits_continue:
                 self._send_continue()
             if self.is_consumed:
@@ -98,7 +98,7 @@ class Wire:
                 self._piece = self._piece or self.receive(PIECE_MAX_BYTES)
                 return bool(self._piece)
             if not self._transport.buffered:
-                self._waited_s += self._transport.wait_paced(self._source.pace, min(self._rest, ROUSE_BYTES))
+                self._waited_s += self._transport.wait_paced(self._source.pace, min(self._rest, LOW_WATER_BYTES))
             return True
 
     def read_into(self, room: memoryview) -> int | None:
@@ -113,10 +113,10 @@ class Wire:
             return len(piece) or None
         if self.is_consumed:
             return None
-        with self._failing():
+        with self._translating_errors():
             room = room[: self._rest]
             count = self._transport.take_into(room)
-            if count is None and self._is_worth_a_moment():
+            if count is None and self._wait_briefly():
                 count = self._transport.take_into(room)
             return self._note(count)
 
@@ -126,10 +126,10 @@ class Wire:
             return self._take_piece(max_bytes)
         if self.is_consumed:
             return b""
-        with self._failing():
+        with self._translating_errors():
             max_bytes = min(max_bytes, self._rest)
             received = self._transport.take_arrived(max_bytes)
-            if received is None and self._is_worth_a_moment():
+            if received is None and self._wait_briefly():
                 received = self._transport.take_arrived(max_bytes)
             self._note(None if received is None else len(received))
             return received or b""
@@ -145,22 +145,22 @@ class Wire:
         waited_s, self._waited_s = self._waited_s, 0.0
         self._source.pace.note(waited_s, count)
         if not self._rest:
-            self._transport.rouse_at(1)
+            self._transport.set_low_water(1)
         return count
 
-    def _is_worth_a_moment(self) -> bool:
+    def _wait_briefly(self) -> bool:
         """If the client has been fast, block up to BRIEF_WAIT_MS for more input. Return whether any arrived."""
         if self._fast_bytes < FAST_BYTES:
             return False
         self._fast_bytes = 0
-        return self._transport.linger_for_input(MOMENT_MS)
+        return self._transport.poll_input(BRIEF_WAIT_MS)
 
     def _take_piece(self, max_bytes: int) -> bytes:
         taken, self._piece = self._piece[:max_bytes], self._piece[max_bytes:]
         return taken
 
     @contextmanager
-    def _failing(self) -> Iterator[None]:
+    def _translating_errors(self) -> Iterator[None]:
         """Convert network errors to S3 errors, and raise the first error again on every later use.
 
         A copy of the error is stored, because the original's traceback refers to this object and to the buffer being
@@ -231,7 +231,7 @@ class NoBody:
 NO_BODY = NoBody()
 
 
-class WireFile(io.RawIOBase):
+class WsgiInput(io.RawIOBase):
     """Adapts a `BodyReader` to `wsgi.input`, for applications that do not use `bleepstore.body`."""
 
     def __init__(self, wire: Wire | NoBody) -> None:

@@ -21,7 +21,7 @@ _CHUNK_LINE = re.compile(rb"([0-9A-Fa-f]{1,16})(?:[ \t]*;[\t -~\x80-\xff]*)?")
 _TRAILER = re.compile(FIELD_LINE)
 
 
-class Source:
+class BodySource:
     """Reads a body's raw bytes, first from the buffer and then from the network, and enforces the minimum rate."""
 
     def __init__(self, transport: Transport, limits: WireLimits) -> None:
@@ -53,10 +53,10 @@ class Source:
             raise IncompleteBody
 
 
-class Chunks:
+class ChunkedDecoder:
     """A strict decoder for the chunked transfer coding (RFC 9112 section 7.1). Trailers are validated and discarded."""
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: BodySource) -> None:
         self._source = source
         self._rest = 0  # bytes left in the current chunk
         self._is_inside = False  # a chunk has begun, so CR LF follows its bytes

@@ -21,13 +21,13 @@ from bleepstore.s3.response import SentBody
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.server.http.body import NO_BODY, NoBody, Wire
 from bleepstore.server.http.environ import make_environ
-from bleepstore.server.http.error_responses import render_refusal
+from bleepstore.server.http.error_responses import render_error
 from bleepstore.server.http.head_cache import Remembered
 from bleepstore.server.http.head_template import Samples
 from bleepstore.server.http.min_rate import TooSlow
 from bleepstore.server.http.parser import HeadReader, RequestHead, check_arriving, refused_request
 from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, Disconnected, TimedOut
-from bleepstore.server.http.response import Response, repeated
+from bleepstore.server.http.response import Response, render_cached
 from bleepstore.server.http.transport import Transport
 from bleepstore.server.http.worker_state import Service
 
@@ -51,9 +51,9 @@ class Connection:
         "_peer",
         "_protocols",
         "_receive",
-        "_samples",
         "_service",
         "_sock",
+        "_templates",
         "_transport",
         "_watcher",
         "idle_since",
@@ -67,9 +67,9 @@ class Connection:
         self._protocols = PLAIN  # indexed by the HTTP minor version
         self._base_environ = base_environ
         self._service = service
-        self._transport = Transport(sock, service.turns, is_secure=False)
+        self._transport = Transport(sock, service.next_tick, is_secure=False)
         self._heads = HeadReader(service.limits)
-        self._samples = Samples()
+        self._templates = Samples()
         self._early: tuple[bytes, Remembered] | None = None  # a request head parsed before its greenlet started
         self._watcher: Any = None
         self.idle_since: float | None = monotonic()
@@ -105,11 +105,11 @@ class Connection:
         if not received:
             self._end()
             return
-        if not self._answer_at_once(received):
+        if not self._try_cached_response(received):
             self._transport.put(received)
             self._begin()
 
-    def _answer_at_once(self, received: bytes) -> bool:
+    def _try_cached_response(self, received: bytes) -> bool:
         """Send a cached response without using a greenlet, if `received` is exactly one GET or HEAD that has one.
 
         Otherwise send nothing and return False. The parsed head is kept, so that it need not be parsed again.
@@ -118,28 +118,28 @@ class Connection:
         block = received[:-4]
         if received[-4:] != b"\r\n\r\n" or self._transport.buffered:
             return False
-        read = service.remembered.find(block) or self._read_single(block)
+        read = service.head_cache.find(block) or self._read_single(block)
         if read is None:
             return False
-        answer = None if read.routed is None else self._known_answer(read.head, read.routed)
-        if answer is None:
+        reply = None if read.routed is None else self._cached_response(read.head, read.routed)
+        if reply is None:
             self._early = block, read
             return False
         self.requests_served += 1
         service.requests_served += 1
-        data = repeated(answer)
+        data = render_cached(reply)
         try:
-            sent = self._send_at_once(answer, data)
+            sent = self._send_at_once(reply, data)
         except Disconnected as error:
-            self._note_lost(error)
+            self._log_lost(error)
             self._end()
             return True
         if sent == len(data):
-            answer.finish(len(answer.body))
+            reply.finish(len(reply.body))
             self.idle_since = monotonic()
         else:
             self.idle_since = None
-            service.runners.run(partial(self._serve, partial(self._send_rest, answer, data, sent)))
+            service.greenlets.run(partial(self._serve, partial(self._send_rest, reply, data, sent)))
         return True
 
     def _read_single(self, block: bytes) -> Remembered | None:
@@ -147,9 +147,9 @@ class Connection:
         if block[:4] not in _READS or b"\r\n\r\n" in block:
             return None
         service = self._service
-        read = self._samples.read(block)
+        read = self._templates.read(block)
         if read is not None and read.routed is not None:
-            self._note(block, read.head, read.routed)
+            self._offer_to_cache(block, read.head, read.routed)
             return read
         try:
             head = self._heads.read(block)
@@ -159,22 +159,22 @@ class Connection:
             return None
         routed = self._route(block, head, NO_BODY)
         if routed is not None and service.short_way is not None:
-            self._samples.learn(block, head, routed, service.short_way.alike)
+            self._templates.learn(block, head, routed, service.short_way.alike)
         return Remembered(head, routed)
 
     def _begin(self) -> None:
         """Serve the request whose first bytes are buffered."""
         self.idle_since = None
-        self._service.runners.run(partial(self._serve, self._serve_one))
+        self._service.greenlets.run(partial(self._serve, self._serve_one))
 
     def _await_next(self) -> None:
         """Mark the connection idle. If a pipelined request is already buffered, serve it in the next loop iteration."""
         self.idle_since = monotonic()
-        self._transport.rouse_at(1)
+        self._transport.set_low_water(1)
         if self._transport.buffered:
             # Stop receiving until then. Otherwise a client could make the server buffer any number of requests.
             self._watcher.stop()
-            self._service.turns.call_next(self._begin_next)
+            self._service.next_tick.call_next(self._begin_next)
         elif not self._watcher.active:
             self._watcher.start(self._on_readable)
 
@@ -200,14 +200,14 @@ class Connection:
         except (Disconnected, TooSlow) as error:
             if isinstance(error, TooSlow):
                 self._service.note_rejected("too_slow")
-            self._note_lost(error)
+            self._log_lost(error)
         finally:
             if keeps:
                 self._await_next()
             else:
                 self._end()
 
-    def _note_lost(self, error: Exception) -> None:
+    def _log_lost(self, error: Exception) -> None:
         _log.debug("connection.lost", extra={"remote_address": self._peer[0], "reason": type(error).__name__})
 
     # -- one request ---------------------------------------------------------------------------------------------
@@ -219,16 +219,16 @@ class Connection:
             if block is None:
                 return False
             early, self._early = self._early, None
-            is_tried = early is not None and early[0] == block  # the response cache has already missed
-            read = early[1] if early is not None and is_tried else self._service.remembered.find(block)
+            cache_missed = early is not None and early[0] == block  # the response cache has already missed
+            read = early[1] if early is not None and cache_missed else self._service.head_cache.find(block)
             head = self._heads.read(block) if read is None else read.head
         except S3Error as error:
-            self._refuse_head(error)
+            self._reject_head(error)
             return False
         self._transport.take(len(block) + 4)
         has_body = head.content_length is not None or head.is_chunked
         wire = Wire(self._transport, head, self._service.limits) if has_body else NO_BODY
-        keeps = self._answer(block, head, wire, read, is_tried=is_tried)
+        keeps = self._respond(block, head, wire, read, cache_missed=cache_missed)
         self.requests_served += 1
         self._service.requests_served += 1
         if keeps:
@@ -237,28 +237,28 @@ class Connection:
             self._linger()
         return keeps
 
-    def _answer(
-        self, block: bytes, head: RequestHead, wire: Wire | NoBody, read: Remembered | None, *, is_tried: bool
+    def _respond(
+        self, block: bytes, head: RequestHead, wire: Wire | NoBody, read: Remembered | None, *, cache_missed: bool
     ) -> bool:
         """Run the application and send its response. Return whether the connection can be reused.
 
-        `read` is the head with its route, if that is already known. `is_tried` is True if the response cache has
+        `read` is the head with its route, if that is already known. `cache_missed` is True if the response cache has
         already missed.
         """
         response = Response(self._transport, head, wire, self._service.limits)
         body: Any = None
         try:
             routed = self._route(block, head, wire) if read is None else read.routed
-            if routed is not None and wire is NO_BODY and not is_tried:
-                known = self._known_answer(head, routed)
-                if known is not None:
-                    return self._send_known(known)
+            if routed is not None and wire is NO_BODY and not cache_missed:
+                cached = self._cached_response(head, routed)
+                if cached is not None:
+                    return self._send_cached(cached)
             body = self._run(head, wire, routed, response)
             return response.send(body, may_keep=not self._service.is_stopping)
         except (Disconnected, TooSlow):
             raise
         except Exception as error:
-            return self._answer_failure(error, head, response, is_counted=isinstance(body, SentBody))
+            return self._send_failure(error, head, response, is_counted=isinstance(body, SentBody))
         finally:
             close = getattr(body, "close", None)
             if close is not None:
@@ -269,14 +269,14 @@ class Connection:
         short_way = self._service.short_way
         routed = None if short_way is None else short_way.route(head.method, head.target, head.fields)
         if routed is not None and head.method in READING_METHODS and wire is NO_BODY:
-            self._note(block, head, routed)
+            self._offer_to_cache(block, head, routed)
         return routed
 
-    def _note(self, block: bytes, head: RequestHead, routed: Routed) -> None:
+    def _offer_to_cache(self, block: bytes, head: RequestHead, routed: Routed) -> None:
         """Offer a request head to the head cache, if the request takes the fast path."""
         service = self._service
         if service.short_way is not None and service.short_way.takes(routed):
-            service.remembered.note(block, head, routed, service.short_way.prove)
+            service.head_cache.note(block, head, routed, service.short_way.prove)
 
     def _run(self, head: RequestHead, wire: Wire | NoBody, routed: Routed | None, response: Response) -> Any:
         """Run the application on the fast path or through WSGI, and return the response body."""
@@ -292,19 +292,19 @@ class Connection:
         environ["bleepstore.routed"], environ["bleepstore.protocols"] = routed, protocols
         return service.application(environ, response.start_response)
 
-    def _known_answer(self, head: RequestHead, routed: Routed) -> Repeat | None:
+    def _cached_response(self, head: RequestHead, routed: Routed) -> Repeat | None:
         """Return the cached response, or None if there is none or this is not an HTTP/1.1 keep-alive connection."""
         service = self._service
         if service.short_way is None or service.is_stopping or not head.keeps_alive or head.minor_version == 0:
             return None
         return service.short_way.repeat(routed, head.fields, self._peer[0])
 
-    def _send_known(self, answer: Repeat) -> bool:
+    def _send_cached(self, reply: Repeat) -> bool:
         """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
-        data = repeated(answer)
-        return self._send_rest(answer, data, self._send_at_once(answer, data))
+        data = render_cached(reply)
+        return self._send_rest(reply, data, self._send_at_once(reply, data))
 
-    def _send_at_once(self, answer: Repeat, data: bytes) -> int:
+    def _send_at_once(self, reply: Repeat, data: bytes) -> int:
         """Send as much as the kernel accepts without waiting, and return the number of bytes sent.
 
         Raises: Disconnected, after recording the response as finished.
@@ -312,10 +312,10 @@ class Connection:
         try:
             return self._transport.send_now(data)
         except Disconnected:
-            answer.finish(0, has_waited=True)
+            reply.finish(0, has_waited=True)
             raise
 
-    def _send_rest(self, answer: Repeat, data: bytes, sent: int) -> bool:
+    def _send_rest(self, reply: Repeat, data: bytes, sent: int) -> bool:
         """Finish sending a cached response after its first `sent` bytes. Return whether the connection can be reused."""
         has_waited = sent < len(data)
         try:
@@ -323,10 +323,10 @@ class Connection:
                 self._transport.send(memoryview(data)[sent:], self._service.limits.send_pace())
                 sent = len(data)
         finally:
-            answer.finish(max(0, sent - (len(data) - len(answer.body))), has_waited=has_waited)
+            reply.finish(max(0, sent - (len(data) - len(reply.body))), has_waited=has_waited)
         return not self._service.is_stopping
 
-    def _answer_failure(self, error: Exception, head: RequestHead, response: Response, *, is_counted: bool) -> bool:
+    def _send_failure(self, error: Exception, head: RequestHead, response: Response, *, is_counted: bool) -> bool:
         """Send an error response for an application exception, unless a response has started. Always return False.
 
         `is_counted` is True if the pipeline counts this request itself when the body is closed.
@@ -337,7 +337,7 @@ class Connection:
         if not response.is_begun:
             if not is_counted:
                 self._service.note_rejected("failed")
-            self._refuse(error, head.method, head.target.partition("?")[0])
+            self._reject(error, head.method, head.target.partition("?")[0])
         return False
 
     # -- the request head ----------------------------------------------------------------------------------------
@@ -393,16 +393,16 @@ class Connection:
 
     # -- rejections ----------------------------------------------------------------------------------------------
 
-    def _refuse_head(self, error: S3Error) -> None:
+    def _reject_head(self, error: S3Error) -> None:
         self._service.note_rejected("head_timeout" if isinstance(error, RequestTimeout) else "bad_request")
         method, path = refused_request(self._transport.peek())
-        self._refuse(error, method, path)
+        self._reject(error, method, path)
         self._linger()
 
-    def _refuse(self, error: S3Error, method: str, resource: str) -> None:
+    def _reject(self, error: S3Error, method: str, resource: str) -> None:
         _log.info("request.refused", extra={"code": error.code, "remote_address": self._peer[0]})
-        answer = render_refusal(error, resource=resource, with_body=method != "HEAD")
-        self._transport.send(answer, self._service.limits.send_pace())
+        reply = render_error(error, resource=resource, with_body=method != "HEAD")
+        self._transport.send(reply, self._service.limits.send_pace())
 
     def _linger(self) -> None:
         limits = self._service.limits

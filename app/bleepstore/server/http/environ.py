@@ -7,7 +7,7 @@ import sys
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from bleepstore.server.http.body import NoBody, Wire, WireFile
+from bleepstore.server.http.body import NoBody, Wire, WsgiInput
 from bleepstore.server.http.parser import RequestHead
 
 
@@ -41,7 +41,7 @@ def make_environ(base: dict[str, Any], head: RequestHead, wire: Wire | NoBody, p
     environ["QUERY_STRING"] = query
     environ["SERVER_PROTOCOL"] = f"HTTP/1.{head.minor_version}"
     environ["REMOTE_ADDR"], environ["REMOTE_PORT"] = peer
-    environ["wsgi.input"] = io.BufferedReader(WireFile(wire))
+    environ["wsgi.input"] = io.BufferedReader(WsgiInput(wire))
     environ["bleepstore.headers"] = headers = head.headers
     environ["bleepstore.fields"] = head.fields
     environ["bleepstore.body"] = wire
@@ -53,9 +53,9 @@ def _origin_form(target: str) -> str:
     """Return the path and query of an absolute-form target, and any other target unchanged."""
     if target.startswith("/") or "://" not in target:
         return target
-    behind_scheme = target.partition("://")[2]
-    start = min(place for place in (behind_scheme.find("/"), behind_scheme.find("?"), len(behind_scheme)) if place >= 0)
-    rest = behind_scheme[start:]
+    after_scheme = target.partition("://")[2]
+    start = min(index for index in (after_scheme.find("/"), after_scheme.find("?"), len(after_scheme)) if index >= 0)
+    rest = after_scheme[start:]
     return rest if rest.startswith("/") else "/" + rest
 
 

@@ -13,7 +13,7 @@ SERVER_NAME = "BleepStore"
 _RESOURCE_MAX_CHARS = 1_024
 
 
-def render_refusal(error: S3Error, *, resource: str = "/", with_body: bool = True) -> bytes:
+def render_error(error: S3Error, *, resource: str = "/", with_body: bool = True) -> bytes:
     """Return a complete error response. The caller must close the connection after sending it.
 
     `resource` is the path as received. It may contain any printable characters, and is truncated if it is long.

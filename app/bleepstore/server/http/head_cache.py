@@ -21,7 +21,7 @@ SEEN_MAX = 1 << 16  # how many hashes of heads seen once are kept
 BLOCK_MAX_BYTES = 2_048  # longer heads are not cached; most have about 500 bytes
 # When the hit rate is low, cache only one in this many new heads. Otherwise clients that cycle through more heads than
 # the cache holds would pay for every insertion and gain nothing. An insertion costs a quarter of what a hit saves.
-ADMITTED_OF = 8
+ADMIT_ONE_IN = 8
 WINDOW = 4_096  # the hit rate is evaluated again after this many misses
 
 
@@ -46,7 +46,7 @@ class RememberedHeads:
         self._young_bytes = 0
         # A two-way hash table of recently seen hashes, indexed by their low bits. Untouched pages use no memory.
         self._seen = memoryview(mmap(-1, SEEN_MAX * 8, MAP_PRIVATE | MAP_ANONYMOUS)).cast("q")
-        self._found = self._missed = 0  # in this window; a miss counts only for a head that was seen before
+        self._hits = self._misses = 0  # in this window; a miss counts only for a head that was seen before
         self._is_useful = True
 
     def find(self, block: bytes) -> Remembered | None:
@@ -59,7 +59,7 @@ class RememberedHeads:
             if found is None:
                 return None
             self._keep(block, found)
-        self._found += 1
+        self._hits += 1
         return found
 
     def note(self, block: bytes, head: RequestHead, routed: Routed, prove: Prove) -> None:
@@ -67,11 +67,11 @@ class RememberedHeads:
 
         The request must take the fast path and have no body.
         """
-        mark, seen = hash(block), self._seen
-        place = mark % SEEN_MAX & ~1
-        if mark not in (seen[place], seen[place + 1]):
-            seen[place + 1] = seen[place]
-            seen[place] = mark
+        digest, seen = hash(block), self._seen
+        index = digest % SEEN_MAX & ~1
+        if digest not in (seen[index], seen[index + 1]):
+            seen[index + 1] = seen[index]
+            seen[index] = digest
             return
         if len(block) > BLOCK_MAX_BYTES or not self._admits():
             return
@@ -80,14 +80,14 @@ class RememberedHeads:
             self._keep(block, Remembered(head, proved))
 
     def _admits(self) -> bool:
-        self._missed += 1
-        if self._missed == WINDOW:
-            self._is_useful = 4 * self._found >= WINDOW
-            self._found = self._missed = 0
-        return self._is_useful or self._missed % ADMITTED_OF == 0
+        self._misses += 1
+        if self._misses == WINDOW:
+            self._is_useful = 4 * self._hits >= WINDOW
+            self._hits = self._misses = 0
+        return self._is_useful or self._misses % ADMIT_ONE_IN == 0
 
-    def _keep(self, block: bytes, remembered: Remembered) -> None:
-        self._young[block] = remembered
+    def _keep(self, block: bytes, cached: Remembered) -> None:
+        self._young[block] = cached
         self._young_bytes += len(block) + PARSED_BYTES
         if self._young_bytes >= GENERATION_MAX_BYTES:
             self._old, self._young, self._young_bytes = self._young, {}, 0

@@ -39,20 +39,20 @@ class Sample:
         fields = list(head.fields)
         if "\r\n".join([f"{name}: {value}" for name, value in head.headers]) != section:
             raise ValueError("a line has other blanks than one before the value")
-        places, start = {}, 0
+        spans, start = {}, 0
         for number, (name, value) in enumerate(fields):
             start += len(name) + 2
-            if name in places:
+            if name in spans:
                 raise ValueError("a header is repeated")
-            places[name] = number, slice(start, start + len(value))
+            spans[name] = number, slice(start, start + len(value))
             start += len(value) + 2
         self._head, self._router = head, router
         self._values = [value for _, value in fields]
         self._length = len(section)
         self._before_path = f"{head.method} /"
-        self._date = places["x-amz-date"]
-        self._id = places.get(INVOCATION_ID)
-        number, whole = places["authorization"]
+        self._date = spans["x-amz-date"]
+        self._id = spans.get(INVOCATION_ID)
+        number, whole = spans["authorization"]
         self._signature = number, slice(whole.stop - SIGNATURE_CHARS, whole.stop)
         self._authorization = self._values[number][:-SIGNATURE_CHARS]
         end, self._slices = 0, []
@@ -80,16 +80,16 @@ class Sample:
         ):
             return None
         values = self._values.copy()
-        number, place = self._date
-        timestamp = values[number] = section[place]
+        number, span = self._date
+        timestamp = values[number] = section[span]
         invocation_id = ""
         if self._id is not None:
-            number, place = self._id
-            invocation_id = values[number] = section[place]
+            number, span = self._id
+            invocation_id = values[number] = section[span]
             if not _PLAIN_ID(invocation_id):
                 return None
-        number, place = self._signature
-        signature = section[place]
+        number, span = self._signature
+        signature = section[span]
         if not (signature.isascii() and signature.isalnum()):
             return None
         values[number] = self._authorization + signature
@@ -108,15 +108,15 @@ class Samples:
     not pay for a new template on every request.
     """
 
-    __slots__ = ("_sample", "_unlike")
+    __slots__ = ("_mismatches", "_template")
 
     def __init__(self) -> None:
-        self._sample: Sample | None = None
-        self._unlike = 0
+        self._template: Sample | None = None
+        self._mismatches = 0
 
     def read(self, block: bytes) -> Remembered | None:
         """Return the parsed head with its route, or None if it needs a full parse."""
-        return None if self._sample is None else self._sample.read(block)
+        return None if self._template is None else self._template.read(block)
 
     def learn(
         self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], RoutedAlike | None]
@@ -124,13 +124,13 @@ class Samples:
         """Record a request that needed a full parse, and possibly make it the template. `alike` is `FastPath.alike`."""
         if head.minor_version == 0 or "authorization" not in head.fields:
             return
-        self._unlike += 1
-        if self._unlike & (self._unlike - 1):
+        self._mismatches += 1
+        if self._mismatches & (self._mismatches - 1):
             return
         router = alike(routed, head.fields)
         if router is None:
             return
         try:
-            self._sample = Sample(block.decode("latin-1").partition("\r\n")[2], head, router)
+            self._template = Sample(block.decode("latin-1").partition("\r\n")[2], head, router)
         except ValueError:
             return

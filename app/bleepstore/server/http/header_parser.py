@@ -38,7 +38,7 @@ def parse_section(section: str, limits: WireLimits) -> tuple[tuple[str, ...], Se
             parts = usual.groups()
             return parts[::2], parts[1::2]
     if not _SECTION.fullmatch(section):
-        raise _complaint(section)
+        raise _section_error(section)
     lines = section.split("\r\n")
     if len(section) > longest and max(map(len, lines)) > longest:
         raise RequestHeaderSectionTooLarge(f"A header may have at most {longest} bytes.")
@@ -52,7 +52,7 @@ def _usual_section(count: int) -> Callable[[str], re.Match[str] | None]:
     return re.compile(r"\r\n".join([_USUAL_LINE] * count)).fullmatch
 
 
-def _complaint(section: str) -> S3Error:
+def _section_error(section: str) -> S3Error:
     """Return an error that describes the first fault in a malformed header section."""
     if section.count("\n") != section.count("\r\n") or section.count("\r") != section.count("\r\n"):
         return bare_line_end()

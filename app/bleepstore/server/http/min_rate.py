@@ -14,12 +14,12 @@ class Pace:
     acts as a grace period.
     """
 
-    __slots__ = ("_asked_bytes", "_moved_bytes", "_silent_s", "_stall_s", "_waited_s", "_window_s")
+    __slots__ = ("_moved_bytes", "_required_bytes", "_silent_s", "_stall_s", "_waited_s", "_window_s")
 
     def __init__(self, stall_ms: int, window_ms: int, rate_min_bytes_per_s: int) -> None:
         self._stall_s = stall_ms / 1_000
         self._window_s = window_ms / 1_000
-        self._asked_bytes = rate_min_bytes_per_s * self._window_s
+        self._required_bytes = rate_min_bytes_per_s * self._window_s
         self._silent_s = 0.0
         self._waited_s = 0.0
         self._moved_bytes = 0
@@ -36,6 +36,6 @@ class Pace:
         if self._silent_s >= self._stall_s:
             raise TooSlow
         if self._waited_s >= self._window_s:
-            if self._moved_bytes < self._asked_bytes:
+            if self._moved_bytes < self._required_bytes:
                 raise TooSlow
             self._waited_s, self._moved_bytes = 0.0, 0

@@ -26,7 +26,7 @@ class Turns:
     def call_next(self, function: Callable[[], object]) -> None:
         """Call a function once, in the next loop iteration. The hub reports any exception that it raises."""
         if not self._waiting:
-            self._check.start(self._on_turn)
+            self._check.start(self._on_tick)
             self._idle.start(_nothing)
         self._waiting.append(function)
 
@@ -36,7 +36,7 @@ class Turns:
         self.call_next(partial(waiter.switch, None))
         waiter.get()
 
-    def _on_turn(self) -> None:
+    def _on_tick(self) -> None:
         """Run the waiting calls. Any calls that they add are deferred to the next iteration."""
         waiting, self._waiting = self._waiting, []
         for function in waiting:

@@ -25,7 +25,7 @@ RECEIVE_MAX_BYTES = 1 << 20  # the limit for one recv of a body; larger reads on
 HEAD_RECEIVE_BYTES = (1 << 16) + (1 << 13)
 TLS_RECORD_BYTES = 1 << 14
 FAST_S = 1.0  # a client that needs longer than this to send the awaited bytes counts as slow
-SLOW_ROUSE_BYTES = 1 << 16  # the low-water mark for a slow client is at most this many bytes
+SLOW_LOW_WATER_BYTES = 1 << 16  # the low-water mark for a slow client is at most this many bytes
 
 
 class Disconnected(Exception):
@@ -42,7 +42,7 @@ class Receiver:
     One greenlet owns the socket. Only that greenlet, or a thread that it is waiting for, may read, write or close it.
     """
 
-    __slots__ = ("_at", "_data", "_fd", "_least_bytes", "_sock", "is_secure")
+    __slots__ = ("_at", "_data", "_fd", "_low_water_bytes", "_sock", "is_secure")
 
     def __init__(self, sock: Any, *, is_secure: bool) -> None:
         self._sock = sock
@@ -50,7 +50,7 @@ class Receiver:
         self._data = b""  # received and not yet taken: _data[_at:]
         self._at = 0
         self._fd = sock.fileno()
-        self._least_bytes = 1  # the socket's current low-water mark (SO_RCVLOWAT)
+        self._low_water_bytes = 1  # the socket's current low-water mark (SO_RCVLOWAT)
 
     @property
     def buffered(self) -> int:
@@ -163,29 +163,29 @@ class Receiver:
             began = monotonic()
             wait_s = pace.wait_s()
             if (
-                self._is_roused(least_bytes, min(wait_s, FAST_S))
-                or (wait_s > FAST_S and self._is_roused(min(least_bytes, SLOW_ROUSE_BYTES), wait_s - FAST_S))
+                self._wait_readable(least_bytes, min(wait_s, FAST_S))
+                or (wait_s > FAST_S and self._wait_readable(min(least_bytes, SLOW_LOW_WATER_BYTES), wait_s - FAST_S))
                 or self.has_arrived()
             ):
                 return monotonic() - began
             pace.note(monotonic() - began, 0)
 
-    def _is_roused(self, least_bytes: int, timeout_s: float) -> bool:
+    def _wait_readable(self, least_bytes: int, timeout_s: float) -> bool:
         """Wait until `least_bytes` have arrived or the input has ended. Return False on timeout."""
-        self.rouse_at(least_bytes)
+        self.set_low_water(least_bytes)
         try:
             socket.wait_read(self._fd, timeout=timeout_s)
         except TimeoutError:
             return False
         return True
 
-    def rouse_at(self, least_bytes: int) -> None:
+    def set_low_water(self, least_bytes: int) -> None:
         """Set SO_RCVLOWAT, so that the socket becomes readable only with `least_bytes` of input or at the end of input.
 
         Reset it to 1 whenever the client may send fewer bytes than that.
         """
-        if least_bytes != self._least_bytes:
-            self._least_bytes = least_bytes
+        if least_bytes != self._low_water_bytes:
+            self._low_water_bytes = least_bytes
             with contextlib.suppress(OSError):  # without this option, the socket is readable from the first byte
                 self._sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, least_bytes)
 
@@ -218,7 +218,7 @@ class Receiver:
         except OSError as error:
             raise Disconnected from error
 
-    def linger_for_input(self, patience_ms: int) -> bool:
+    def poll_input(self, patience_ms: int) -> bool:
         """Wait for input and return whether any arrived. This blocks the thread, so pass only a few milliseconds."""
         poll = select.poll()
         poll.register(self._fd, select.POLLIN)
@@ -233,7 +233,7 @@ class Receiver:
     def has_arrived(self) -> bool:
         """Return whether the kernel has unread input, including TLS records. Safe to call from any greenlet."""
         try:
-            answer = fcntl.ioctl(self._sock.fileno(), termios.FIONREAD, b"\0\0\0\0")
+            result = fcntl.ioctl(self._sock.fileno(), termios.FIONREAD, b"\0\0\0\0")
         except (OSError, ValueError):  # ValueError: the socket was closed in the meantime
             return False
-        return bool(struct.unpack("i", answer)[0])
+        return bool(struct.unpack("i", result)[0])

@@ -32,7 +32,7 @@ ExcInfo = tuple[type[BaseException], BaseException, TracebackType]
 _log = logging.getLogger("bleepstore.server")
 
 # Headers that only the server sets: framing and identity (RFC 9110 section 7.6.1, PEP 3333 "hop-by-hop").
-_OURS = frozenset({"date", "server", "connection", "keep-alive", "transfer-encoding"})
+_SERVER_HEADERS = frozenset({"date", "server", "connection", "keep-alive", "transfer-encoding"})
 
 
 class BadResponse(Exception):
@@ -156,7 +156,7 @@ class Response:
         pieces = iter(body)
         first = next((piece for piece in pieces if piece), b"")
         self._send_first(first, sum(map(len, body)) if isinstance(body, list | tuple) else None)
-        for piece in self._large(pieces):
+        for piece in self._coalesced(pieces):
             self._send(self._framed(piece))
         if self._is_chunked:
             self._send(b"0\r\n\r\n")
@@ -173,7 +173,7 @@ class Response:
             self._begin(head, more=True)
             self._send(framed)
 
-    def _large(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
+    def _coalesced(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
         """Merge small chunks if the body's length is known. Otherwise yield each at once, as the client may be waiting."""
         if self._left is None:
             yield from (piece for piece in pieces if piece)
@@ -221,11 +221,11 @@ class Response:
         forbids_length = self._status[:3] in ("204", "304")
         has_length = False
         for name, value in self._headers:
-            meaning = _meaning(name)
-            if meaning is not None:
-                if meaning == "connection" and "close" in value.lower():
+            special = _special_header(name)
+            if special is not None:
+                if special == "connection" and "close" in value.lower():
                     self.keeps_alive = False
-                if meaning != "content-length" or forbids_length or has_length:
+                if special != "content-length" or forbids_length or has_length:
                     continue
                 has_length = True
                 self._declared = length = _length(value)
@@ -288,10 +288,10 @@ class Response:
 
 
 @lru_cache(maxsize=256)
-def _meaning(name: str) -> str | None:
+def _special_header(name: str) -> str | None:
     """Return the lower-case name for Content-Length and for headers that only the server sets, otherwise None."""
     lowered = name.lower()
-    return lowered if lowered in _OURS or lowered == "content-length" else None
+    return lowered if lowered in _SERVER_HEADERS or lowered == "content-length" else None
 
 
 def _length(value: str) -> int:
@@ -317,10 +317,10 @@ class _DateCache:
 http_date = _DateCache()
 
 
-def repeated(answer: Repeat) -> bytes:
+def render_cached(cached: Repeat) -> bytes:
     """Serialise a cached response for an HTTP/1.1 keep-alive connection."""
-    before, behind, _, _ = answer.described
-    return b"".join((_opening_bytes(int(time())), before, answer.outcome.request_id.encode(), behind, answer.body))
+    before, after, _, _ = cached.described
+    return b"".join((_opening_bytes(int(time())), before, cached.outcome.request_id.encode(), after, cached.body))
 
 
 @lru_cache(maxsize=2)

@@ -31,7 +31,7 @@ class SecureConnection(Connection):
 
     def start(self) -> None:
         self._service.enter(self)
-        self._service.runners.run(self._serve_tls)
+        self._service.greenlets.run(self._serve_tls)
 
     def _leave_idle(self) -> None:
         if self._waiting is not None:
@@ -40,9 +40,9 @@ class SecureConnection(Connection):
 
     def _interrupt(self) -> None:
         """Interrupt the greenlet's wait. If the wait is already over, do nothing: it may be serving another client."""
-        runner, self._waiting = self._waiting, None
-        if runner is not None:
-            runner.throw(Disconnected())
+        waiting, self._waiting = self._waiting, None
+        if waiting is not None:
+            waiting.throw(Disconnected())
 
     # -- in a pooled greenlet ------------------------------------------------------------------------------------
 
@@ -51,9 +51,9 @@ class SecureConnection(Connection):
             self._begin_tls()
             while self._serve_one():
                 if self._transport.buffered or self._transport.has_arrived():
-                    self._service.turns.wait_for_next()  # otherwise a fast client would monopolise the hub
+                    self._service.next_tick.wait_for_next()  # otherwise a fast client would monopolise the hub
         except (Disconnected, TooSlow) as error:
-            self._note_lost(error)
+            self._log_lost(error)
         finally:
             self._end()
 
@@ -85,7 +85,7 @@ class SecureConnection(Connection):
             return
         try:
             secure = context.wrap_socket(self._sock, server_side=True, do_handshake_on_connect=False)
-            self._transport = Transport(secure, self._service.turns, is_secure=True)
+            self._transport = Transport(secure, self._service.next_tick, is_secure=True)
             with Timeout(timeout_s, TimeoutError()):  # the socket's own timeout restarts with each byte
                 secure.do_handshake()
             self._protocols = over_tls(secure.version(), secure.cipher())
@@ -104,6 +104,6 @@ class SecureConnection(Connection):
         if first == _HANDSHAKE:
             return True
         if first:
-            self._refuse(BadRequest("This port speaks HTTPS."), "", "/")
+            self._reject(BadRequest("This port speaks HTTPS."), "", "/")
             self._linger()
         raise Disconnected

@@ -17,7 +17,7 @@ from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, TLS_RECORD_BYTES
 
 SENDFILE_SLICE_BYTES = 1 << 20
 SOCKET_ROOM_BYTES = 1 << 14  # at least this much has been sent when a full socket becomes writable again
-TURN_BYTES = 1 << 20  # a connection yields to the others after sending this many bytes
+YIELD_AFTER_BYTES = 1 << 20  # a connection yields to the others after sending this many bytes
 
 _PROBE = (bytearray(1),)  # a buffer whose content is never used
 
@@ -29,15 +29,15 @@ _NETWORK_ERRORS = frozenset(
 class Transport(Receiver):
     """Both directions of a client socket. Network failures are raised as `Disconnected`."""
 
-    __slots__ = ("_slice_left", "_turns", "_unyielded")
+    __slots__ = ("_next_tick", "_slice_left", "_unyielded")
 
-    def __init__(self, sock: Any, turns: Turns, *, is_secure: bool) -> None:
+    def __init__(self, sock: Any, next_tick: Turns, *, is_secure: bool) -> None:
         super().__init__(sock, is_secure=is_secure)
-        self._turns = turns
+        self._next_tick = next_tick
         self._unyielded = 0
         self._slice_left = 0  # bytes left in the current file slice, which is known to be in the page cache
 
-    def send_now(self, data: bytes, behind: bytes = b"", *, more: bool = False) -> int:
+    def send_now(self, data: bytes, tail: bytes = b"", *, more: bool = False) -> int:
         """Send as much of `data` and then `tail` as the kernel accepts without waiting. Raises: Disconnected.
 
         Return the number of bytes sent, which is always 0 over TLS.
@@ -45,8 +45,8 @@ class Transport(Receiver):
         if self.is_secure:
             return 0
         try:
-            if behind:
-                return int(self._sock._sock.sendmsg((data, behind)))
+            if tail:
+                return int(self._sock._sock.sendmsg((data, tail)))
             return int(self._sock._sock.send(data, socket.MSG_MORE if more else 0))
         except (BlockingIOError, InterruptedError):
             return 0
@@ -64,7 +64,7 @@ class Transport(Receiver):
             began = monotonic()
             sent = self._send_some(view, flags, pace.wait_s())
             pace.note(monotonic() - began, sent)
-            self._take_turns(sent)
+            self._yield_if_due(sent)
             view = view[sent:]
 
     def send_file_some(self, fd: int, offset: int, count: int, pace: Pace) -> int:
@@ -83,7 +83,7 @@ class Transport(Receiver):
                     raise Disconnected from error
                 raise
             else:
-                self._take_turns(sent)
+                self._yield_if_due(sent)
                 return sent
 
     def _send_slice(self, fd: int, offset: int, count: int) -> int:
@@ -126,12 +126,12 @@ class Transport(Receiver):
             pace.note(monotonic() - began, SOCKET_ROOM_BYTES)
             return
 
-    def _take_turns(self, sent: int) -> None:
+    def _yield_if_due(self, sent: int) -> None:
         """Yield to other connections after every YIELD_AFTER_BYTES, so that a fast client cannot monopolise the hub."""
         self._unyielded += sent
-        if self._unyielded >= TURN_BYTES:
+        if self._unyielded >= YIELD_AFTER_BYTES:
             self._unyielded = 0
-            self._turns.wait_for_next()
+            self._next_tick.wait_for_next()
 
     # -- closing -------------------------------------------------------------------------------------------------
 
@@ -142,7 +142,7 @@ class Transport(Receiver):
         it.
         """
         deadline = monotonic() + timeout_s
-        self.rouse_at(1)
+        self.set_low_water(1)
         dropped = self.take(self.buffered)
         left = max_bytes - len(dropped)
         with contextlib.suppress(Disconnected, OSError):
@@ -173,8 +173,8 @@ def is_warm(fd: int, offset: int, count: int) -> bool:
     Return True if the system cannot tell.
     """
     try:
-        for place in (offset, offset + count - 1):
-            os.preadv(fd, _PROBE, place, os.RWF_NOWAIT)
+        for position in (offset, offset + count - 1):
+            os.preadv(fd, _PROBE, position, os.RWF_NOWAIT)
     except BlockingIOError:
         return False
     except OSError:

@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
 Application = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
 
-IDLE_LOOK_MAX_S = 0.25  # the longest delay before a timed-out connection is closed
+IDLE_CHECK_MAX_S = 0.25  # the longest delay before a timed-out connection is closed
 EVICTED_AT_ONCE = 32  # evict in batches, because finding the longest-idle connections requires a full scan
 
 
-class Connected(Protocol):
+class ManagedConnection(Protocol):
     """The interface that `Service` needs from a connection.
 
     `idle_since` is the monotonic time at which the connection became idle, or None during a request.
@@ -62,26 +62,26 @@ class Service:
         self.is_stopping = False
         self.requests_served = 0
         self.loop = gevent.get_hub().loop
-        self.runners = Runners(gevent.get_hub())
-        self.remembered = RememberedHeads()
-        self.turns = Turns(gevent.get_hub())
-        self._connections: set[Connected] = set()
+        self.greenlets = Runners(gevent.get_hub())
+        self.head_cache = RememberedHeads()
+        self.next_tick = Turns(gevent.get_hub())
+        self._connections: set[ManagedConnection] = set()
         self.is_empty = Event()
         self.is_empty.set()
-        look_s = min(IDLE_LOOK_MAX_S, limits.head_timeout_ms / 4_000, limits.idle_timeout_ms / 4_000)
-        self._idle_watch = self.loop.timer(look_s, look_s)
+        interval_s = min(IDLE_CHECK_MAX_S, limits.head_timeout_ms / 4_000, limits.idle_timeout_ms / 4_000)
+        self._idle_watch = self.loop.timer(interval_s, interval_s)
         self._idle_watch.start(self._end_overdue)
 
     @property
     def connections(self) -> int:
         return len(self._connections)
 
-    def enter(self, connection: Connected) -> None:
+    def enter(self, connection: ManagedConnection) -> None:
         self._connections.add(connection)
         self.is_empty.clear()
         self._note_connections(len(self._connections))
 
-    def leave(self, connection: Connected) -> None:
+    def leave(self, connection: ManagedConnection) -> None:
         self._connections.discard(connection)
         self._note_connections(len(self._connections))
         if not self._connections:
@@ -126,9 +126,9 @@ class Service:
                 connection.give_up()
 
 
-def _nothing(told: object) -> None:
+def _nothing(value: object) -> None:
     """Do nothing. The default for both callbacks."""
 
 
-def _idle_since(connection: Connected) -> float:
+def _idle_since(connection: ManagedConnection) -> float:
     return connection.idle_since or 0.0
