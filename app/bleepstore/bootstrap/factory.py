@@ -175,7 +175,7 @@ def _kms(encryption: Encryption, setting: str, service: str, endpoint_url: str) 
 
             return AwsKms(encryption.kms_key_id, encryption.kms_region, endpoint_url)
     except ImportError:
-        raise ConfigError(f"encryption.{setting}: {service} takes the package bleepstore[{service}]") from None
+        raise ConfigError(f"encryption.{setting}: {service} requires the package bleepstore[{service}]") from None
     return None
 
 
@@ -301,7 +301,7 @@ def _require_oidc(config: Config) -> None:
     from bleepstore.config.kinds import ConfigError
 
     if config.auth.openid_config_url and find_spec("joserfc") is None:
-        raise ConfigError("auth.openid_config_url takes the package bleepstore[oidc]")
+        raise ConfigError("auth.openid_config_url requires the package bleepstore[oidc]")
 
 
 def read_lifecycle_rules(document: bytes) -> Configuration:

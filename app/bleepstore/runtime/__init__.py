@@ -65,7 +65,7 @@ class Threads:
             outcome: Outcome[R] = self._pool.apply(_attempt, (function, args))
             return _unwrap(outcome)
         if not self._free_threads.acquire(timeout=self._wait_max_s):
-            raise SlowDown("A service that this request needs is slow to answer. Please reduce your request rate.")
+            raise SlowDown("A service that this request needs is slow to respond. Please reduce your request rate.")
         try:
             outcome = self._pool.apply(_attempt, (function, args))
         finally:

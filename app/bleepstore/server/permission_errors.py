@@ -49,7 +49,7 @@ def _check_new_directory(directory: str) -> str | None:
     remedy = f"chown {user} {directory}" if existing == directory else f"install -d -o {user} {directory}"
     text = _check_writable(existing, remedy)
     return text and (
-        f"{text}; or name another folder by --data-dir, BLEEPSTORE_DATA_DIR, or metadata.sqlite.path and "
+        f"{text}; or choose another directory with --data-dir, BLEEPSTORE_DATA_DIR, or metadata.sqlite.path and "
         "storage.local.root_dir in the configuration file"
     )
 

@@ -75,7 +75,7 @@ def unusable_back_ends(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[
     for name, error in unavailable.items():
         if name == MAIN and isinstance(error, PlaceForeign):
             raise error
-        yield f"the storage back end {name} cannot be used: {error.advice}"
+        yield f"the storage backend {name} cannot be used: {error.advice}"
 
 
 def _migrate(metadata: MetadataStore, master_pid: int | None) -> None:
@@ -101,7 +101,7 @@ def _warn_of_unread_sqlite(config: Config, metadata: MetadataStore) -> None:
     engine, path = config.metadata.engine, config.metadata.sqlite.path
     if engine not in ("sqlite", "memory") and os.path.exists(path) and not metadata.usage(0).buckets:
         _print(
-            f"the metadata engine {engine} has no buckets, and does not read those in {path}. To take them along, run "
+            f"the metadata engine {engine} has no buckets, and does not read those in {path}. To migrate them, run "
             "`bleepstore export --with-secrets` with the engine sqlite, then `bleepstore import` with the new one."
         )
 

@@ -116,7 +116,7 @@ def root_advice() -> str:
         return ""
     return (
         f"\nIn this container the command runs as user {os.geteuid()}. "
-        "To keep root's rights, run it with --user 0 -e BLEEPSTORE_RUN_AS=0"
+        "To keep root privileges, run it with --user 0 -e BLEEPSTORE_RUN_AS=0"
     )
 
 

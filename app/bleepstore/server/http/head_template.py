@@ -38,7 +38,7 @@ class Sample:
         """
         fields = list(head.fields)
         if "\r\n".join([f"{name}: {value}" for name, value in head.headers]) != section:
-            raise ValueError("a line has other blanks than one before the value")
+            raise ValueError("a header line has unusual whitespace")
         spans, start = {}, 0
         for number, (name, value) in enumerate(fields):
             start += len(name) + 2

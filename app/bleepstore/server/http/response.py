@@ -342,7 +342,7 @@ def _joined(lines: list[str], line_ends: int) -> bytes:
     lines += ("", "")
     text = "\r\n".join(lines)
     if text.count("\n") != line_ends or text.count("\r") != line_ends or "\0" in text:
-        raise BadResponse("a response header holds CR, LF or NUL")
+        raise BadResponse("a response header contains CR, LF or NUL")
     try:
         return text.encode("latin-1")
     except UnicodeEncodeError:
