@@ -434,7 +434,7 @@ def _ignore(label: str) -> None:
 
 
 def _credential_finder(config: Config, store: Store) -> Callable[[str], Credential | None]:
-    """Return a function that looks up an access key, first in the configuration and then among the stored identities."""
+    """Return a function that looks up an access key in the configuration, then among the stored identities."""
     fixed, has_identities = credentials(config).get, store.metadata.keeps_identities
 
     def find_credential(access_key: str) -> Credential | None:

@@ -35,7 +35,7 @@ def complaint(config: Config) -> str | None:
 
 
 def with_path(reason: str, error: Exception) -> str:
-    """Append the file path behind an S3 error to `reason`. S3 errors omit paths because clients see them."""
+    """Append the path that caused an S3 error to `reason`. S3 errors omit paths because clients see them."""
     path = error.__cause__.filename if isinstance(error.__cause__, OSError) else None
     return f"{reason.removesuffix('.')}: {path}" if path and str(path) not in reason else reason
 

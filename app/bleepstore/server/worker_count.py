@@ -44,7 +44,7 @@ def usable_cpus() -> int:
 
 
 def heartbeat_dir() -> str:
-    """Return a directory in memory if there is a writable one, else the system's directory for temporary files."""
+    """Return /dev/shm if it is writable, otherwise the system's directory for temporary files."""
     if MEMORY_FILES.is_dir() and os.access(MEMORY_FILES, os.W_OK | os.X_OK):
         return str(MEMORY_FILES)
     return tempfile.gettempdir()

@@ -41,7 +41,7 @@ _log = logging.getLogger("bleepstore.observe")
 
 
 class NoMetrics:
-    """Takes the place of `Metrics` when `observability.metrics` is off. Nothing is counted or imported."""
+    """Replaces `Metrics` when `observability.metrics` is off. Nothing is counted or imported."""
 
 
 class Metrics:
