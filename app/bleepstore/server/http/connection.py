@@ -121,25 +121,25 @@ class Connection:
         read = service.head_cache.find(block) or self._read_single(block)
         if read is None:
             return False
-        reply = None if read.routed is None else self._cached_response(read.head, read.routed)
-        if reply is None:
+        cached = None if read.routed is None else self._cached_response(read.head, read.routed)
+        if cached is None:
             self._early = block, read
             return False
         self.requests_served += 1
         service.requests_served += 1
-        data = render_cached(reply)
+        data = render_cached(cached)
         try:
-            sent = self._send_at_once(reply, data)
+            sent = self._send_at_once(cached, data)
         except Disconnected as error:
             self._log_lost(error)
             self._end()
             return True
         if sent == len(data):
-            reply.finish(len(reply.body))
+            cached.finish(len(cached.body))
             self.idle_since = monotonic()
         else:
             self.idle_since = None
-            service.greenlets.run(partial(self._serve, partial(self._send_rest, reply, data, sent)))
+            service.greenlets.run(partial(self._serve, partial(self._send_rest, cached, data, sent)))
         return True
 
     def _read_single(self, block: bytes) -> Remembered | None:
@@ -299,12 +299,12 @@ class Connection:
             return None
         return service.short_way.repeat(routed, head.fields, self._peer[0])
 
-    def _send_cached(self, reply: Repeat) -> bool:
+    def _send_cached(self, cached: Repeat) -> bool:
         """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
-        data = render_cached(reply)
-        return self._send_rest(reply, data, self._send_at_once(reply, data))
+        data = render_cached(cached)
+        return self._send_rest(cached, data, self._send_at_once(cached, data))
 
-    def _send_at_once(self, reply: Repeat, data: bytes) -> int:
+    def _send_at_once(self, cached: Repeat, data: bytes) -> int:
         """Send as much as the kernel accepts without waiting, and return the number of bytes sent.
 
         Raises: Disconnected, after recording the response as finished.
@@ -312,10 +312,10 @@ class Connection:
         try:
             return self._transport.send_now(data)
         except Disconnected:
-            reply.finish(0, has_waited=True)
+            cached.finish(0, has_waited=True)
             raise
 
-    def _send_rest(self, reply: Repeat, data: bytes, sent: int) -> bool:
+    def _send_rest(self, cached: Repeat, data: bytes, sent: int) -> bool:
         """Finish sending a cached response after its first `sent` bytes. Return whether the connection can be reused."""
         has_waited = sent < len(data)
         try:
@@ -323,7 +323,7 @@ class Connection:
                 self._transport.send(memoryview(data)[sent:], self._service.limits.send_pace())
                 sent = len(data)
         finally:
-            reply.finish(max(0, sent - (len(data) - len(reply.body))), has_waited=has_waited)
+            cached.finish(max(0, sent - (len(data) - len(cached.body))), has_waited=has_waited)
         return not self._service.is_stopping
 
     def _send_failure(self, error: Exception, head: RequestHead, response: Response, *, is_counted: bool) -> bool:
@@ -401,8 +401,8 @@ class Connection:
 
     def _reject(self, error: S3Error, method: str, resource: str) -> None:
         _log.info("request.refused", extra={"code": error.code, "remote_address": self._peer[0]})
-        reply = render_error(error, resource=resource, with_body=method != "HEAD")
-        self._transport.send(reply, self._service.limits.send_pace())
+        data = render_error(error, resource=resource, with_body=method != "HEAD")
+        self._transport.send(data, self._service.limits.send_pace())
 
     def _linger(self) -> None:
         limits = self._service.limits
