@@ -1,4 +1,4 @@
-"""Copies one blob to a backup or back, or only reads it. Its bytes are compared with its row each time."""
+"""Copies one blob to or from a backup repository, or only reads it. The blob is always verified against its row."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bleepstore.domain.encryption import CRC
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.storage.base import ObjectStorage
 
-PAUSES_S: Final = (0.5, 5.0, 30.0)  # a backup may take days, and a network fails briefly now and then
+PAUSES_S: Final = (0.5, 5.0, 30.0)  # delays between retries; a backup can take days, and networks have brief outages
 
 T = TypeVar("T")
 
@@ -23,7 +23,7 @@ is_digest = re.compile(rf"[0-9a-f]{{32}}|{CRC}:[A-Za-z0-9+/=]+", re.ASCII).fullm
 
 
 class Damaged(Exception):
-    """The bytes of a blob cannot be read, or do not match its row. The message says what is wrong."""
+    """A blob cannot be read, or does not match its row. The message says what is wrong."""
 
 
 class Gone(Damaged):
@@ -31,7 +31,7 @@ class Gone(Damaged):
 
 
 def save(storage: ObjectStorage, blob: Needed, target: Target) -> int:
-    """Copy a blob into a backup; return its size. Raises: Gone, Damaged, TargetError."""
+    """Copy a blob into the repository and return its size. Raises: Gone, Damaged, RepositoryError."""
     ref = ref_of(blob.name)
 
     def attempt() -> int:
@@ -49,7 +49,10 @@ def save(storage: ObjectStorage, blob: Needed, target: Target) -> int:
 
 
 def load(target: Target, blob: Needed, storage: ObjectStorage) -> int:
-    """Restore a blob from a backup to its back end; return its size. Raises: Damaged, TargetError, S3Error."""
+    """Restore a blob from the repository to its backend and return its size.
+
+    Raises: Damaged, RepositoryError, S3Error.
+    """
     ref = ref_of(blob.name)
 
     def attempt() -> int:
@@ -63,7 +66,7 @@ def load(target: Target, blob: Needed, storage: ObjectStorage) -> int:
 
 
 def check(target: Target, blob: Needed) -> int:
-    """Read a blob of a backup; return its size. Raises: Damaged, TargetError."""
+    """Verify a blob in the repository and return its size. Raises: Damaged, RepositoryError."""
 
     def attempt() -> int:
         return sum(len(piece) for piece in _compared(_stored(target, blob.name), blob))
@@ -72,7 +75,7 @@ def check(target: Target, blob: Needed) -> int:
 
 
 def is_there(storage: ObjectStorage, blob: Needed) -> bool:
-    """Return whether a back end has a blob undamaged. A damaged one is deleted. Raises: S3Error."""
+    """Return whether the backend has an intact copy of a blob. A damaged copy is deleted. Raises: S3Error."""
     ref = ref_of(blob.name)
     holder = storage.holder(ref)
     try:
@@ -100,7 +103,7 @@ def _stored(target: Target, name: str) -> Iterator[bytes]:
 
 
 def _readable(pieces: Iterator[bytes]) -> Iterator[bytes]:
-    """Yield the pieces. Raises: Damaged if they cannot be read, to tell this from errors of the target."""
+    """Yield the chunks. Read errors are raised as Damaged, to distinguish them from the repository's errors."""
     try:
         yield from pieces
     except (SlowDown, ServiceUnavailable):
@@ -110,7 +113,7 @@ def _readable(pieces: Iterator[bytes]) -> Iterator[bytes]:
 
 
 def _compared(pieces: Iterable[bytes], blob: Needed) -> Iterator[bytes]:
-    """Yield the pieces. Raises: Damaged after the last one if they are wrong, so that the copy is not completed."""
+    """Yield the chunks. On a wrong size or digest, raise Damaged after the last one, so the copy is not committed."""
     algorithm, _, expected = blob.digest.rpartition(":")
     computed = Digests((algorithm,) if algorithm else ())
     update = computed.update_others if algorithm else computed.update
@@ -125,7 +128,7 @@ def _compared(pieces: Iterable[bytes], blob: Needed) -> Iterator[bytes]:
 
 
 def _patiently(attempt: Callable[[], T]) -> T:
-    """Call `attempt`, and try again after errors that may pass."""
+    """Call `attempt`, and retry it after transient errors."""
     for pause_s in PAUSES_S:
         try:
             return attempt()

@@ -1,12 +1,11 @@
-"""Backs up a store while it is in use. A snapshot has everything that the store held at one moment.
+"""Backs up a store while it is in use. A snapshot contains everything that the store held at one point in time.
 
-First the metadata are copied, which fixes the moment; then every blob to which that copy refers, unless the target has
-it; then the copy itself; last the manifest, without which there is no snapshot.
+A backup first copies the metadata, which fixes that point in time. It then saves every referenced blob that the
+repository lacks, then the metadata copy, and finally the manifest. The snapshot exists only once its manifest does.
 
-A blob may lose its last reference after that moment, and be deleted before it is copied. So the sweep holds garbage
-back meanwhile (core/gc/pins.py), but not for days: after HOLD_FIRST_S it goes on. If a blob is gone by then, another
-round begins with a fresh copy of the metadata. Each round has less to copy than the one before, and may hold garbage
-back for twice as long, so one of them succeeds.
+A blob can lose its last reference and be deleted before it is copied. A GC pin (core/gc/pins.py) prevents that, but
+only for FIRST_PIN_MAX_S, so that garbage does not pile up for days. If a blob is deleted after that, a new round starts
+with a fresh copy of the metadata. Each round has less to copy and twice the time limit, so one eventually succeeds.
 """
 
 from __future__ import annotations
@@ -35,9 +34,9 @@ ROUNDS_MAX: Final = 10
 
 
 class Backup:
-    """One run. Use by one thread.
+    """One backup run. Not thread-safe.
 
-    `scratch` is a directory for temporary files (storage/local/temp_dir.py), with room for a copy of the metadata.
+    `scratch` is a temporary directory (storage/local/temp_dir.py) with room for a copy of the metadata.
     """
 
     def __init__(self, store: Store, target: Target, scratch: str, progress: Progress) -> None:
@@ -51,11 +50,11 @@ class Backup:
         self._hold = Hold(store, run)
 
     def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> Manifest:
-        """Make a snapshot, and return its manifest. Without `has_objects` it has the metadata alone.
+        """Create a snapshot and return its manifest. If `has_objects` is False, it contains only the metadata.
 
         Raises: BackupError, S3Error.
         """
-        require_finished(self._store.metadata)  # a snapshot of half a store could displace a whole one
+        require_finished(self._store.metadata)  # a snapshot of a partly imported store could displace a full one
         owner = self._store.metadata.note(STORE_NOTE) or ""
         backup_format.claim(self._target, owner)
         self.presence.enter(lambda: self._begin("waiting while another backup removes old snapshots"))
@@ -84,7 +83,7 @@ class Backup:
         )
 
     def tick(self) -> None:
-        """Renew the hold and this run's presence if that is due, and report progress. Call this about every second."""
+        """Renew the GC pin and the repository lock when due, and report progress. Call this about once a second."""
         self.presence.renew()
         self._hold.renew()
         self._progress(self.report)
@@ -100,9 +99,9 @@ class Backup:
     # -- objects -------------------------------------------------------------------------------------------------
 
     def _save_objects(self, copy: MetadataCopy) -> dict[str, str] | None:
-        """Copy the blobs that the target does not have.
+        """Copy the blobs that the repository lacks.
 
-        Return the problems by the blob's name, or None if blobs were deleted meanwhile and another round is needed.
+        Returns the problems by blob name, or None if blobs were deleted meanwhile and another round is needed.
         """
         self._begin("copying objects")
         self.report.blobs_total, self.report.total_bytes = copy.total()
@@ -116,10 +115,11 @@ class Backup:
                 self.report.copied_bytes += outcome
                 return
             found = gone if isinstance(outcome, Gone) else problems
-            if len(found) < PROBLEMS_MAX:  # further ones say nothing new
+            if len(found) < PROBLEMS_MAX:  # listing more would not help the operator
                 found[needed(blob).name] = f"{copy.name_of(blob.ref)}: {outcome} (blob {blob.ref})"
             if len(problems) == PROBLEMS_MAX:
-                self._judge(problems, skips_damaged=True)  # stop here: each problem may have cost half a minute
+                # raises; give up, because each problem can cost half a minute.
+                self._judge(problems, skips_damaged=True)
 
         with Workers(self.tick) as workers:
             for blob, is_there in self._blobs(copy):
@@ -134,7 +134,7 @@ class Backup:
         return problems | gone
 
     def _blobs(self, copy: MetadataCopy) -> Iterator[tuple[CopiedBlob, bool]]:
-        """Yield each blob that is needed, and whether the target has it."""
+        """Yield each blob that the snapshot needs, and whether the repository already has it."""
         for folder, backend in backup_format.in_order(copy.backends()):
             there = _Listing(self._target.list(folder))
             for blob in copy.blobs(backend):
@@ -165,7 +165,7 @@ class Backup:
 
 
 class _Listing:
-    """A listing of files in the order of their names. `size_of` must be called in the same order."""
+    """A file listing in name order. `size_of` must be called with names in the same order."""
 
     def __init__(self, entries: Iterator[Entry]) -> None:
         self._entries = entries

@@ -1,13 +1,13 @@
-"""The layout of a place with backups. specs/backup.md describes it for users.
+"""The layout of a backup repository. specs/backup.md describes it for users.
 
 bleepstore-backup.json              the store that owns the backups
-objects/main/4f/4f0c…               a blob, by its back end and reference; shared by all snapshots
-metadata/ab/ab12…                   a piece of metadata, named by its SHA-256; shared too
+objects/main/4f/4f0c…               a blob, named by its backend and reference; shared by all snapshots
+metadata/ab/ab12…                   a chunk of the metadata, named by its SHA-256; also shared
 snapshots/2026-12-18T163000Z-1a2b/
-    metadata.txt                    the pieces of the metadata, in order
+    metadata.txt                    the chunks of the metadata, in order
     objects.txt.gz                  every blob that the snapshot needs: name, size, digest
-    manifest.json                   written last: without it there is no snapshot
-running/…                           the runs that use this place now
+    manifest.json                   written last; the snapshot exists only once this file does
+running/…                           the repository locks of running commands
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ PIECE_BYTES: Final = 1 << 20
 METADATA_LIST: Final = "metadata.txt"
 OBJECT_LIST: Final = "objects.txt.gz"
 MANIFEST: Final = "manifest.json"
-SMALL_MAX_BYTES: Final = 64 << 20  # of a file that is read as a whole
+SMALL_MAX_BYTES: Final = 64 << 20  # the limit for a file that is read into memory whole
 
 _SNAPSHOT = re.compile(r"snapshots/(\d{4}-\d\d-\d\dT\d{6}Z-[0-9a-f]{4})/([a-z.]+)", re.ASCII)
 _PIECE = re.compile(r"metadata/([0-9a-f]{2})/(\1[0-9a-f]{62})", re.ASCII)
@@ -42,10 +42,9 @@ _ID_TIME = "%Y-%m-%dT%H%M%SZ"
 
 
 class Needed(NamedTuple):
-    """A blob that a snapshot needs, by its name in the target.
+    """A blob that a snapshot needs. `name` is its file name in the repository.
 
-    `digest` is the MD5 of its bytes in hexadecimal digits, or `CRC64NVME:` with that checksum in base64, or empty if none
-    is known.
+    `digest` is the blob's MD5 in hexadecimal, or `CRC64NVME:` followed by that checksum in base64, or empty if unknown.
     """
 
     name: str
@@ -55,20 +54,23 @@ class Needed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """What a snapshot has. `has_objects` is false for metadata alone. Digests are SHA-256, of the files as stored."""
+    """Describes a snapshot. Digests are the SHA-256 of the files as stored.
+
+    `has_objects` is False for a metadata-only snapshot.
+    """
 
     id: str
     store: str
-    version: str  # of the program
+    version: str  # the BleepStore release that wrote the snapshot
     engine: str
     metadata_bytes: int
-    metadata_sha256: str  # of the list of pieces
+    metadata_sha256: str  # of METADATA_LIST
     blobs: int
     blobs_bytes: int
-    blobs_sha256: str  # of the list
+    blobs_sha256: str  # of OBJECT_LIST
     backends: tuple[str, ...]
     has_objects: bool = True
-    damaged: int = 0  # objects that could not be read when the backup was made, and are not in it
+    damaged: int = 0  # objects that were left out because they could not be read
     format: int = FORMAT
 
     def dump(self) -> bytes:
@@ -76,7 +78,7 @@ class Manifest:
 
     @classmethod
     def load(cls, text: bytes, place: str) -> Self:
-        """Raises: BackupError."""
+        """Parse a manifest. `source` names the file in error messages. Raises: BackupError."""
         try:
             found: dict[str, Any] = json.loads(text)
             if found["format"] > FORMAT:
@@ -91,7 +93,7 @@ class Manifest:
 
 
 def new_id(now_ms: int, others: Iterable[str], suffix: str) -> str:
-    """Return an id that sorts after all others, whatever the clock says."""
+    """Return a snapshot id that sorts after all `others`, even if the clock is behind."""
     latest_s = max(
         (int(datetime.strptime(each[:18], _ID_TIME).replace(tzinfo=UTC).timestamp()) for each in others), default=0
     )
@@ -108,13 +110,13 @@ def name_of_object(ref: BlobRef) -> str:
 
 
 def in_order(backends: Iterable[str]) -> list[tuple[str, str | None]]:
-    """Return each back end's folder, and its name as `MetadataCopy.blobs` takes it, in the order of the folders."""
+    """Return each backend's directory in the repository and its name for `MetadataCopy.blobs`, sorted by directory."""
     names: list[tuple[str, str | None]] = [(MAIN, None), *((name, name) for name in backends)]
     return sorted(((f"objects/{name}/", backend) for name, backend in names), key=lambda each: each[0])
 
 
 def ref_of(name: str) -> BlobRef:
-    """Return the reference of the blob with this name. Raises: BackupError if it is not the name of a blob."""
+    """Return the blob reference for a file name in the repository. Raises: BackupError if the file is not a blob."""
     found = _OBJECT.fullmatch(name)
     if found is None:
         raise BackupError(f"{name!r} is not the name of an object's bytes")
@@ -131,7 +133,7 @@ def is_object(name: str) -> bool:
 
 
 def is_large(name: str) -> bool:
-    """Return whether the file may be so large that it is uploaded in parts."""
+    """Return whether the file can be large enough to be uploaded in parts."""
     return is_object(name) or _SNAPSHOT.fullmatch(name) is not None
 
 
@@ -140,7 +142,7 @@ def is_piece(name: str) -> bool:
 
 
 def snapshot_files(target: Target) -> dict[str, set[str]]:
-    """Return the files of every snapshot by its id, ascending. Those without a MANIFEST are not complete."""
+    """Return each snapshot's file names, in ascending order of id. A snapshot without a MANIFEST is incomplete."""
     found: dict[str, set[str]] = {}
     for entry in target.list("snapshots/"):
         match = _SNAPSHOT.fullmatch(entry.name)
@@ -157,7 +159,7 @@ def complete(files: dict[str, set[str]]) -> list[str]:
 
 
 def read_small(target: Target, name: str) -> bytes:
-    """Raises: FileMissing, TargetError, BackupError."""
+    """Return the contents of a file of up to SMALL_MAX_BYTES. Raises: FileMissing, RepositoryError, BackupError."""
     data = bytearray()
     for piece in target.get(name):
         data += piece
@@ -167,7 +169,7 @@ def read_small(target: Target, name: str) -> bytes:
 
 
 def read_manifest(target: Target, snapshot: str) -> Manifest:
-    """Raises: BackupError."""
+    """Return a snapshot's manifest. Raises: BackupError."""
     name = in_snapshot(snapshot, MANIFEST)
     manifest = Manifest.load(read_small(target, name), f"{name} in {target.place}")
     if manifest.id != snapshot:
@@ -176,7 +178,7 @@ def read_manifest(target: Target, snapshot: str) -> Manifest:
 
 
 def read_pieces(target: Target, manifest: Manifest) -> list[str]:
-    """Return the SHA-256 of the pieces of a snapshot's metadata, in order. Raises: BackupError."""
+    """Return the SHA-256 of each chunk of a snapshot's metadata, in order. Raises: BackupError."""
     name = in_snapshot(manifest.id, METADATA_LIST)
     text = read_small(target, name)
     if hashlib.sha256(text).hexdigest() != manifest.metadata_sha256:
@@ -185,9 +187,9 @@ def read_pieces(target: Target, manifest: Manifest) -> list[str]:
 
 
 def read_needed(target: Target, manifest: Manifest) -> Iterator[Needed]:
-    """Yield the blobs that a snapshot needs, by ascending name.
+    """Yield the blobs that a snapshot needs, in ascending order of name.
 
-    Raises: BackupError. That the list is damaged may be found only at its end.
+    Raises: BackupError. Damage to the list may be detected only after its last entry was yielded.
     """
     name = in_snapshot(manifest.id, OBJECT_LIST)
     damaged = BackupError(f"{name} in {target.place} is damaged")
@@ -206,7 +208,7 @@ def read_needed(target: Target, manifest: Manifest) -> Iterator[Needed]:
 
 
 class _Hashed(io.RawIOBase):
-    """Pieces of bytes as a file. `digest` is updated while it is read."""
+    """Presents an iterator of chunks as a file, and updates `digest` as the file is read."""
 
     def __init__(self, pieces: Iterator[bytes]) -> None:
         self.digest = hashlib.sha256()
@@ -233,7 +235,10 @@ class _Hashed(io.RawIOBase):
 
 
 def claim(target: Target, store: str) -> bool:
-    """Make a store the place's owner; return whether the place was new. Raises: BackupError if it has another owner."""
+    """Make `store` the repository's owner, and return whether the repository was new.
+
+    Raises: BackupError if another store owns it.
+    """
     owner = owner_of(target)
     if owner is None:
         text = json.dumps({"format": FORMAT, "store": store}, indent=1).encode() + b"\n"
@@ -246,7 +251,7 @@ def claim(target: Target, store: str) -> bool:
 
 
 def owner_of(target: Target) -> str | None:
-    """Return the id of the store whose backups are here, or None if the place is new. Raises: BackupError."""
+    """Return the id of the store that owns the repository, or None if the repository is new. Raises: BackupError."""
     try:
         found = json.loads(read_small(target, OWNER))
         if found["format"] > FORMAT:

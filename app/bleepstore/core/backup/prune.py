@@ -1,8 +1,8 @@
-"""Removes old snapshots, and then the files that none of the kept snapshots needs.
+"""Removes old snapshots, and then the files that no remaining snapshot needs.
 
-A snapshot's manifest is deleted first, so an interrupted removal leaves files but no snapshot, and the next run removes
-them. Only files with names that BleepStore gives are ever deleted. The lists of the kept snapshots say which files they
-need, and each list is compared with its digest. If one cannot be read, nothing is deleted.
+A snapshot's manifest is deleted first, so an interrupted prune leaves only unused files, which the next run removes.
+Only files that follow BleepStore's naming scheme are deleted. The remaining snapshots' lists say which files are
+needed. Each list is verified against its digest, and nothing is deleted if any list is unreadable.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from bleepstore.core.backup.workers import Workers
 
 @dataclass(slots=True)
 class Pruned:
-    """What was removed. `must_wait`: nothing, because another backup is at work in this place."""
+    """The result of pruning. If `must_wait`, nothing was removed because another command is using the repository."""
 
     snapshots: int = 0
     files: int = 0
@@ -32,9 +32,10 @@ class Pruned:
 def prune(
     target: Target, presence: Presence, keep: int, tick: Callable[[], object], *, has_objects: bool = True
 ) -> Pruned:
-    """Keep the newest `keep` whole snapshots of a kind (with objects, or of metadata alone), and all later ones.
+    """Remove the snapshots that are older than the newest `keep` intact ones.
 
-    A snapshot that lacks damaged objects is not whole. Raises: BackupError.
+    `has_objects` selects which kind is pruned: full snapshots or metadata-only ones. A snapshot that skipped damaged
+    objects is not intact. Raises: BackupError.
     """
     assert keep > 0, "the newest backup is never removed"
     pruned = Pruned()
@@ -48,7 +49,7 @@ def prune(
     manifests = [each for each in complete if each.has_objects != has_objects or each.id >= oldest]
     kept = {each.id for each in manifests}
     pieces = {backup_format.name_of_piece(each) for one in manifests for each in backup_format.read_pieces(target, one)}
-    for manifest in manifests:  # a damaged list must be found before anything is deleted
+    for manifest in manifests:  # detect a damaged list before anything is deleted
         for _ in backup_format.read_needed(target, manifest):
             tick()
     for snapshot in files.keys() - kept:
@@ -56,7 +57,7 @@ def prune(
         for name in sorted(files[snapshot], key=lambda each: each != MANIFEST):
             target.delete(in_snapshot(snapshot, name))
             tick()
-    target.settle()  # a power cut must not bring back a manifest whose files are deleted next
+    target.settle()  # a power failure must not bring back a manifest whose files are deleted next
 
     needed = _Names(heapq.merge(*(_names(target, manifest) for manifest in manifests)))
     with Workers(tick) as workers:
@@ -79,11 +80,11 @@ def _names(target: Target, manifest: backup_format.Manifest) -> Iterator[str]:
 
 
 def _nothing(_: None) -> None:
-    """A deletion has no result."""
+    """Ignore the result of a deletion."""
 
 
 class _Names:
-    """Names in ascending order. `has` must be called in the same order."""
+    """A sorted stream of names. `has` must be called with names in the same order."""
 
     def __init__(self, names: Iterator[str]) -> None:
         self._names = names

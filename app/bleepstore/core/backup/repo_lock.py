@@ -1,9 +1,9 @@
-"""Lets several backups use one place at once, so that none deletes files that another needs.
+"""Repository locks, which let several backups share a repository without one deleting files that another needs.
 
-Each run writes a file below running/, and renews it. A run that wants to delete writes a second file, and then looks
-for other runs. A run that begins writes its first file, and then looks for the second file of others. So if two runs
-meet, at least one of them sees the other: a run does not delete while others are there, and a new run waits until a
-deletion has ended. Files of killed runs are ignored after STALE_S.
+Each run writes a lock file under running/ and renews it. Before deleting, a run writes a second file (`.deletes`) and
+then checks for other runs. A new run writes its lock file and then checks for other runs' `.deletes` files. If two runs
+overlap, at least one therefore sees the other. A run does not delete while others are present, and a new run waits
+until a deletion has finished. The files of killed runs are ignored after STALE_S.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ from typing import Final
 
 from bleepstore.core.backup.repository import BackupError, Target
 
-# The second value is for a run that deletes. Others wait for it, so it must be found dead sooner.
+# Each pair is (normal run, deleting run). Other runs wait for a deleting run, so its death must be detected sooner.
 RENEW_EVERY_S: Final = (30.0, 10.0)
-LAPSE_S: Final = (180.0, 60.0)  # less than STALE_S, so that a run gives up before others take it for dead
+LAPSE_S: Final = (180.0, 60.0)  # less than STALE_S, so that a run gives up before others consider it dead
 STALE_S: Final = (300.0, 90.0)
 WAIT_EVERY_S: Final = 1.0
-SUFFIX_DIGITS: Final = 4  # earlier releases overlook snapshots with longer ids, and would delete the files they need
+SUFFIX_DIGITS: Final = 4  # earlier releases ignore snapshots with longer ids, and would delete the files they need
 DELETES: Final = ".deletes"
 
 _FILE = re.compile(r"running/([0-9TZa-f-]+)(\.deletes)?", re.ASCII)
 
 
 class Presence:
-    """The presence of one run in a place. Use by one thread."""
+    """One run's lock file in a backup repository. Not thread-safe."""
 
     def __init__(
         self,
@@ -49,11 +49,11 @@ class Presence:
 
     @property
     def suffix(self) -> str:
-        """The end of the run's name. After `enter`, no other run in this place has the same."""
+        """The last digits of the run's name. After `enter`, they are unique among the runs in this repository."""
         return self._run[-SUFFIX_DIGITS:]
 
     def enter(self, waiting: Callable[[], object]) -> None:
-        """Show this run to others, and wait until none of them deletes. `waiting` is called about every second."""
+        """Write the lock file, and wait until no other run is deleting. `waiting` is called about once a second."""
         self._put()
         while self._others(self.suffix):
             self.leave()
@@ -66,11 +66,11 @@ class Presence:
             self.renew()
 
     def renew(self) -> None:
-        """Renew this run's files if that is due. Call this often.
+        """Renew this run's lock files if a renewal is due. Call this often.
 
-        Raises: BackupError if this process stood still for so long that others may take it for dead.
+        Raises: BackupError if this process was suspended for so long that other runs may consider it dead.
         """
-        # The monotonic clock may stand still while the machine is suspended.
+        # Check the wall clock too, because the monotonic clock may stop while the machine is suspended.
         since_s = max(self._monotonic() - self._renewed[0], self._wall_s() - self._renewed[1])
         is_deleting = len(self._names) > 1
         if since_s > LAPSE_S[is_deleting]:
@@ -81,7 +81,7 @@ class Presence:
             self._put()
 
     def may_delete(self) -> bool:
-        """Announce a deletion, and return whether it may begin: only if no other run is here."""
+        """Announce that this run wants to delete. Return True if it may, because no other run is present."""
         self._names.append(f"running/{self._run}{DELETES}")
         self._put()
         return not self._others("")
@@ -97,9 +97,9 @@ class Presence:
         self._renewed = now
 
     def _others(self, ending: str) -> list[str]:
-        """Return the files of other living runs with this ending. Those of dead runs are removed.
+        """Return the lock files of other live runs whose names end with `ending`. Remove the files of dead runs.
 
-        Ages are measured by the target's own clock.
+        Ages are measured with the repository's own clock.
         """
         entries = [entry for entry in self._target.list("running/") if _FILE.fullmatch(entry.name)]
         now_ms = max((entry.modified_ms for entry in entries if entry.name in self._names), default=0)

@@ -1,4 +1,4 @@
-"""Where backups are kept, as the core sees it: files by name, in a folder or in a bucket."""
+"""The interface to a backup repository: a set of named files in a directory or a bucket."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 
 class BackupError(Exception):
-    """A backup cannot be made, read or restored. The message is for the operator and names what is wrong."""
+    """A backup cannot be created, read or restored. The message tells the operator what is wrong."""
 
 
 class TargetError(BackupError):
-    """The target could not store or return a file. `may_pass`: trying again may help."""
+    """The repository could not store or return a file. If `may_pass`, the error is transient and a retry may help."""
 
     def __init__(self, message: str, *, may_pass: bool = False) -> None:
         super().__init__(message)
@@ -20,11 +20,11 @@ class TargetError(BackupError):
 
 
 class FileMissing(TargetError):
-    """The target has no such file."""
+    """The repository has no such file."""
 
 
 class Entry(NamedTuple):
-    """A file in a listing. `modified_ms` is by the target's clock."""
+    """A file in a listing. `modified_ms` comes from the repository's clock."""
 
     name: str
     size_bytes: int
@@ -32,36 +32,36 @@ class Entry(NamedTuple):
 
 
 class Target(ABC):
-    """Methods may block, and may be called from several threads at once. All raise TargetError."""
+    """A backup repository. All methods can block, are thread-safe, and raise RepositoryError on failure."""
 
-    place: str  # as the operator named it
+    place: str  # the repository's path or URL, as the operator gave it
 
     @abstractmethod
     def put(self, name: str, pieces: Iterable[bytes], size_bytes: int) -> None:
-        """Store a file, whole and durable or not at all. It replaces an older file of this name.
+        """Store a file atomically and durably, replacing any file with this name.
 
-        `size_bytes` is only a hint. Exceptions that `pieces` raises are passed on.
+        `size_bytes` is only a hint. Exceptions raised by the iterable propagate.
         """
 
     @abstractmethod
     def get(self, name: str) -> Iterator[bytes]:
-        """Return a file's bytes in pieces. The file is opened before this returns. Raises: FileMissing."""
+        """Return a file's contents in chunks. The file is opened before this returns. Raises: FileMissing."""
 
     @abstractmethod
     def list(self, prefix: str) -> Iterator[Entry]:
-        """Return the files below `prefix`, which ends with a slash, in the order of their names' bytes."""
+        """Return the files under `prefix`, which ends with a slash, in bytewise order of their names."""
 
     @abstractmethod
     def delete(self, name: str) -> None:
-        """Delete a file. A missing one is fine."""
+        """Delete a file. A missing file is not an error."""
 
     @abstractmethod
     def settle(self) -> None:
-        """Make durable which files exist: all that were stored or deleted before."""
+        """Make all earlier file creations and deletions durable."""
 
     @abstractmethod
     def clean_up(self) -> None:
-        """Remove what killed writers have left behind. Call this only while nobody else writes."""
+        """Remove the partial files that killed writers left. Call this only while no other process is writing."""
 
     @abstractmethod
     def close(self) -> None: ...

@@ -1,8 +1,9 @@
 """Reads a backup, to verify it or to restore a store from it.
 
-The blobs are restored first, and each is compared with its row. Then the metadata are restored in one step. So an
-interrupted restore leaves no store that could be served, and goes on when it is run again. `Mark` is a file that names
-the snapshot that is being restored. Without it, a back end that has blobs belongs to an existing store, and is refused.
+The blobs are restored first, and each is verified against its row. The metadata is then restored in one step. An
+interrupted restore therefore leaves no store that could be served, and resumes when it is run again. A `RestoreMarker`
+file names the snapshot being restored. Without that file, a backend that has blobs belongs to an existing store and is
+rejected.
 """
 
 from __future__ import annotations
@@ -25,15 +26,15 @@ from bleepstore.metadata.base import EditNotes, MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage
 from bleepstore.util import file_modes
 
-# Notes that concern only the server that was backed up: who held garbage back, its session, and where it had the blobs.
-# So do its lists of ORPHANS: rows may have referred to such a blob since, so its time in quarantine begins again.
+# System properties that apply only to the server that was backed up: its GC pins, session and ownership records. Its
+# quarantine lists (ORPHANS) are dropped too. Rows may have referred to those blobs since, so quarantine starts again.
 HOLDS: Final = "backup"
 SESSION: Final = "run"
 PLACE: Final = "place:"
 
 
 def find(target: Target, snapshot: str | None) -> Manifest:
-    """Return the manifest of a snapshot, or of the newest one. Raises: BackupError."""
+    """Return the manifest of `snapshot`, or of the newest snapshot if that is None. Raises: BackupError."""
     known = backup_format.complete(backup_format.snapshot_files(target))
     if not known:
         raise BackupError(f"There is no complete backup in {target.place}.")
@@ -43,7 +44,7 @@ def find(target: Target, snapshot: str | None) -> Manifest:
 
 
 class Reader:
-    """Reads one snapshot. Use once, by one thread, which starts others."""
+    """Verifies or restores one snapshot. Use it once and from one thread; it starts its own worker threads."""
 
     def __init__(self, target: Target, manifest: Manifest, progress: Progress) -> None:
         self.report = BackupReport(blobs_total=manifest.blobs, total_bytes=manifest.blobs_bytes)
@@ -52,16 +53,16 @@ class Reader:
         self._progress = progress
 
     def check(self, trial: MetadataStore) -> None:
-        """Read everything, and restore the metadata to `trial`, an empty engine.
+        """Verify every file of the snapshot, and restore the metadata into `trial`, an empty engine.
 
-        The report lists the damaged files. Raises: BackupError, also if there are any.
+        Raises: BackupError on any failure, including damaged files. `report` lists the damaged files.
         """
         self._each("checking objects", partial(blob_copy.check, self._target))
         self.restore_metadata(trial, dict)
         self._judge("This backup is damaged")
 
     def restore_objects(self, storage: ObjectStorage, *, resumes: bool, skips_damaged: bool) -> None:
-        """Restore the blobs to their back ends. With `resumes`, undamaged blobs that are there already are kept.
+        """Restore the blobs to their backends. If `resumes`, intact blobs that are already there are kept.
 
         Raises: BackupError, S3Error.
         """
@@ -76,7 +77,7 @@ class Reader:
             self._judge("Nothing can be served yet: this backup is damaged")
 
     def restore_metadata(self, metadata: MetadataStore, edit_notes: EditNotes) -> None:
-        """Raises: BackupError, S3Error."""
+        """Restore the metadata, passing its system properties through `edit_notes`. Raises: BackupError, S3Error."""
         self.report.begin("restoring the metadata")
         metadata.restore(self._pieces(), edit_notes)
 
@@ -126,7 +127,10 @@ class Reader:
 
 
 class Restore:
-    """Restores a store from a snapshot. Neither engine may be open. `mark` is a path beside the metadata."""
+    """Restores a store from a snapshot.
+
+    `metadata` and `storage` must not be open. `marker_path` is the path for the `RestoreMarker`, next to the metadata.
+    """
 
     def __init__(
         self,
@@ -145,7 +149,7 @@ class Restore:
         self.report = self._reader.report
 
     def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> None:
-        """Raises: BackupError, S3Error."""
+        """Restore the blobs (if `has_objects`) and then the metadata. Raises: BackupError, S3Error."""
         self._check(has_objects=has_objects)
         if has_objects:
             storage = self._storage
@@ -187,7 +191,10 @@ class Restore:
 
 
 def in_new_places(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the notes for a store whose blobs were restored too. The next start recognises the places by the blobs."""
+    """Return the system properties to keep in a full restore.
+
+    The ownership records are dropped. The next start recognises the storage locations by their blobs.
+    """
     return {
         name: text
         for name, text in notes.items()
@@ -196,10 +203,11 @@ def in_new_places(notes: Mapping[str, str]) -> dict[str, str]:
 
 
 def in_old_places(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the notes for a store whose blobs are still in their places, together with newer ones.
+    """Return the system properties to keep in a metadata-only restore, where the storage may also have newer blobs.
 
-    The next start recognises the places, but finds that a session which these metadata do not know used them last. So
-    nothing is deleted there until the operator has decided, however recent the backup is.
+    The sessions in the ownership records are cleared. The next start recognises the storage locations, but finds that
+    an unknown session used them last. It therefore suspends deletes until the operator decides, however recent the
+    backup is.
     """
     kept = {name: text for name, text in notes.items() if name != HOLDS and not name.startswith(ORPHANS)}
     return kept | {name: _in_no_session(text) for name, text in kept.items() if name.startswith(PLACE)}
@@ -213,14 +221,17 @@ def _in_no_session(text: str) -> str:
 
 
 class Mark:
-    """A file that exists during a restore, and names its snapshot."""
+    """A file that exists during a restore and names the snapshot being restored."""
 
     def __init__(self, path: str, snapshot: str) -> None:
         self._path = path
         self._snapshot = snapshot
 
     def is_there(self) -> bool:
-        """Return whether a restore of this snapshot was interrupted. Raises: BackupError if it was of another one."""
+        """Return whether a restore of this snapshot was interrupted.
+
+        Raises: BackupError if one of another snapshot was.
+        """
         try:
             with open(self._path, encoding="utf-8") as file:
                 found = str(json.load(file)["snapshot"])

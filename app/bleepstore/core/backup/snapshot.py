@@ -1,4 +1,4 @@
-"""Writes a snapshot whose blobs are in the target already: the metadata in pieces, the lists, and last the manifest."""
+"""Writes a snapshot whose blobs are already in the repository: metadata chunks, lists and finally the manifest."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ READ_BYTES: Final = 1 << 20
 
 
 class Origin(NamedTuple):
-    """Where a snapshot comes from: the store's id, its metadata engine, the moment, and the run's `Presence.suffix`."""
+    """The source of a snapshot: the store's id, its metadata engine, the time and the run's `RepositoryLock.suffix`."""
 
     store: str
     engine: str
@@ -46,7 +46,7 @@ def needed(blob: CopiedBlob) -> Needed:
 
 
 class SnapshotWriter:
-    """Writes snapshots to a target. `scratch` is as for `Backup`. `tick` is called at least every second."""
+    """Writes snapshots to a repository. `scratch` is a temporary directory. `tick` is called at least once a second."""
 
     def __init__(self, target: Target, scratch: str, report: BackupReport, tick: Callable[[], object]) -> None:
         self._target = target
@@ -55,9 +55,9 @@ class SnapshotWriter:
         self._tick = tick
 
     def write(self, copy: MetadataCopy, origin: Origin, without: Collection[str] | None) -> Manifest:
-        """Write a snapshot, and return its manifest.
+        """Write a snapshot and return its manifest.
 
-        `without` has the names of blobs to leave out; None leaves out all. Raises: TargetError.
+        `without` names the blobs to leave out. None leaves out all blobs. Raises: RepositoryError.
         """
         others = backup_format.snapshot_files(self._target)
         snapshot = backup_format.new_id(origin.now_ms, others, origin.suffix)
@@ -91,7 +91,7 @@ class SnapshotWriter:
         return manifest
 
     def _save_metadata(self, copy: MetadataCopy) -> list[str]:
-        """Store the pieces that the target does not have. Return the SHA-256 of all pieces, in order."""
+        """Store the metadata chunks that the repository lacks. Return the SHA-256 of every chunk, in order."""
         there = {entry.name for entry in self._target.list("metadata/") if entry.size_bytes}
         digests = []
         with Workers(self._tick) as workers:
@@ -112,7 +112,7 @@ class SnapshotWriter:
         self._report.metadata_bytes += size_bytes
 
     def _save_file(self, name: str, listed: _Listed) -> str:
-        """Store a file; return its SHA-256."""
+        """Store the blob list under `name`, and return its SHA-256."""
         digest = hashlib.sha256()
 
         def pieces() -> Iterator[bytes]:
@@ -127,7 +127,7 @@ class SnapshotWriter:
 
 
 class _Listed:
-    """The list of a snapshot's blobs, as a file at `path`."""
+    """The list of a snapshot's blobs, written to a local file at `path`."""
 
     def __init__(self, path: str) -> None:
         self.path = path
@@ -138,7 +138,7 @@ class _Listed:
             pass
 
     def write(self, copy: MetadataCopy, without: Collection[str]) -> Iterator[Needed]:
-        """List the blobs that a copy of the metadata needs. Yield each one after it is written."""
+        """Write an entry for each blob that the metadata copy refers to, and yield each entry after writing it."""
         with gzip.open(self.path, "wb", compresslevel=1) as file:
             for _, backend in backup_format.in_order(copy.backends()):
                 before = self.blobs

@@ -1,4 +1,4 @@
-"""Copies several files at a time, while one thread counts, reports, and renews what has to be renewed."""
+"""A thread pool that copies files concurrently, while the calling thread reports progress and renews its locks."""
 
 from __future__ import annotations
 
@@ -10,24 +10,27 @@ from typing import Any, Self, TypeVar
 
 AT_ONCE = 8
 TICK_S = 1.0
-PROBLEMS_MAX = 100  # if there are more, the fault is not in single files
+PROBLEMS_MAX = 100  # more problems than this point to a general fault, not to individual files
 
 T = TypeVar("T")
 
 
 @dataclass(slots=True)
 class BackupReport:
-    """The progress of a backup, check or restore. `blobs` of `blobs_total` were looked at, `copied` of them copied."""
+    """The progress of a backup, verification or restore.
+
+    `blobs` out of `blobs_total` have been processed, and `copied` of those were copied.
+    """
 
     step: str = "starting"
-    share: float = 0.0  # of this step that is done, if it does not count blobs
+    share: float = 0.0  # the completed fraction of a step that does not count blobs
     blobs: int = 0
     blobs_total: int = 0
     size_bytes: int = 0
     total_bytes: int = 0
     copied: int = 0
     copied_bytes: int = 0
-    metadata_bytes: int = 0  # of pieces of metadata that were copied
+    metadata_bytes: int = 0  # the size of the metadata chunks that were copied
     problems: list[str] = field(default_factory=list)
 
     def begin(self, step: str) -> None:
@@ -39,9 +42,9 @@ Progress = Callable[[BackupReport], object]
 
 
 class Workers:
-    """Threads for jobs that wait for disks and networks.
+    """A thread pool for jobs that wait for disk or network I/O.
 
-    `submit` and `finish` call `tick` in the caller's thread, at least every TICK_S while they wait.
+    While `submit` and `finish` wait, they call `tick` in the caller's thread at least every TICK_S.
     """
 
     def __init__(self, tick: Callable[[], object]) -> None:
@@ -50,7 +53,7 @@ class Workers:
         self._busy: dict[Future[Any], Callable[[Any], object]] = {}
 
     def submit(self, job: Callable[[], T], done: Callable[[T], object]) -> None:
-        """Begin a job as soon as there is room. `done` gets its result, in the submitter's thread.
+        """Queue a job, waiting if the queue is full. `done` is called with its result, in the caller's thread.
 
         Raises: the error of an earlier job.
         """

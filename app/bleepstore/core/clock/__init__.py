@@ -1,3 +1,1 @@
-"""The store's own clock, which protects data from wrong system clocks, and the counter that detects a database
-rollback.
-"""
+"""The store's clock, which protects data from wrong system clocks, and the counter that detects database rollbacks."""

@@ -1,4 +1,4 @@
-"""What a process knows of the store's clock (store_clock.py) between two looks at it. Requests read it without I/O."""
+"""A process's estimate of the store's clock (store_clock.py) between readings. Requests use it without I/O."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 
 class LocalClock:
-    """Errs on the safe side of a wrong wall clock: late for the start of a period, and early for its end.
+    """A clock that stays safe if the wall clock is wrong: periods may start late and end late, but never early.
 
-    `is_trusted`: the operator vouches for the wall clock, so it is the store's date.
+    If `is_trusted`, the operator vouches for the wall clock, and it serves as the store's date.
     """
 
     def __init__(
@@ -18,16 +18,16 @@ class LocalClock:
         self.is_trusted = is_trusted
         self.wall_ms = wall_ms
         self.monotonic = monotonic
-        # Both are relative to the monotonic clock.
+        # Both values are offsets from the monotonic clock.
         self._floor_ms = 0
         self._date_ms: int | None = None
 
     def set(self, monotonic_ms: int, date_ms: int, floor_ms: int) -> None:
-        """Take the store's date at a monotonic time, and the earliest stamp that its clock expects from then on."""
+        """Record the store's date and the earliest allowed timestamp (`floor_ms`), both as of `monotonic_ms`."""
         self._date_ms, self._floor_ms = date_ms - monotonic_ms, floor_ms - monotonic_ms
 
     def stamp_ms(self) -> int:
-        """Return the time for a new row: that of the wall clock, unless it is behind and would make the row old."""
+        """Return the timestamp for a new row: the wall-clock time, or the earliest allowed time if that is later."""
         wall_ms, floor_ms = self.wall_ms(), self.monotonic() * 1_000 + self._floor_ms
         return wall_ms if wall_ms >= floor_ms else int(floor_ms)
 

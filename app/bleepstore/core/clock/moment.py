@@ -1,9 +1,10 @@
-"""A moment by the store's clock (store_clock.py), and how old the wall-clock times on rows and files are at it.
+"""A point in time on the store's clock (store_clock.py), used to compute the age of timestamps on rows and files.
 
   steady time   ├──── S ────────┼─ gap ─┼──────── S' ─────────>      counted, never goes back
-  wall clock    W, W+1, W+2 …     W…?     W', W'+1, W'+2 …           one span for each steady run of the wall clock
+  wall clock    W, W+1, W+2 …     W…?     W', W'+1, W'+2 …           one span for each period without a jump
 
-The spans record which times were stamped when. So a jump of the wall clock makes nothing older or younger.
+The spans record which wall-clock times were in use at which steady time. A jump of the wall clock therefore does not
+change the age of anything.
 """
 
 from __future__ import annotations
@@ -11,14 +12,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-UNWATCHED_MAX_MS: Final = 3_600_000  # of steady time between two looks at the clock
-JUMP_MIN_MS: Final = 1_000  # if wall clock and steady time differ by more than this, the wall clock was set
+UNWATCHED_MAX_MS: Final = 3_600_000  # the most steady time that can pass between two readings of the clock
+JUMP_MIN_MS: Final = 1_000  # a larger drift between the wall clock and steady time means that the wall clock was set
 
 
 class Span(NamedTuple):
-    """A stretch of steady time, from `start_ms` to the next span. No stamp from it is earlier than `wall_ms`.
+    """A period of steady time, from `start_ms` to the next span. No timestamp written in it is earlier than `wall_ms`.
 
-    If `is_steady`, the wall clock showed `wall_ms` at the start, and then ran at the same pace as the steady time.
+    If `is_steady`, the wall clock showed `wall_ms` at the start and then ran at the same rate as steady time.
     """
 
     start_ms: int
@@ -27,10 +28,10 @@ class Span(NamedTuple):
 
 
 class Moment(NamedTuple):
-    """A point in time, with the known spans before it.
+    """A point in time, together with the spans that precede it.
 
-    `wall_ms` is the earliest time that any machine may stamp now. `date_ms` is a date that has certainly been reached.
-    `is_ahead`: this machine's wall clock is far ahead of another one's.
+    `wall_ms` is the earliest timestamp that any machine can write now. `date_ms` is a date that has certainly been
+    reached. `is_ahead` is True if this machine's wall clock is far ahead of another machine's.
     """
 
     steady_ms: int
@@ -40,14 +41,14 @@ class Moment(NamedTuple):
     is_ahead: bool = False
 
     def before(self, age_s: float) -> int:
-        """Return the wall-clock time in ms before which every stamp is at least `age_s` old.
+        """Return a wall-clock time in ms such that every earlier timestamp is at least `age_s` old.
 
-        Return 0 if the store has not been watched for that long.
+        Returns 0 if the store's clock has not been running for that long.
         """
         since_ms = self.steady_ms - int(age_s * 1_000)
         if since_ms < self.spans[0].start_ms:
             return 0
-        # The last span ends now. Count back from its end, so that small corrections of the wall clock do not add up.
+        # The last span ends now. Count back from its end, so that small wall-clock corrections do not accumulate.
         last_ms = self.wall_ms - (self.steady_ms - max(since_ms, self.spans[-1].start_ms))
         earlier_ms = (
             span.wall_ms + (max(since_ms - span.start_ms, 0) if span.is_steady else 0)
@@ -57,16 +58,17 @@ class Moment(NamedTuple):
         return min((last_ms, *earlier_ms))
 
     def was_ahead(self) -> bool:
-        """Return whether the wall clock has shown times that are in the future now. Rows may be stamped with them."""
+        """Return whether the wall clock once showed times that are still in the future. Rows may have such timestamps.
+        """
         reached_ms = (span.wall_ms + end_ms - span.start_ms for span, end_ms in self._ended() if span.is_steady)
         return max(reached_ms, default=0) > self.wall_ms + JUMP_MIN_MS
 
     def is_past(self, stamp_ms: int, age_s: float) -> bool:
-        """Return whether a time in the future was stamped at least `age_s` ago, by a wall clock that was ahead."""
+        """Return whether a future timestamp was written at least `age_s` ago, by a wall clock that was ahead."""
         latest_ms = None
         for span, end_ms in self._ended():
-            # A change of the wall clock is noticed only at the next look. So the clock may have run like this already
-            # for a while before the span, and for a while after it.
+            # A wall-clock jump is detected only at the next reading. The wall clock may therefore have had this span's
+            # offset for a while before the span, and for a while after it.
             slack_ms = 0 if span is self.spans[-1] else UNWATCHED_MAX_MS
             since_ms = stamp_ms - span.wall_ms
             is_known = span.is_steady and -slack_ms <= since_ms <= end_ms - span.start_ms + slack_ms

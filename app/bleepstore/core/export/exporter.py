@@ -1,8 +1,8 @@
-"""Writes all metadata as JSON Lines, which any engine can load (core/export/importer.py). docs/metadata.md describes the lines.
+"""Exports all metadata as JSON Lines, which importer.py can load into any engine. docs/metadata.md has the format.
 
-The same metadata give the same file, whatever engine holds them. Buckets, uploads and identities are sorted by name. The
-versions of a bucket are in the order in which they were written, because lifecycle rules need it; within a key that is
-their order too.
+The same metadata produces the same file on every engine. Buckets, uploads and identities are sorted by name. A bucket's
+versions are in the order in which they were written, which lifecycle rules need and which also orders the versions of
+each key.
 """
 
 from __future__ import annotations
@@ -29,10 +29,11 @@ Line = dict[str, Any]
 
 
 class Exporter:
-    """`scratch` is an empty folder for temporary files, which get as large as the export.
+    """Produces the lines of a metadata export.
 
-    `users` are the ids of the configuration's users, whose limits are exported too. `tell` is called often, with the
-    share of the objects that is done.
+    `scratch` is an empty directory for temporary files, which grow as large as the export. `users` has the ids of the
+    users in the configuration, whose quotas are exported too. `progress` is called often with the fraction of objects
+    exported.
     """
 
     def __init__(
@@ -52,7 +53,7 @@ class Exporter:
         self.versions = 0
 
     def lines(self) -> Iterator[str]:
-        """Yield the lines, each with its end. Raises: S3Error, OSError."""
+        """Yield the lines of the export, each ending in a newline. Raises: S3Error, OSError."""
         count = 0
         for text in self._texts():
             count += 1
@@ -114,7 +115,9 @@ class Exporter:
             yield from (each.name for each in page.entries)
 
     def _bucket(self, bucket: Bucket) -> Iterator[str]:
-        """Yield what comes first, the versions and uploads, and then the settings: these may forbid changes."""
+        """Yield a bucket's lines: the bucket, its versions, its uploads, and last its settings, which may forbid
+        writes.
+        """
         yield _text(
             {
                 "kind": "bucket",
@@ -148,7 +151,7 @@ class Exporter:
         while is_truncated:
             page = self._metadata.list_uploads(query)
             for upload in page.entries:
-                # The revision only counts changes of the parts.
+                # The revision is left out, because it only counts changes to the parts.
                 plain = to_plain(upload, without=frozenset({"revision"}))
                 yield {"kind": "upload", **plain, "parts": [to_plain(each) for each in self._parts(upload.upload_id)]}
             query = UploadQuery(bucket, after=page.last, after_upload_id=page.last_id)
@@ -163,7 +166,8 @@ class Exporter:
     # -- versions ------------------------------------------------------------------------------------------------
 
     def _write_versions(self) -> None:
-        """Write the lines of all versions to a file for each bucket. Engines return those of all buckets together."""
+        """Write the version lines to one temporary file per bucket, because engines return all buckets' versions mixed.
+        """
         total = max(self._metadata.usage(0).versions, 1)
         sequence = 0
         while found := self._metadata.scan_versions(sequence, PAGE, inline=True):

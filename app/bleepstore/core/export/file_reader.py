@@ -1,4 +1,4 @@
-"""Reads a file that core/export/exporter.py has written. Every line is checked before an import changes anything."""
+"""Reads and validates an export file (see exporter.py). Every line is checked before an import changes anything."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class LimitsLine(NamedTuple):
 
 
 class VersionLine(NamedTuple):
-    """`parts` are those that the version's manifest lists. The line may have more of the same upload."""
+    """A version in an export. `parts` has only the parts in its manifest, even if the line lists more of the upload."""
 
     version: Version
     parts: list[Part]
@@ -70,7 +70,7 @@ class UploadLine(NamedTuple):
     parts: list[Part]
 
 
-# None: the first line and the last one.
+# The first and last lines of a file are parsed as None.
 Record = NoteLine | BackendLine | IdentityLine | NewBucket | VersionLine | UploadLine | SettingsLine | LimitsLine | None
 _FLAT: Final[dict[str, Any]] = {
     "note": NoteLine,
@@ -82,15 +82,16 @@ _FLAT: Final[dict[str, Any]] = {
 
 
 class Checked:
-    """A file that is complete, and whose lines are all valid. It can be read many times, by one reader at a time.
+    """An export file that is complete and has only valid lines. It can be read repeatedly, by one reader at a time.
 
-    `buckets` has the number of each bucket's first line. `writers` are the users whose quotas the versions count towards.
-    `shared` has the uploads whose versions list different parts, as appends make them. Together with the parts of any
-    one version, it has all that this version and later ones need. It takes memory for each of these parts.
+    * `buckets` maps each bucket to the number of its first line.
+    * `writers` has the users whose quotas the versions count towards.
+    * `shared` has the parts of uploads whose versions list different parts, which happens after appends. Combined with
+      any one version's own parts, they cover that version and all later ones. All these parts are held in memory.
     """
 
     def __init__(self, path: str, file: IO[bytes]) -> None:
-        """Read the whole file. Raises: ImportRefused, OSError."""
+        """Read and validate the whole file. Raises: ImportRefused, OSError."""
         self.path = path
         self.buckets: dict[str, int] = {}
         self.writers: set[str] = set()
@@ -108,7 +109,7 @@ class Checked:
         self._first_runs.clear()
 
     def numbered(self) -> Iterator[tuple[int, bytes]]:
-        """Yield the lines with their numbers. Empty ones do not count. Raises: ImportRefused, OSError."""
+        """Yield the non-empty lines, numbered consecutively from 1. Raises: ImportRefused, OSError."""
         lines = (line.encode(errors="surrogateescape") for line in self._all_lines())
         return enumerate(filter(bytes.strip, lines), 1)
 
@@ -118,7 +119,7 @@ class Checked:
             yield from iter(self._file.readline, "")
 
     def _line_of(self, number: int) -> int:
-        """Return the number that an editor shows for a line, which counts the empty ones too."""
+        """Convert a number from `numbered` to the line number that an editor shows, which includes empty lines."""
         filled = (at for at, line in enumerate(self._all_lines(), 1) if line.strip(string.whitespace))
         return next(islice(filled, number - 1, None))
 
@@ -160,10 +161,10 @@ class Checked:
 
 @contextmanager
 def checked(path: str, scratch: str | None = None) -> Iterator[Checked]:
-    """Open and check a file, which may be compressed with gzip. "-" is the standard input.
+    """Open and validate an export file, which may be compressed with gzip. The path "-" means standard input.
 
-    What can be read only once, such as a pipe, is copied to a file without a name in the folder `scratch`, by default
-    the system's temporary one. Raises: ImportRefused, OSError.
+    Input that can be read only once, such as a pipe, is first copied to an unnamed file in the directory `scratch` (by
+    default, the system's temporary directory). Raises: ImportRefused, OSError.
     """
     with ExitStack() as stack:
         file: IO[bytes] = sys.stdin.buffer if path == "-" else stack.enter_context(open(path, "rb"))
@@ -178,7 +179,7 @@ def checked(path: str, scratch: str | None = None) -> Iterator[Checked]:
 
 
 def parse(text: bytes) -> Record:
-    """Return what a line says. Raises: AttributeError, KeyError, TypeError, ValueError, but not for a checked line."""
+    """Parse one line. Raises: AttributeError, KeyError, TypeError or ValueError if the line is invalid."""
     try:
         line = json.loads(text.decode("utf-8-sig"))
     except json.JSONDecodeError as error:

@@ -1,4 +1,4 @@
-"""Checks that an import can replace buckets or bring them back, before it changes anything."""
+"""Checks, before an import changes anything, that it can safely replace buckets or recreate deleted ones."""
 
 from __future__ import annotations
 
@@ -22,16 +22,17 @@ from bleepstore.metadata.base import GARBAGE_SLICE_MAX, STORE_NOTE, MetadataStor
 
 
 def is_own_export(metadata: MetadataStore, file: Checked) -> bool:
-    """Return whether the file was exported from this store, whose sweep may have deleted its bytes since."""
-    head = islice(file.numbered(), min(file.buckets.values(), default=0))  # notes come before the buckets
+    """Return whether the file was exported from this store, whose sweep may since have deleted the file's blobs."""
+    head = islice(file.numbered(), min(file.buckets.values(), default=0))  # system properties precede the buckets
     notes = (record for _, line in head if isinstance(record := parse(line), NoteLine))
     return any(note.name == STORE_NOTE and note.text == metadata.note(STORE_NOTE) for note in notes)
 
 
 def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
-    """Raises: ImportRefused if a lock protects any version in these buckets."""
+    """Raise ImportRefused if object lock protects any version in these buckets."""
     clock = store_clock.loaded(metadata.note(store_clock.NOTE))
-    date_ms = runtime.now_ms() if clock is None else min(runtime.now_ms(), clock.date_ms)  # a wrong clock ends no lock
+    # So a wrong clock cannot end a lock.
+    date_ms = runtime.now_ms() if clock is None else min(runtime.now_ms(), clock.date_ms)
     for bucket in buckets:
         for version in iterate.versions_of(metadata, bucket):
             if version.lock is not None and version.lock.protects(date_ms):
@@ -44,9 +45,10 @@ def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
 def require_blobs(
     metadata: MetadataStore, file: Checked, buckets: Collection[str], has_blob: Callable[[BlobRef], bool]
 ) -> None:
-    """Refuse to load objects whose bytes are gone, as they are if the file is older than the last sweep.
+    """Raise ImportRefused if blobs that the file needs for these buckets are gone.
 
-    Only blobs that the metadata do not know are looked for in the storage. Raises: ImportRefused.
+    This can happen if the file is older than the last sweep. Only blobs unknown to the metadata are looked up in the
+    storage.
     """
     needed = _blobs(file, buckets)
     while batch := dict(islice(needed, GARBAGE_SLICE_MAX)):

@@ -1,7 +1,7 @@
-"""The note that says how far an import has come.
+"""The system property that records the progress of an import.
 
-While an import is unfinished, the blobs of its remaining lines look like orphans, and the store that was exported still
-needs them. So no server starts, and nothing is swept.
+While an import is unfinished, the blobs of its remaining lines look like orphans, and the exported store still needs
+them. Servers therefore refuse to start, and the sweep deletes nothing.
 """
 
 from __future__ import annotations
@@ -20,20 +20,21 @@ UNFINISHED: Final = (
 
 
 class Mark(NamedTuple):
-    """How far an import has come: `digest` is that of the lines that are done, and empty if there is no import.
+    """The progress of an import. The field names are the stored format.
 
-    `bucket` is the one that it fills; `kept` names buckets that the store had already.
+    `digest` is the digest of the first `line` lines, which are done. It is empty if no import is in progress. `bucket`
+    is the bucket being filled. `kept` names the buckets that the store already had.
     """
 
     digest: str
     line: int = 0
     bucket: str = ""
     is_new: bool = False  # the store had neither buckets nor identities when the import began
-    keeps_identities: bool = False  # the store had some, and no others are added
+    keeps_identities: bool = False  # the store already had identities, so the file's are not added
     kept: tuple[str, ...] = ()
     replaces: bool = False
-    salt: str = ""  # for new ids of completed uploads, if the store may know the file's ids with other parts
-    quotas: tuple[tuple[str, int | None, int | None], ...] = ()  # user, bytes, objects: lifted until the end
+    salt: str = ""  # used to derive new ids for completed uploads, if the store may already use the file's ids
+    quotas: tuple[tuple[str, int | None, int | None], ...] = ()  # (user, bytes, objects), lifted during the import
 
 
 def is_unfinished(metadata: MetadataStore) -> bool:
@@ -42,7 +43,7 @@ def is_unfinished(metadata: MetadataStore) -> bool:
 
 
 def require_finished(metadata: MetadataStore) -> None:
-    """Raises: ServiceUnavailable if an import is unfinished."""
+    """Raise ServiceUnavailable if an import is unfinished."""
     if is_unfinished(metadata):
         raise ServiceUnavailable(UNFINISHED)
 

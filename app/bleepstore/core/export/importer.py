@@ -1,11 +1,11 @@
-"""Loads what core/export/exporter.py has written into any engine.
+"""Imports a metadata export (see exporter.py) into any engine.
 
-Nothing is changed before the whole file was checked (file_reader.py), and all that is to be replaced (import_checks.py).
-Each line can be done again without harm. A note in the metadata says how many lines are done, and their digest
-(import_state.py): so an import that was interrupted goes on when it is started again, also if later lines have changed.
+Nothing is changed until the whole file (file_reader.py) and everything to be replaced (import_checks.py) have been
+checked. Every line is safe to apply twice. A system property records the number and digest of the completed lines
+(import_state.py). An interrupted import therefore resumes when it is run again, even if later lines have changed.
 
-What the store has already is kept: a bucket with the name of one in the file, and all identities if there are any. With
-`replaces`, that of the file takes its place.
+By default, existing data is kept: a bucket is skipped if the store has one with the same name, and all identities are
+skipped if the store has any. With `replaces`, the file's buckets and identities replace the existing ones.
 """
 
 from __future__ import annotations
@@ -65,19 +65,22 @@ from bleepstore.metadata.base import STORE_NOTE, BlobCondemned, MetadataStore
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 
 SAVE_EVERY_S: Final = 1.0
-GROUP_MAX: Final = 200  # versions that are written together
+GROUP_MAX: Final = 200  # the number of versions written together
 EDITS_MAX_CHARS: Final = (
-    500_000  # more ends a group of identities: a commit of Cosmos DB has 2 MB, one of DynamoDB 4 MB
+    500_000  # the size limit for a batch of identities: a commit is limited to 2 MB in Cosmos DB and 4 MB in DynamoDB
 )
 PLACEHOLDER: Final = "import"  # the id of a version that exists only to complete an upload
 
 
 @dataclass(slots=True)
 class Report:
-    """`kept` names buckets that the store had already. `left_out` counts access keys without their secrets.
+    """The result of an import.
 
-    `aborted` counts uploads that were replaced and cannot go on. `identities_skipped` counts the file's users, keys and
-    policies that were not added because the store has identities of its own.
+    * `kept` names the buckets that the store already had.
+    * `left_out` counts access keys that were skipped because the file lacks their secrets.
+    * `aborted` counts uploads that were replaced and cannot be continued.
+    * `identities_skipped` counts the users, keys and policies that were skipped because the store has its own
+      identities.
     """
 
     buckets: int = 0
@@ -91,10 +94,10 @@ class Report:
 
 
 class Importer:
-    """The metadata are open, and no server uses them. `tell` is called often, with the share of the lines that is done.
+    """Loads an export file into `metadata`, which must be open and not in use by any server.
 
-    `has_blob` says whether the storage has a blob. It is asked only if buckets are replaced, or if the file is an export
-    of this very store.
+    `progress` is called often with the fraction of lines done. `has_blob` returns whether the storage has a blob. It is
+    called only if buckets are replaced, or if the file was exported from this same store.
     """
 
     def __init__(
@@ -111,23 +114,23 @@ class Importer:
         self._replaces = replaces
         self._has_blob = has_blob
         self._tell = tell
-        self._versions: list[NewVersion] = []  # read, and not written yet
+        self._versions: list[NewVersion] = []  # read but not yet written
         self._edits: list[IdentityEdit] = []
-        self._digest = hashlib.sha256()  # of the lines that are done
+        self._digest = hashlib.sha256()  # of the completed lines
         self._mark = Mark(self._digest.hexdigest())
-        self._done = 0  # lines
-        self._longest = (0, "")  # the size of the longest key so far, and its bucket and text
+        self._done = 0  # the number of completed lines
+        self._longest = (0, "")  # the longest key so far: its size in bytes, and "bucket/key"
         self._saved: str | None = None
         self._saved_s = 0.0
         self.report = Report()
 
     def run(self) -> Report:
-        """Raises: ImportRefused, S3Error, OSError."""
+        """Run the import, or resume an interrupted one. Raises: ImportRefused, S3Error, OSError."""
         self._begin()
         try:
             self._load_lines()
         except KeyTooLongError as error:
-            # Versions are written in groups, so the error does not tell the line.
+            # Versions are written in batches, so the failing line is unknown. Name the longest key instead.
             raise ImportRefused(
                 f"{error.message} Rename {self._longest[1]} in the old store, and export it again."
             ) from error
@@ -156,7 +159,8 @@ class Importer:
         self._save()
 
     def _begin(self) -> None:
-        """Begin, or find out how far an earlier run has come. Raises: ImportRefused, before anything is changed."""
+        """Start a new import, or load an interrupted one's progress. Raises: ImportRefused, before changing anything.
+        """
         self._saved = self._metadata.note(NOTE)
         mark = _mark_in(self._saved)
         if mark.digest:
@@ -180,7 +184,8 @@ class Importer:
         metadata = self._metadata
         has_identities = not self._replaces and any(metadata.identities(kind, "", 1) for kind in Kind)
         has_buckets = metadata.usage(0).buckets > 0
-        # A quota must not refuse objects that exist already: it may have been lowered after they were written.
+        # Lift quotas during the import. A quota may have been lowered after the objects were written, and would reject
+        # them.
         quotas = {user: metadata.user_quota(user) for user in self._file.writers if metadata.has_quotas}
         limits = [(user, quota.max_bytes, quota.max_objects) for user, quota in sorted(quotas.items())]
         return self._mark._replace(
@@ -191,7 +196,7 @@ class Importer:
         )
 
     def _go_on(self, mark: Mark) -> None:
-        """Skip the lines that an earlier run has done."""
+        """Skip the lines that an earlier run completed."""
         for _, line in islice(self._file.numbered(), mark.line):
             self._digest.update(line)
         if self._digest.hexdigest() != mark.digest:
@@ -208,7 +213,7 @@ class Importer:
         import_checks.require_blobs(self._metadata, self._file, doomed, self._has_blob)
 
     def _save(self, **changed: Any) -> None:
-        """Write what was read so far, and note how far that is."""
+        """Write all buffered changes, and record the import's progress."""
         self._flush()
         self._mark = self._mark._replace(digest=self._digest.hexdigest(), line=self._done, **changed)
         self._saved, self._saved_s = _put_mark(self._metadata, self._mark, self._saved), time.monotonic()
@@ -246,7 +251,7 @@ class Importer:
     # -- the store and its identities ----------------------------------------------------------------------------
 
     def _note(self, name: str, text: str) -> None:
-        """Take over the store's id and the key of its secrets, unless the store has data that belong to its own."""
+        """Import a system property. The store keeps its own id and sealing key if existing data depends on them."""
         if name == key_checks.NOTE:
             key_checks.take_over(self._metadata, text)
         elif (name == STORE_NOTE and self._mark.is_new) or (name == IDENTITY_KEY and not self._mark.keeps_identities):
@@ -284,18 +289,19 @@ class Importer:
                 self._flush_identities()
 
     def _limits(self, user: str, max_bytes: int | None, max_objects: int | None) -> None:
-        """Give a user the file's quota, in place of one that was lifted. These lines come after all versions."""
+        """Set a user's quota from the file, replacing any that was lifted. Quota lines come after all versions."""
         self._metadata.limit_user(user, Limits(max_bytes, max_objects))
         self._mark = self._mark._replace(quotas=tuple(each for each in self._mark.quotas if each[0] != user))
 
     # -- buckets -------------------------------------------------------------------------------------------------
 
     def _bucket(self, new: NewBucket) -> None:
-        """Create a bucket. If it has versions, all of them keep their ids while versioning is enabled."""
+        """Create a bucket. A versioned bucket starts with versioning enabled, so that all its versions keep their ids.
+        """
         self._flush_identities()
         if self._has_bucket(new.name):
             if new.name == self._mark.bucket:
-                return  # an earlier run has created it
+                return  # an earlier run created it
             if not self._mark.replaces:
                 self._save(kept=(*self._mark.kept, new.name))
                 return
@@ -313,7 +319,7 @@ class Importer:
         return True
 
     def _remove_bucket(self, name: str) -> None:
-        """Delete a bucket with all that is in it. Raises: ObjectLocked."""
+        """Delete a bucket and its contents. Raises: ObjectLocked."""
         now_ms = runtime.now_ms()
         while found := self._metadata.list_versions(VersionQuery(name), brief=True).entries:
             removals = [Removal(name, each.key, each.version_id, "", "", now_ms) for each in found]
@@ -325,7 +331,7 @@ class Importer:
         self._metadata.delete_bucket(name, new_op_id(), now_ms)
 
     def _settings(self, bucket: str, versioning: Versioning, documents: Mapping[str, str]) -> None:
-        self._save()  # under these settings, the bucket's versions could not be written again without harm
+        self._save()  # once the settings apply, a resumed import could not safely write the versions again
         if self._metadata.bucket(bucket).versioning is not versioning:
             self._metadata.set_versioning(bucket, versioning, new_op_id())
         for kind, text in documents.items():
@@ -375,10 +381,10 @@ class Importer:
             self._metadata.put_annotation(row, annotation, payload, new_op_id())
 
     def _publish_parts(self, new: NewVersion, manifest: Manifest, parts: Sequence[Part]) -> None:
-        """Publish a version whose bytes are parts of an upload, which copies and other versions of the object share.
+        """Publish a multipart version. Its parts can be shared with copies and with other versions of the object.
 
-        The first of them completes the upload, and that makes garbage of the parts outside its manifest. So if the others
-        need further parts, a placeholder that lists them all completes the upload instead.
+        The first version published completes the upload, which turns any parts outside its manifest into garbage. If
+        other versions need those parts, a placeholder version that lists all parts completes the upload instead.
         """
         shared = self._file.shared.get(manifest.upload_id)
         if self._mark.salt:
@@ -386,7 +392,8 @@ class Importer:
             manifest = replace(manifest, upload_id=upload_id)
             new = new._replace(content=Content(manifest=manifest))
         upload_id = manifest.upload_id
-        # Some engines accept the manifest of an upload that an earlier run has left open.
+        # Check for an upload that an earlier run left open, because some engines would publish it without completing
+        # it.
         if self._open_upload(new.bucket, new.key, upload_id) is not None or not self._try_publish(new):
             if shared is None:
                 self._complete(new, upload_id, parts)
@@ -400,7 +407,7 @@ class Importer:
             self._metadata.remove(Removal(new.bucket, new.key, PLACEHOLDER, "", "", new.created_ms), None, new_op_id())
 
     def _try_publish(self, new: NewVersion) -> bool:
-        """Publish a version of parts. Return False if the store does not have their upload yet."""
+        """Publish a multipart version. Return False if the store does not have its upload yet."""
         try:
             self._metadata.publish(new, None, new_op_id())
         except BlobCondemned:
@@ -422,16 +429,17 @@ class Importer:
     def _upload(self, upload: Upload, parts: Sequence[Part]) -> None:
         try:
             self._fill(upload, parts)
-        except (NoSuchUpload, BlobCondemned):  # it was replaced, and the engine remembers that it was aborted
+        except (NoSuchUpload, BlobCondemned):  # the upload was replaced, and the engine has it on record as aborted
             self.report.aborted += 1
         else:
             self.report.uploads += 1
 
     def _fill(self, upload: Upload, parts: Sequence[Part]) -> None:
-        """Give an upload its parts. An earlier run may have created it, and may have added some. Raises: NoSuchUpload."""
+        """Create an upload and add its parts, skipping any work that an earlier run did. Raises: NoSuchUpload."""
         if self._open_upload(upload.bucket, upload.key, upload.upload_id) is None:
             if self._metadata.parts(upload.upload_id, 1, PART_NUMBER_MAX, 1):
-                raise NoSuchUpload(UploadId=upload.upload_id)  # it has ended here, and its parts wait for the sweep
+                # The upload has ended in this store; its parts await the sweep.
+                raise NoSuchUpload(UploadId=upload.upload_id)
             self._metadata.create_upload(upload, new_op_id())
             self._metadata.upload(upload.bucket, upload.key, upload.upload_id)
         last = max((each.number for each in parts), default=0)
@@ -449,7 +457,7 @@ class Importer:
 
 
 def abandon(metadata: MetadataStore) -> bool:
-    """Give up an unfinished import, and keep what it has loaded. Return False if there is none."""
+    """Abandon an unfinished import, keeping the data that it has loaded. Return False if there is no such import."""
     saved = metadata.note(NOTE)
     mark = _mark_in(saved)
     if mark.digest:
@@ -458,7 +466,7 @@ def abandon(metadata: MetadataStore) -> bool:
 
 
 def bucket_being_filled(metadata: MetadataStore) -> str:
-    """Return the last bucket that an unfinished import has begun, or an empty text."""
+    """Return the last bucket that an unfinished import started to fill, or an empty string."""
     return _mark_in(metadata.note(NOTE)).bucket
 
 

@@ -1,6 +1,7 @@
-"""Permission to delete blobs now. The custody decides for each back end, unless an import is unfinished.
+"""The checks that the sweep must pass before it deletes blobs.
 
-Orphans also require undamaged metadata.
+Nothing is deleted while an import is unfinished. Otherwise the store's `DeleteGate` decides for each backend. Orphans
+are deleted only if the metadata is also undamaged.
 """
 
 from __future__ import annotations
@@ -14,41 +15,43 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.storage.base import MAIN, ObjectStorage
 
 LOG_AFTER_S = 10.0
-LOG_AGAIN_S = 3_600.0  # while a reason persists
-RECHECK_S = 3_000.0  # a check of damaged metadata may take minutes
-PROBLEMS_MAX = 3  # named in one reason
-METADATA = ""  # the key in `reasons` for damaged metadata, in place of a back end's name
+LOG_AGAIN_S = 3_600.0  # how often a persistent reason is logged again
+RECHECK_S = 3_000.0  # rarely, because checking damaged metadata can take minutes
+PROBLEMS_MAX = 3  # the number of metadata problems that one message lists
+METADATA = ""  # the key in `reasons` for damaged metadata; all other keys are backend names
 
 _log = logging.getLogger("bleepstore.sweep")
 
 
 def members_of(storage: ObjectStorage) -> dict[str, ObjectStorage]:
-    """Return the back ends of a storage by name. If there is only one, it is `storage` itself, as MAIN."""
+    """Return the backends of `storage` by name. With a single backend, the result is `{MAIN: storage}`."""
     members = storage.members()
     return dict(members) if len(members) > 1 else {MAIN: storage}
 
 
 class Permission:
-    """Asks whether blobs may be deleted, and remembers why not.
+    """Checks whether blobs may be deleted, and records why not.
 
-    `reasons` has the last refusal of each back end. The one under METADATA is about orphans on all back ends.
+    `reasons` maps each blocked backend to the latest reason. The entry under METADATA blocks only the deletion of
+    orphans, but on all backends.
     """
 
     def __init__(self, store: Store) -> None:
         self.reasons: dict[str, str] = {}
         self._store = store
         self._custody = store.custody
-        self.is_whole = False  # the metadata were checked, and nothing is missing
+        self.is_whole = False  # True once a check has found the metadata undamaged
         self._checked_s: float | None = None
         self._members = members_of(store.storage)
         self._since_s: dict[str, float] = {}
-        self._lasted_s: dict[str, float] = {}  # how long each reason had persisted when it was last given
+        self._lasted_s: dict[str, float] = {}  # how long each reason had persisted at its last check
         self._logged_s: dict[str, float] = {}
 
     def refusal(self, name: str) -> str | None:
-        """Return why blobs of this back end may not be condemned and deleted now, or None if they may.
+        """Return why blobs on this backend must not be condemned or deleted now, or None if they may be.
 
-        A back end that is not configured refuses nothing: its blobs are not deleted anyway. Raises: as the custody.
+        Returns None for a backend that is not configured, because its blobs are not deleted anyway. Exceptions from the
+        `DeleteGate` propagate.
         """
         member = self._members.get(name)
         if member is None:
@@ -65,7 +68,7 @@ class Permission:
         return reason
 
     def blocked(self) -> set[str]:
-        """Return the names of all back ends that refuse deletions now, or that cannot be asked."""
+        """Return the names of the backends on which deletes are blocked now, or for which the check fails."""
         names = set()
         for name in self._members:
             try:
@@ -76,9 +79,10 @@ class Permission:
         return names
 
     def may_hunt(self) -> bool:
-        """Return whether orphans may be looked for: not if rows are missing, because their blobs look like orphans.
+        """Return whether the orphan scan may run.
 
-        Raises: ServiceUnavailable if the metadata could not be checked now.
+        It must not run on damaged metadata, because the blobs of missing rows look like orphans.
+        Raises: ServiceUnavailable if the metadata cannot be checked now.
         """
         now_s = self._store.monotonic()
         if not self.is_whole and (self._checked_s is None or now_s - self._checked_s >= RECHECK_S):
@@ -93,9 +97,9 @@ class Permission:
         return self.is_whole
 
     def log(self, now_s: float) -> None:
-        """Log each reason once it has persisted for LOG_AFTER_S, hourly from then on, and once when it has ended.
+        """Log each reason after it has persisted for LOG_AFTER_S, then hourly, and once more when it ends.
 
-        The delay is for a server's start: the sweep may ask before a remote place has been recognised, which is normal.
+        The delay avoids false warnings at startup, when the sweep can run before a remote storage location is verified.
         """
         for name, reason in self.reasons.items():
             logged_s = self._logged_s.get(name)
@@ -109,7 +113,7 @@ class Permission:
             _log.info("sweep.allowed", extra={"backend": name})
 
     def error(self) -> ServiceUnavailable | None:
-        """Return all reasons as one error, or None if everything may be deleted."""
+        """Return one error that lists all reasons, or None if no deletes are blocked."""
         if not self.reasons:
             return None
         reasons = [

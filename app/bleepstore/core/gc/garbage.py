@@ -1,7 +1,7 @@
-"""Deletes garbage: blobs that have lost their last reference, after a grace period (I4).
+"""Deletes garbage (blobs that have lost their last reference) after a grace period (I4).
 
-If a back end is unavailable or refuses deletions, its garbage is held back until all other garbage is gone, so that
-other back ends do not wait for it.
+If a backend is unavailable or its deletes are blocked, its garbage is deferred until all other garbage is gone. One
+backend therefore cannot delay the others.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ from bleepstore.storage.base import ObjectStorage, name_in
 
 SLICE_ROWS_MAX = GARBAGE_SLICE_MAX
 SLICE_MAX_S = 0.020
-HELD_BACK_MAX = 10_000  # rows of held-back garbage that one slice reads past
+HELD_BACK_MAX = 10_000  # the number of deferred garbage rows that one batch can skip
 PARTS_PAGE = 1_000
 FAR_FUTURE_MS = 1 << 50
-AHEAD_ROWS_MAX = 1_000  # few enough to be read on the hub in one slice
+AHEAD_ROWS_MAX = 1_000  # few enough to read on the gevent hub in one batch
 ASK_AGAIN_S = 10.0
-DELETE_WITHIN_S = 60.0  # after permission was asked for
-AT_ONCE_MAX = 16  # pieces of garbage at once if a back end is remote, because deleting is mostly waiting then
+DELETE_WITHIN_S = 60.0  # a delete must start within this time after the `DeleteGuard` was checked
+AT_ONCE_MAX = 16  # garbage rows processed concurrently if a backend is remote, where deleting is mostly waiting
 
 
 Row = TypeVar("Row", Garbage, Upload)
@@ -42,7 +42,7 @@ _log = logging.getLogger("bleepstore.sweep")
 
 
 class GarbageCollector:
-    """Deletes garbage in slices, and counts the blobs in `report`. Use by one thread or greenlet at a time."""
+    """Deletes garbage in batches, and counts the deleted blobs in `report`. Not thread-safe or greenlet-safe."""
 
     def __init__(
         self,
@@ -56,33 +56,33 @@ class GarbageCollector:
         self._permission = permission
         self._report = report
         self._monotonic = monotonic
-        self._held_back: set[int] = set()  # ids of garbage that could not be deleted
-        self._allowed: dict[str, float] = {}  # back ends that allowed deletions in this slice, and until when
-        self._refused: set[str] = set()  # back ends that refused deletions since the first piece was held back
-        self._away: set[str] = set()  # back ends that failed since then, if there are several
-        self._failure: Exception | None = None  # the first of these failures
-        self._left = Counter[str]()  # blobs that this slice has left on back ends that are not configured
+        self._held_back: set[int] = set()  # ids of the garbage rows that could not be deleted
+        self._allowed: dict[str, float] = {}  # backends that allowed deletes in this batch, and until when
+        self._refused: set[str] = set()  # backends with blocked deletes, since the first row was deferred
+        self._away: set[str] = set()  # backends that failed in that time (only with several backends)
+        self._failure: Exception | None = None  # the first error from an unavailable backend
+        self._left = Counter[str]()  # by backend, the blobs that this batch left on unconfigured backends
         members = members_of(store.storage)
         self._names = frozenset(members)
         is_remote = any(each.threads is not runtime.DISK for each in members.values())
         self._at_once = AT_ONCE_MAX if is_remote else 1
 
     def run(self, now: Moment) -> bool:
-        """Delete one slice of the garbage that is older than the grace period. Return whether there may be more.
+        """Delete one batch of the garbage that is older than the grace period. Return whether more may remain.
 
-        Raises: the first failure. If there are several back ends, it is raised after the garbage of the others is gone.
+        Raises: the first error. With several backends, it is raised only after the other backends' garbage is deleted.
         """
         if is_held(self._store.metadata, self._store.now_ms()):
-            return False  # a backup is under way
+            return False  # a backup is running
         grace_s = max(self._store.limits.garbage_grace_s, self._store.storage.garbage_grace_s)
-        # Read past the rows that are held back: the garbage after them need not wait.
+        # Read extra rows to skip the deferred ones, so that they do not block the garbage after them.
         limit = SLICE_ROWS_MAX + min(len(self._held_back), HELD_BACK_MAX)
         rows = aged(self._store.metadata.garbage, now, grace_s, limit)
         waiting = [row for row in rows if row.id not in self._held_back]
         if not waiting:
             failure, self._failure = self._failure, None
             if failure is None and self._refused and self._is_refused_still():
-                return False  # the garbage that is left waits for the operator
+                return False  # the remaining garbage is blocked until the operator acts
             self._held_back.clear()
             self._away.clear()
             self._refused.clear()
@@ -98,7 +98,8 @@ class GarbageCollector:
         return all(self._permission.refusal(name) is not None for name in self._refused)
 
     def _collect_some(self, rows: Sequence[Garbage], now: Moment) -> None:
-        """Delete about one slice of garbage. Raises: the first failure, unless it concerns one back end of several."""
+        """Delete about one batch of garbage. Raises: the first error, unless it affects only one of several backends.
+        """
         self._allowed.clear()
         deadline_s = self._monotonic() + SLICE_MAX_S
         deleted = 0
@@ -112,9 +113,9 @@ class GarbageCollector:
                 break
 
     def _collect(self, row: Garbage, now: Moment) -> int | Exception:
-        """Delete one slice of one piece of garbage. Return the number of blobs, or a failure that is to be raised.
+        """Delete one batch of a garbage row's blobs. Return the number deleted, or an error for the caller to raise.
 
-        The row of the garbage is deleted when it has no blobs left to condemn.
+        The row itself is deleted when it has no more blobs to condemn.
         """
         places: set[str] = set()
         blobs: Sequence[BlobRef] = ()
@@ -126,7 +127,7 @@ class GarbageCollector:
             self._recheck(row)
             blobs = self._store.metadata.condemn(row.id, now.steady_ms)
             places = {name_in(blob) for blob in blobs}
-            # Ask after the commit: a backup that began before it may need these blobs.
+            # Check for a GC pin after the commit, because a backup that started before it may need these blobs.
             if any(map(self._is_closed, places)) or is_held(self._store.metadata, self._store.now_ms()):
                 self._held_back.add(row.id)
                 return 0
@@ -149,24 +150,25 @@ class GarbageCollector:
         return len(blobs)
 
     def _recheck(self, row: Garbage) -> None:
-        """Have the engine compare a piece of garbage with the live rows, and keep what they need."""
+        """Have the engine check a garbage row against the live rows, and keep any blobs that they still need."""
         if self._store.metadata.spare(row):
             self._report.garbage_spared += 1
             advice = "An object needs bytes that were recorded as garbage. They are kept. Run `bleepstore fsck`"
             _log.error("sweep.garbage_spared", extra={"kind": row.kind.value, "ref": row.ref, "advice": advice})
 
     def _must_wait(self, row: Garbage) -> bool:
-        """Return whether a piece of garbage may have blobs on a closed back end. Then none of them may be condemned."""
+        """Return whether a garbage row may have blobs on a blocked backend. If so, none of its blobs may be condemned.
+        """
         if row.kind is GarbageKind.BLOB:
             return self._is_closed(name_in(BlobRef(row.ref)))
         closed = {name for name in self._names if self._is_closed(name)}
         if not closed:
             return False
-        # The open uploads of a deleted bucket cannot be listed any more, so their parts may be on any back end.
+        # A deleted bucket's open uploads cannot be listed, so their parts may be on any backend.
         return closed == self._names or row.kind is GarbageKind.BUCKET or has_parts_on(self._store, row.ref, closed)
 
     def _is_closed(self, name: str) -> bool:
-        """Return whether nothing can be deleted on a back end now, because it has failed or refuses deletions."""
+        """Return whether nothing can be deleted on a backend now, because it has failed or its deletes are blocked."""
         if name in self._away or name in self._refused:
             return True
         if time.monotonic() > self._allowed.get(name, 0.0):
@@ -184,7 +186,7 @@ class GarbageCollector:
         return False
 
     def _delete(self, blobs: Sequence[BlobRef], until_s: float) -> list[BlobRef]:
-        """Delete blobs until `until_s`. Return those that are gone."""
+        """Delete blobs until the deadline `until_s`. Return the blobs that were deleted."""
         by_holder: dict[int, tuple[ObjectStorage, list[BlobRef]]] = {}
         for blob in blobs:
             holder = self._store.storage.holder(blob)
@@ -196,9 +198,9 @@ class GarbageCollector:
 
 
 def aged(read: Callable[[int, int], Sequence[Row]], now: Moment, age_s: float, limit: int) -> Sequence[Row]:
-    """Return at most `limit` rows that are at least `age_s` old, oldest first. `read(before_ms, limit)` reads them.
+    """Return up to `limit` rows that are at least `age_s` old, oldest first, from `read(before_ms, limit)`.
 
-    Rows that were stamped with a time in the future, while the clock was ahead, are returned when no others are left.
+    Rows with a future timestamp, written while the clock was ahead, are returned only when no other rows are left.
     """
     rows = read(now.before(age_s), limit)
     if rows or not now.was_ahead():
@@ -207,7 +209,7 @@ def aged(read: Callable[[int, int], Sequence[Row]], now: Moment, age_s: float, l
 
 
 def has_parts_on(store: Store, upload_id: str, names: Collection[str]) -> bool:
-    """Return whether any part of an upload is on one of these back ends."""
+    """Return whether any part of an upload is stored on one of the named backends."""
     first = 1
     while parts := store.metadata.parts(upload_id, first, PART_NUMBER_MAX, PARTS_PAGE):
         if any(name_in(part.blob) in names for part in parts):
@@ -217,11 +219,11 @@ def has_parts_on(store: Store, upload_id: str, names: Collection[str]) -> bool:
 
 
 def delete_all(storage: ObjectStorage, blobs: Sequence[BlobRef], until_s: float) -> Sequence[BlobRef]:
-    """Delete blobs until `until_s` on the monotonic clock. Return those that are gone.
+    """Delete blobs until the monotonic clock reaches `until_s`. Return the blobs that were deleted.
 
-    A process that was suspended after it had condemned the blobs must not delete them hours later: older metadata that
-    still refer to them may have been restored meanwhile. Blobs that are left are condemned again, after all checks have
-    been repeated.
+    The deadline protects against a process that is suspended after condemning the blobs and resumes hours later. By
+    then, older metadata that still refers to the blobs may have been restored. The sweep repeats all its checks before
+    it condemns the remaining blobs again.
     """
     for count, blob in enumerate(blobs):
         if time.monotonic() > until_s:

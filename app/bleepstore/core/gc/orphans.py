@@ -1,4 +1,4 @@
-"""Finds orphans, which are blobs to which nothing refers, and deletes them if that is safe."""
+"""Finds orphans (blobs that no metadata row refers to) and deletes them when that is safe."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ _log = logging.getLogger("bleepstore.sweep")
 
 
 def remember_names(store: Store) -> None:
-    """Record the names of all back ends in the metadata, before any reference uses them.
+    """Record the names of all backends in the metadata, before any blob reference uses them.
 
-    If the metadata take no writes now, a later start or sweep does it.
+    If the metadata is not writable now, a later start or sweep records the names.
     """
     if store.placement is None:
         return
@@ -38,10 +38,11 @@ def remember_names(store: Store) -> None:
 
 
 class OrphanHunt:
-    """Looks for the orphans of one back end, a slice at a time. Use by one thread or greenlet at a time.
+    """Scans one backend for orphans, one batch at a time. Not thread-safe or greenlet-safe.
 
-    With a quarantine, a scan only counts orphans, and those whose time is over are deleted after it. Without one,
-    each slice deletes what it finds. Both are counted in `report`.
+    If the quarantine is enabled, the scan only collects orphans. After the scan, those whose quarantine has ended are
+    deleted. Without a quarantine, each batch deletes the orphans that it finds. `report` counts the orphans found and
+    deleted.
     """
 
     def __init__(
@@ -52,22 +53,22 @@ class OrphanHunt:
         self._storage = storage
         self._permission = permission
         self._report = report
-        # Remote back ends have their own thread pool, so a slow network cannot block listings.
+        # Remote backends have their own thread pool, so a slow network cannot block listings.
         is_local = storage.threads is runtime.DISK
         self._offload_scan = runtime.offload_scan if is_local else storage.threads.offload
         self._scan: Iterator[BlobInfo] | None = None
         self._batch: Sequence[BlobInfo] = ()
-        self._census: Census | None = None  # of the scan, if there is a quarantine
-        self._due: list[BlobRef] = []  # orphans of the last scan whose quarantine is over
+        self._census: Census | None = None  # the current scan's findings, if the quarantine is enabled
+        self._due: list[BlobRef] = []  # orphans from the last scan whose quarantine has ended
 
     def forget(self) -> None:
-        """Give up the scan. The next slice begins a new one."""
+        """Abandon the current scan. The next batch starts a new one."""
         self._scan, self._batch, self._census, self._due = None, (), None, []
 
     def run(self, now: Moment) -> bool:
-        """Do one slice. Return False when the hunt is complete or not allowed now.
+        """Process one batch. Return False when the work is complete or is not allowed now.
 
-        Raises: InternalError if the back end had another name when its blobs were written.
+        Raises: InternalError if the backend had a different name when its blobs were written.
         """
         if self._due:
             has_more = self._delete_due(now)
@@ -82,7 +83,7 @@ class OrphanHunt:
     def _scan_on(self, now: Moment) -> bool:
         if not self._batch:
             self._batch = self._next_batch(now)
-        if self._permission.refusal(self._name) is not None:  # a scan may take hours
+        if self._permission.refusal(self._name) is not None:  # check for every batch, because a scan can take hours
             return False
         if not self._batch:
             return self._conclude(now)
@@ -108,7 +109,7 @@ class OrphanHunt:
         try:
             return self._offload_scan(_take, self._scan)
         except BaseException:
-            self._scan = None  # a scan cannot go on after an error, so the next try begins a new one
+            self._scan = None  # a scan cannot resume after an error, so the next attempt starts a new one
             raise
 
     def _conclude(self, now: Moment) -> bool:
@@ -116,7 +117,7 @@ class OrphanHunt:
         census = self._census
         self.forget()
         if census is None:
-            # The scan has also deleted the orphans that a sweep with a quarantine had listed.
+            # Without a quarantine, the scan has deleted all orphans, including any that an earlier sweep quarantined.
             quarantine.change(self._store.metadata, self._name, lambda old: old if old.is_suspended else Quarantine())
             return False
         state, new, self._due = census.conclude(now)
@@ -133,31 +134,31 @@ class OrphanHunt:
         return bool(self._due)
 
     def _delete(self, blobs: Sequence[BlobRef], now: Moment) -> bool:
-        """Delete those of the blobs that are still orphans. Return False if that is not allowed now.
+        """Delete the given blobs if they are still orphans. Return False if deleting is not allowed now.
 
-        A blob is condemned in a commit before it is deleted, so a publish that is still under way is refused (I3).
+        Each blob is first condemned in a commit, so a request that is still trying to publish it fails (I3).
         """
         metadata, until_s = self._store.metadata, time.monotonic() + DELETE_WITHIN_S
         if self._permission.refusal(self._name) is not None or quarantine.suspensions(self._store):
             return False
         orphans = metadata.condemn_orphans(blobs, now.steady_ms)
         if is_held(metadata, self._store.now_ms()):
-            return False  # a backup is under way
+            return False  # a backup is running
         self._report.orphans_deleted += len(self._storage.threads.offload(delete_all, self._storage, orphans, until_s))
         return True
 
 
 def other_names(store: Store, name: str) -> list[str]:
-    """Return all other names that a back end may have had when its blobs were written."""
+    """Return all other names that a backend may have had when its blobs were written."""
     known = {MAIN, *store.storage.members(), *store.metadata.backends()}
     return sorted(known - {name})
 
 
 def known_otherwise(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]) -> set[BlobRef]:
-    """Return the references by which the metadata know any of `blobs` under other `names` of their back end.
+    """Return the references under which the metadata knows any of `blobs`, trying each of the backend `names`.
 
-    Nothing must refer to `blobs` under the present name. References are random, so an equal one means the same blob:
-    the back end was renamed, or has become the main one.
+    `blobs` must be unreferenced under their backend's current name. References are random, so a match is the same blob.
+    It means that the backend was renamed or has become the main backend.
     """
     found: set[BlobRef] = set()
     for name in names if blobs else ():
@@ -167,7 +168,7 @@ def known_otherwise(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]
 
 
 def bare(blob: BlobRef) -> str:
-    """Return a reference without the name of its back end."""
+    """Return a blob reference without its backend name."""
     return blob.rpartition(":")[2]
 
 

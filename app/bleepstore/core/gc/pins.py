@@ -1,12 +1,11 @@
-"""Holds garbage back while a backup copies the blobs that a snapshot needs.
+"""GC pins, which pause garbage collection while a backup copies the blobs that its snapshot needs.
 
-A note in the metadata names each backup that needs this, and until when. The sweep reads the note after it has
-condemned blobs and before it deletes them. This leaves no gap: blobs that were condemned before the hold began are in
-no later snapshot, and blobs that are condemned after that are not deleted.
+A system property lists each backup's pin and its expiry time. The sweep checks for pins after it condemns blobs and
+before it deletes them. This order leaves no race: a blob condemned before the pin was set is in no later snapshot, and
+a blob condemned afterwards is not deleted.
 
-A backup renews its hold while it lives. Otherwise the hold ends after HOLD_MS, so a killed backup does not stop the
-sweep for longer. The correctness of a backup does not depend on its hold: it looks for every blob, and takes another
-snapshot if one is gone.
+A running backup renews its pin. A pin expires after PIN_TTL_MS, so a killed backup cannot block the sweep for longer. A
+backup is correct even without its pin, because it checks every blob and takes another snapshot if one is gone.
 """
 
 from __future__ import annotations
@@ -28,15 +27,15 @@ TRIES_MAX: Final = 100
 
 
 def is_held(metadata: MetadataStore, now_ms: int) -> bool:
-    """Return whether any backup holds garbage back now.
+    """Return whether any backup has a valid GC pin.
 
-    A hold that lasts for more than HOLD_MS from now was written by a clock that was wrong, and is ignored.
+    A pin that expires more than PIN_TTL_MS from now was written with a wrong clock, and is ignored.
     """
     return any(now_ms < until_ms <= now_ms + HOLD_MS for until_ms in _holds(metadata.note(NOTE)).values())
 
 
 def hold(metadata: MetadataStore, backup: str, now_ms: int) -> bool:
-    """Hold garbage back for HOLD_MS from now; return whether an earlier hold of this backup lasted until now."""
+    """Set this backup's GC pin for PIN_TTL_MS from now. Return whether its previous pin was still valid."""
     return _change(metadata, backup, now_ms, now_ms + HOLD_MS)
 
 
@@ -65,27 +64,27 @@ def _holds(text: str | None) -> dict[str, int]:
 
 
 class Hold:
-    """The hold of one backup. Use by one thread.
+    """One backup's GC pin, which stops the sweep from deleting blobs. Not thread-safe.
 
-    If the metadata take no writes because their disk is full, nothing is held back. The backup goes on, and may need
-    another round.
+    If the metadata is not writable because its disk is full, no pin is set. The backup continues, but may need another
+    round.
     """
 
     def __init__(self, store: Store, backup: str, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._store = store
         self._backup = backup
         self._monotonic = monotonic
-        self._until_s: float | None = None  # None: nothing is held back
+        self._until_s: float | None = None  # None while no pin is set
         self._renewed_s = 0.0
 
     def begin(self, seconds: float) -> None:
-        """Hold garbage back, for `seconds` at most."""
+        """Pause garbage collection for at most `seconds`."""
         self._until_s = self._monotonic() + seconds
         self._renewed_s = self._monotonic()
         self._put()
 
     def renew(self) -> None:
-        """Renew the hold if that is due, or end it if its time is over. Call this often."""
+        """Renew the pin if a renewal is due, or release it if its time limit has passed. Call this often."""
         now_s = self._monotonic()
         if self._until_s is None:
             return
@@ -95,13 +94,13 @@ class Hold:
             self._go_on()
 
     def has_lasted(self) -> bool:
-        """Return whether the hold has lasted since `begin`, so that no garbage was deleted."""
+        """Return whether the pin has been valid without a gap since `begin`, so that no garbage was deleted."""
         return self._until_s is not None and self._go_on()
 
     def end(self) -> None:
         if self._until_s is not None:
             self._until_s = None
-            with suppress(S3Error):  # it ends by itself
+            with suppress(S3Error):  # the pin expires anyway
                 release(self._store.metadata, self._backup, self._store.now_ms())
 
     def _go_on(self) -> bool:

@@ -1,13 +1,13 @@
-"""The quarantine of orphans: they are kept for a time after they were found, and many at once suspend their deletion.
+"""The orphan quarantine, which delays the deletion of orphans and suspends it if too many appear at once.
 
-An orphan is usually what a killed write has left. But the blobs of lost rows look the same, so the sweep lists what it
-finds in a note, one for each back end, and deletes only what has been listed for `orphan_keep_s`. Until then an orphan
-is not condemned: a row that returns, or that `fsck --adopt` makes, can refer to it. Each complete scan rewrites the
-list, which drops such blobs from it. The note is JSON:
+An orphan is usually left by a killed write, but the blobs of lost rows look the same. The sweep therefore lists each
+backend's orphans in a system property, and deletes only those that have been listed for `orphan_keep_s`. Until then an
+orphan is not condemned, so a restored row or a row created by `fsck --adopt` can refer to it. Each complete scan
+rewrites the list and drops such blobs from it. The property is JSON:
 
     {"found": {STEADY_MS: DIGESTS, …}, "unlisted": N, "expected": N, "expected_ms": STEADY_MS, "is_suspended": BOOL}
 
-DIGESTS stand for the references that were found at that time, DIGEST_CHARS characters for each.
+DIGESTS is the concatenated digests of the references found at that time, each DIGEST_CHARS characters long.
 """
 
 from __future__ import annotations
@@ -25,23 +25,23 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import MetadataStore
 
-NOTE: Final = "orphans."  # followed by the name of the back end
+NOTE: Final = "orphans."  # the key prefix; the backend's name follows
 DIGEST_CHARS: Final = 16
-LISTED_MAX: Final = 10_000  # 160 KB, which fits into a value of every engine
+LISTED_MAX: Final = 10_000  # 160 KB, which fits into a single value in every engine
 TRIES_MAX: Final = 100
 
-# A write leaves an orphan only if it is killed between its last byte and its commit. See `explicable`.
-KILLED_OF_ONE_CLIENT: Final = 10  # the AWS CLI and boto3 send this many parts at once
+# A write leaves an orphan only if it is killed between its last byte and its commit. See `suspension_threshold`.
+KILLED_OF_ONE_CLIENT: Final = 10  # the AWS CLI and boto3 send this many parts concurrently
 KILLED_MAX: Final = 500
 
 
 class Quarantine(NamedTuple):
-    """The orphans of one back end, as of its last complete scan. Times are those of the store's clock."""
+    """One backend's orphans, as of its last complete scan. Times are steady times of the store's clock."""
 
-    found: Mapping[str, int] = {}  # when each orphan was found, by the digest of its reference
-    unlisted: int = 0  # orphans beyond LISTED_MAX; their time begins when the list has room for them
-    expected: int = 0  # garbage that was dropped while the back end was not configured, and will turn up as orphans
-    expected_ms: int = 0  # when the last of it was dropped
+    found: Mapping[str, int] = {}  # when each orphan was found, keyed by the digest of its reference
+    unlisted: int = 0  # orphans beyond LISTED_MAX; their quarantine starts when the list has room
+    expected: int = 0  # garbage blobs left on the backend while it was not configured; they will appear as orphans
+    expected_ms: int = 0  # when `expected` was last increased
     is_suspended: bool = False
 
     @property
@@ -56,7 +56,7 @@ class Quarantine(NamedTuple):
         return self._replace(found={digest: ms for digest, ms in self.found.items() if digest not in gone})
 
     def advice(self) -> str:
-        """Return why deletion is suspended, and what the operator can do."""
+        """Return a message that explains the suspension and the operator's options."""
         return (
             f"{self.orphans} blobs have no object, more than killed writes explain: metadata may have been lost or set back. "
             "No orphan is deleted until you decide. Put the right metadata back, or make objects of the blobs with "
@@ -65,7 +65,7 @@ class Quarantine(NamedTuple):
 
 
 class Census:
-    """What one scan of a back end has seen. It keeps the references of 2 * LISTED_MAX orphans at most."""
+    """Collects the orphans that one scan of a backend finds. Keeps at most 2 * LISTED_MAX references in memory."""
 
     def __init__(self, store: Store, name: str, now: Moment) -> None:
         self._store = store
@@ -78,7 +78,7 @@ class Census:
         self._others: list[BlobRef] = []
 
     def add(self, blobs: int, orphans: Sequence[BlobRef]) -> None:
-        """Count a slice of the scan: the number of its blobs, and the orphans among them."""
+        """Add one batch of the scan: the number of blobs in it, and the orphans among them."""
         self._blobs += blobs
         self._orphans += len(orphans)
         for blob in orphans:
@@ -87,7 +87,10 @@ class Census:
                 kept.append(blob)
 
     def conclude(self, now: Moment) -> tuple[Quarantine, int, list[BlobRef]]:
-        """Store the result of a complete scan. Return it, the number of new orphans, and those whose time is over."""
+        """Save the result of a complete scan.
+
+        Returns the new quarantine state, the number of new orphans, and the orphans whose quarantine has ended.
+        """
         limits = self._store.limits
         blobs = {_digest(blob): blob for blob in islice(chain(self._listed, self._others), LISTED_MAX)}
         new = 0
@@ -96,7 +99,7 @@ class Census:
             nonlocal new
             new = max(self._orphans - len(blobs.keys() & old.found.keys()) - old.unlisted, 0)
             is_many = new - old.expected > explicable(self._blobs)
-            # A scan passes over young blobs, so expected orphans may turn up until they are older than the grace.
+            # A scan skips young blobs, so expected orphans can keep appearing until the grace period has passed.
             may_follow = self._began_ms - old.expected_ms <= limits.orphan_grace_s * 1_000
             return old._replace(
                 found={digest: old.found.get(digest, now.steady_ms) for digest in blobs},
@@ -107,32 +110,36 @@ class Census:
 
         state = change(self._store.metadata, self._name, judged)
         if not now.before(limits.orphan_keep_s):
-            return state, new, []  # the clock has not run for that long, so earlier times are those of another clock
+            # The store's clock is younger than the quarantine period, so any earlier time comes from a previous clock.
+            return state, new, []
         until_ms = now.steady_ms - limits.orphan_keep_s * 1_000
         return state, new, [blobs[digest] for digest, found_ms in state.found.items() if found_ms <= until_ms]
 
 
 def explicable(blobs: int) -> int:
-    """Return how many new orphans killed writes can explain on a back end with this many blobs, orphans included.
+    """Return how many new orphans killed writes can explain on a backend with this many blobs, orphans included.
 
-    That is one in a hundred, between KILLED_OF_ONE_CLIENT and KILLED_MAX. But a small store must not lose most of its
-    blobs unnoticed, so it is never more than half of them, unless that is a single one.
+    The threshold is 1% of the blobs, but at least KILLED_OF_ONE_CLIENT and at most KILLED_MAX. It is also capped at
+    half of the blobs, so that a small store cannot lose most of them unnoticed. One orphan is always tolerated.
     """
     return min(max(blobs // 100, KILLED_OF_ONE_CLIENT), KILLED_MAX, max(blobs // 2, 1))
 
 
 def quarantines(store: Store) -> dict[str, Quarantine]:
-    """Return the quarantine of each configured back end, by name."""
+    """Return the quarantine of each configured backend, by name."""
     return {name: read(store.metadata, name) for name in store.storage.members()}
 
 
 def suspensions(store: Store) -> dict[str, Quarantine]:
-    """Return the quarantines that suspend deletion. Lost rows concern all back ends, so one suspends it on all."""
+    """Return the quarantines that have suspended orphan deletion, by backend name.
+
+    Lost rows can affect every backend, so a single suspension applies to all of them.
+    """
     return {name: state for name, state in quarantines(store).items() if state.is_suspended}
 
 
 def confirm(store: Store) -> int:
-    """End all suspensions, and return the number of their orphans. These still stay until their time is over."""
+    """Lift all suspensions, and return the number of orphans affected. They stay until their quarantine ends."""
     return sum(
         change(store.metadata, name, lambda old: old._replace(is_suspended=False)).orphans
         for name in suspensions(store)
@@ -140,7 +147,7 @@ def confirm(store: Store) -> int:
 
 
 def expect(metadata: MetadataStore, name: str, count: int, now: Moment) -> None:
-    """Record that `count` blobs of garbage were left on a back end that is not configured."""
+    """Record that `count` garbage blobs were left on a backend that is not configured."""
     change(metadata, name, lambda old: old._replace(expected=old.expected + count, expected_ms=now.steady_ms))
 
 
@@ -149,7 +156,7 @@ def read(metadata: MetadataStore, name: str) -> Quarantine:
 
 
 def change(metadata: MetadataStore, name: str, changed: Callable[[Quarantine], Quarantine]) -> Quarantine:
-    """Replace a quarantine by `changed` of it, atomically, and return the result. Raises: SlowDown."""
+    """Atomically replace a backend's quarantine with `changed(old)`, and return the result. Raises: SlowDown."""
     for _ in range(TRIES_MAX):
         text = metadata.note(NOTE + name)
         old = _loaded(text)
@@ -172,7 +179,7 @@ def _dumped(state: Quarantine) -> str:
 
 
 def _loaded(text: str | None) -> Quarantine:
-    """Return the stored state, or an empty one if there is none that can be read. All orphans are then found again."""
+    """Parse the stored state. If it is missing or unreadable, return an empty one, so all orphans count as new."""
     try:
         fields = json.loads(text or "null")
         fields["found"] = {

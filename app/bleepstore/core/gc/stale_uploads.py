@@ -1,4 +1,4 @@
-"""Expiry by age: aborts uploads that nobody completed, and forgets which blobs were condemned."""
+"""Expiry by age: aborts stale multipart uploads, and removes old records of condemned blobs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bleepstore.domain.names import new_op_id
 
 
 class Expiry:
-    """Works in slices, and counts in `report` what has expired. Use by one thread or greenlet at a time."""
+    """Expires uploads and condemned-blob records in batches, counting in `report`. Not thread-safe or greenlet-safe."""
 
     def __init__(
         self,
@@ -29,10 +29,10 @@ class Expiry:
         self._permission = permission
         self._report = report
         self._monotonic = monotonic
-        self._kept: set[str] = set()  # stale uploads with parts on a back end from which nothing may be deleted
+        self._kept: set[str] = set()  # stale uploads with parts on a backend where deletes are blocked
 
     def expire_uploads(self, now: Moment) -> bool:
-        """Abort uploads that nobody completed in time; their parts become garbage. Return whether there may be more."""
+        """Abort stale uploads, which turns their parts into garbage. Return whether more may remain."""
         deadline_s = self._monotonic() + SLICE_MAX_S
         limit = SLICE_ROWS_MAX + len(self._kept)
         stale = aged(self._store.metadata.stale_uploads, now, self._store.limits.upload_expiry_s, limit)
@@ -44,7 +44,7 @@ class Expiry:
             if blocked and has_parts_on(self._store, upload.upload_id, blocked):
                 self._kept.add(upload.upload_id)
                 continue
-            # A stamp by a clock that is ahead of the other machines' would keep the garbage for as long.
+            # Cap the timestamp. If this clock is ahead of other machines, it would delay the garbage's deletion.
             now_ms = min(self._store.now_ms(), now.wall_ms + LAG_MAX_MS)
             try:
                 self._store.metadata.abort_upload(upload.bucket, upload.key, upload.upload_id, new_op_id(), now_ms)
@@ -60,7 +60,10 @@ class Expiry:
         return False
 
     def expire_condemned(self, now: Moment) -> bool:
-        """Forget condemned blobs that no publish under way can name any more. Return whether there may be more."""
+        """Remove the records of blobs condemned so long ago that no request can still try to publish them.
+
+        Returns whether more may remain.
+        """
         before_ms = now.steady_ms - self._store.limits.condemned_keep_s * 1_000
         expired = self._store.metadata.expire_condemned(before_ms, SLICE_ROWS_MAX)
         self._report.condemned_expired += expired

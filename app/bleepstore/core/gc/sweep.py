@@ -1,8 +1,8 @@
-"""The sweep: the only code that deletes published bytes (I4). It also finds what crashes have left behind.
+"""The sweep (garbage collector), the only code that deletes published blobs (I4). It also cleans up after crashes.
 
-All its state is in the metadata and the storage. So it may be killed at any point, and several processes may run it at
-once: each step repeats what an earlier one did not finish, and repeating is harmless. specs/crash-only.md draws the
-life of a blob. The sweep works in slices of about SLICE_ROWS_MAX rows; between slices the hub serves requests (I8).
+All its state is in the metadata and the storage, and every step is safe to repeat. The sweep can therefore be killed at
+any point, and several processes can run it concurrently. It works in batches of about BATCH_ROWS_MAX rows, and the
+gevent hub serves requests between batches (I8). specs/crash-only.md shows the life cycle of a blob.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ PERMISSION_EVERY_S = 20.0
 
 
 class Sweeper(Background):
-    """`holder` names this process in the lease. Use by one thread or greenlet at a time."""
+    """Runs the steps of the sweep. `holder` identifies this process in the lease. Not thread-safe or greenlet-safe."""
 
     def __init__(
         self,
@@ -49,7 +49,8 @@ class Sweeper(Background):
         }
         garbage = GarbageCollector(store, self._permission, self.report, monotonic=monotonic)
         expiry = Expiry(store, self._permission, self.report, monotonic=monotonic)
-        # Condemned blobs are forgotten before orphans are condemned, so that no run forgets those of its own.
+        # "condemned" comes before "orphans", so that a run never expires the records of orphans that it condemned
+        # itself.
         self.steps = (
             Step("permission", self._ask, PERMISSION_EVERY_S),
             *(
@@ -64,13 +65,16 @@ class Sweeper(Background):
         )
 
     def run_once(self, progress: Callable[[SweepReport], object] | None = None) -> SweepReport:
-        """Run every step to its end, whether a server runs or not. `progress` is called after every slice.
+        """Run every step to completion, with or without a running server. `progress` is called after every batch.
 
-        Takes no lease, because several sweeps may run at once. The first error ends the run. If there are several back
-        ends, it ends only its step, because the next step may concern another back end; it is raised at the end.
-        Raises: ServiceUnavailable with the reasons, if nothing may be deleted on a back end, or no orphans.
+        Takes no lease, because concurrent sweeps are safe. With one backend, the first error ends the run. With
+        several, an error ends only its step, because the next step may work on another backend. It is then raised at
+        the end.
+
+        Raises: ServiceUnavailable with the reasons, if deletes are blocked on a backend or orphan deletion is
+        suspended.
         """
-        now = self._clock.look()  # one moment for the whole run, so that it ends even beside a busy server
+        now = self._clock.look()  # a fixed time for the whole run, so that it ends even if the server is busy
         failure: Exception | None = None
         for step in self.steps:
             is_done = False
@@ -102,34 +106,34 @@ class Sweeper(Background):
         for hunt in self._hunts.values():
             hunt.forget()
 
-    # -- steps: each runs one slice, and returns whether there may be more ----------------------------------------
+    # -- steps: each runs one batch, and returns whether more may remain --
 
     def _ask(self, now: Moment) -> bool:
-        """Ask for permission on all back ends, so that a reason is logged soon after it appears or ends."""
+        """Check on every backend whether deletes are blocked, so that any change is logged promptly."""
         self._permission.blocked()
         return False
 
     def _hunt(self, hunt: OrphanHunt, now: Moment) -> bool:
-        """Delete blobs to which nothing refers: their writers died before publishing them, or lost a race."""
+        """Run one batch of the orphan scan. Orphans are left by writers that died before publishing, or lost a race."""
         remember_names(self._store)
         if not self._permission.is_whole:
-            with self.renewing():  # the check may take minutes
+            with self.renewing():  # checking the metadata can take minutes
                 self._permission.may_hunt()
         return hunt.run(now)
 
     def _drop_annotations(self, now: Moment) -> bool:
-        """Delete what deleted versions have left of their annotations."""
+        """Delete the annotations that deleted versions have left behind."""
         return self._store.metadata.drop_annotations(now.date_ms)
 
     def _clean_up(self, name: str, storage: ObjectStorage, now: Moment) -> bool:
-        """Remove what dead writers have left behind. Locks tell which writers live, not ages."""
+        """Remove the temporary files of dead writers. A writer counts as alive by its lock, not by the file's age."""
         if self._permission.refusal(name) is None:
             self.report.temporary_removed += storage.threads.offload(storage.clean_up)
         return False
 
 
 def _step(name: str, member: str) -> str:
-    """Return the name of a step for one back end: "orphans" on the main one, "orphans.NAME" on a named one."""
+    """Return a step's name for one backend, such as "orphans" for the main one or "orphans.NAME" for a named one."""
     return name if member == MAIN else f"{name}.{member}"
 
 

@@ -1,8 +1,9 @@
-"""Which versions the lifecycle rules have to look at, and how far they have come.
+"""The scans that lifecycle rules need, and the cursors that record how far each scan has got.
 
-A *look* goes over a bucket's versions in the order of their age, up to those that are too young for it, and goes on
-there the next time. So its cost is that of the versions that have come of age. Each number of days in the rules has a
-look of its own. Rules that do not wait, such as those for lone delete markers, have one for all new versions.
+A scan reads a bucket's versions from oldest to newest, stops at those that are too young, and resumes there next time.
+Its cost therefore depends only on the versions that have become old enough. Each distinct number of days in the rules
+has its own scan. Rules without a waiting period, such as those for lone delete markers, share one scan of all new
+versions.
 """
 
 from __future__ import annotations
@@ -16,12 +17,12 @@ from bleepstore.domain.config.lifecycle import Configuration, due_after
 from bleepstore.metadata.base import MetadataStore
 
 NOTE: Final = "lifecycle"
-# Versions are stamped before their commit, so neighbours may be in the wrong order by the duration of a request.
+# Versions are timestamped before their commit, so adjacent versions can be out of order by the duration of a request.
 DISORDER_MAX_MS: Final = 600_000
 
 
 class Look(NamedTuple):
-    """A look at versions that are `days` old, from the moment `from_ms` on."""
+    """A scan for versions that are at least `days` old. It does not run before the date `from_ms`."""
 
     days: int
     from_ms: int = 0
@@ -35,7 +36,7 @@ class Look(NamedTuple):
 
 
 def looks_of(rules: Configuration) -> Iterator[Look]:
-    """Return the looks that a bucket's enabled rules need, each once."""
+    """Return the scans that a bucket's enabled rules need, without duplicates."""
     return iter(dict.fromkeys(_looks(rules)))
 
 
@@ -48,15 +49,16 @@ def _looks(rules: Configuration) -> Iterator[Look]:
         for date_ms in (rule.expiration_date_ms, *(move.date_ms for move in moves)):
             if date_ms is not None:
                 yield Look(0, date_ms)
-        # A new version may be one too many, and a new delete marker may be alone.
+        # A new version can exceed the limit on noncurrent versions, and a new delete marker can be its key's only
+        # version.
         if rule.deletes_lone_markers or rule.newer_noncurrent or any(move.newer_noncurrent for move in moves):
             yield Look(0)
 
 
 class Marks:
-    """How far each look has come in each bucket, as the metadata keep it.
+    """The position of each lifecycle scan in each bucket, stored in a system property.
 
-    A bucket's marks belong to its rules: after a change of them, all versions are looked at once more.
+    Changing a bucket's rules resets its cursors, so all its versions are scanned again.
     """
 
     def __init__(self, metadata: MetadataStore) -> None:
@@ -66,7 +68,7 @@ class Marks:
         self._used: set[str] = set()
 
     def of(self, bucket_id: int, rules: str) -> dict[str, int | str]:
-        """Return a bucket's marks by the names of looks, to be changed in place. `rules` is the text of its rules."""
+        """Return a bucket's cursors by scan name, for the caller to update in place. `rules` is the rules' text."""
         name, digest = str(bucket_id), hashlib.sha256(rules.encode()).hexdigest()[:16]
         self._used.add(name)
         if self._marks.get(name, {}).get("rules") != digest:
@@ -74,11 +76,14 @@ class Marks:
         return self._marks[name]
 
     def drop_others(self) -> None:
-        """Forget the buckets that were not asked for since the marks were read: they have no rules any more."""
+        """Drop the cursors of buckets for which `of` was never called, because those buckets have no rules any more."""
         self._marks = {name: marks for name, marks in self._marks.items() if name in self._used}
 
     def save(self) -> bool:
-        """Return False if another process has saved its marks meanwhile. Raises: as `MetadataStore.put_note`."""
+        """Save the cursors. Return False if another process has saved its own meanwhile.
+
+        Raises: the errors of `MetadataStore.put_note`.
+        """
         text = json.dumps(self._marks, separators=(",", ":"))
         if text == (self._text or "{}"):
             return True

@@ -1,4 +1,4 @@
-"""Lifecycle configurations of buckets, and what their rules say about the versions of a key."""
+"""Reads and writes a bucket's lifecycle configuration, and evaluates its rules against object versions."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bleepstore.metadata.base import MetadataStore
 
 
 def configuration(bucket: Bucket) -> Configuration:
-    """Raises: NoSuchLifecycleConfiguration, InternalError (the bucket's document cannot be read)."""
+    """Return the bucket's lifecycle rules. Raises: NoSuchLifecycleConfiguration, InternalError (unreadable rules)."""
     text = bucket.documents.get(DOCUMENT)
     if text is None:
         raise NoSuchLifecycleConfiguration(BucketName=bucket.name)
@@ -28,8 +28,9 @@ def configuration(bucket: Bucket) -> Configuration:
 
 
 def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
-    """Replace the bucket's rules. Raises: InvalidArgument, InvalidRequest, InvalidStorageClass, NoSuchBucket,
-    S3NotImplemented.
+    """Replace the bucket's lifecycle rules.
+
+    Raises: InvalidArgument, InvalidRequest, InvalidStorageClass, NoSuchBucket, S3NotImplemented.
     """
     if not store.metadata.ages:
         raise S3NotImplemented(f"The metadata engine {store.metadata.name} has no lifecycle rules.")
@@ -46,12 +47,12 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
 
 
 def delete_configuration(store: Store, bucket: Bucket) -> None:
-    """Raises: NoSuchBucket."""
+    """Delete the bucket's lifecycle rules. Raises: NoSuchBucket."""
     store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
 
 
 def expiration(store: Store, bucket: Bucket, key: str, size_bytes: int, tags: Tags, modified_ms: int) -> Verdict | None:
-    """Return when the current object expires by the bucket's rules, or None."""
+    """Return when the bucket's rules expire the current object, or None if no rule does."""
     if DOCUMENT not in bucket.documents:
         return None
     rules = configuration(bucket)
@@ -59,14 +60,14 @@ def expiration(store: Store, bucket: Bucket, key: str, size_bytes: int, tags: Ta
 
 
 def abortion(store: Store, bucket: Bucket, upload: Upload) -> Verdict | None:
-    """Return when an unfinished upload is aborted by the bucket's rules, or None."""
+    """Return when the bucket's rules abort an unfinished upload, or None if no rule does."""
     if DOCUMENT not in bucket.documents:
         return None
     return lifecycle.abortion(configuration(bucket), upload, store.limits.lifecycle_day_s * 1_000)
 
 
 class Judged(NamedTuple):
-    """A version, what the rules do with it, and the sequence of its key's newest row."""
+    """A version, the actions that the rules prescribe for it, and the sequence number of its key's newest row."""
 
     version: Version
     verdicts: list[Verdict]
@@ -74,7 +75,7 @@ class Judged(NamedTuple):
 
 
 def judged(rules: Configuration, versions: Iterable[Version], day_ms: int) -> Iterator[Judged]:
-    """Yield each of a key's versions, which come newest first, with the verdicts of the rules."""
+    """Evaluate the rules for each version of one key. `versions` must be ordered newest first."""
     remaining = iter(versions)
     version, newer, newest, noncurrent = next(remaining, None), None, 0, 0
     while version is not None:
@@ -93,13 +94,13 @@ def judged(rules: Configuration, versions: Iterable[Version], day_ms: int) -> It
 def versions_of(metadata: MetadataStore, bucket: str, key: str) -> Iterator[Version]:
     """Yield the versions of one key, newest first."""
     for version in iterate.versions_of(metadata, bucket, key):
-        if version.key != key:  # a longer one
+        if version.key != key:  # a longer key with this prefix
             return
         yield version
 
 
 def judged_bucket(metadata: MetadataStore, bucket: str, rules: Configuration, day_ms: int) -> Iterator[Judged]:
-    """Yield every version of a bucket with the verdicts of the rules: keys ascending, newest first within a key."""
+    """Evaluate the rules for every version in a bucket, in ascending key order and newest first within a key."""
     for _, same_key in groupby(iterate.versions_of(metadata, bucket), key=lambda version: version.key):
         yield from judged(rules, same_key, day_ms)
 

@@ -1,9 +1,9 @@
-"""Moves objects between storage classes that have a back end of their own, and brings them back for a while.
+"""Transitions objects between storage classes that have their own backend, and restores them temporarily.
 
-The bytes are copied, compared with their row and exchanged one blob at a time, as for a bucket that is moved (core/maintenance/move_bucket.py).
-Only then does the row get its new class. A killed move is repeated, and skips what is there already. Bytes in the
-metadata stay where they are; only their class changes. Parts belong to their upload, so they move for all objects that
-share them.
+As in a bucket move (core/maintenance/move_bucket.py), each blob is copied, verified against its row and replaced by the
+copy. The row gets its new class only after that. An interrupted transition is repeated, and skips the blobs that were
+already moved. Inline objects stay in the metadata, and only their class changes. Parts belong to their upload, so they
+move for all objects that share them.
 """
 
 from __future__ import annotations
@@ -29,22 +29,22 @@ SOON_MS = 60_000
 
 
 class VersionChanged(Exception):
-    """The version that was judged has been deleted, replaced or changed."""
+    """The version was deleted, replaced or changed after the rules were evaluated for it."""
 
 
 def move(store: Store, version: Version, storage_class: str) -> None:
     """Move a version to a storage class.
 
-    Raises: VersionChanged, WrongBytes (they do not match the row, and stay where they are), ServiceUnavailable, SlowDown.
+    Raises: VersionChanged, WrongBytes (the blob does not match its row and is not moved), ServiceUnavailable, SlowDown.
     """
     attributes = version.attributes._replace(storage_class=storage_class, restored=None)
     _move(store, version, store.storage_for(version.bucket, storage_class), attributes)
 
 
 def follow_restore(store: Store, version: Version, date_ms: int) -> None:
-    """Do what is due at a date for a version that is or was restored: bring its bytes back, or away again.
+    """Carry out a version's pending restore, or move it back to its storage class if the restore has expired.
 
-    Raises: as `move`.
+    Raises: the same errors as `move`.
     """
     restored = version.attributes.restored
     if restored is not None and restored.until_ms <= date_ms:
@@ -55,10 +55,10 @@ def follow_restore(store: Store, version: Version, date_ms: int) -> None:
 
 
 def restore(store: Store, version: Version, days: int) -> bool:
-    """Begin to bring an object's bytes back to the back end of its bucket, until the midnight after `days`.
+    """Start restoring an object to its bucket's backend, where it stays until the first midnight after `days` days.
 
-    Return True if they are there already, and only stay longer. Raises: InvalidObjectState (its class has no back end of
-    its own), RestoreAlreadyInProgress, NoSuchVersion.
+    Returns True if the object is already restored, in which case only the expiry time changes.
+    Raises: InvalidObjectState (the object's class has no backend of its own), RestoreAlreadyInProgress, NoSuchVersion.
     """
     if version.storage_class not in store.own_classes:
         raise InvalidObjectState(StorageClass=version.storage_class)
@@ -68,7 +68,7 @@ def restore(store: Store, version: Version, days: int) -> bool:
     until_ms = due_after(store.now_ms(), days, store.limits.lifecycle_day_s * 1_000)
     restored = Restored(until_ms, before is not None)
     bucket = store.metadata.bucket(version.bucket)
-    # Two reminders come first: if this process dies behind the change, the restore is carried out all the same.
+    # Schedule the rechecks first, so that the restore still happens if this process dies right after the change.
     store.metadata.remind(bucket, [Reminder(store.now_ms() + SOON_MS, version.key), Reminder(until_ms, version.key)])
     if not _change(store, version, version.attributes._replace(restored=restored)):
         raise NoSuchVersion(Key=version.key, VersionId=version.version_id)
@@ -77,10 +77,10 @@ def restore(store: Store, version: Version, days: int) -> bool:
 
 
 def _move(store: Store, version: Version, target: ObjectStorage, attributes: Attributes) -> None:
-    """Move a version's bytes, and then give it these attributes.
+    """Move a version's blobs to `target`, and then set its attributes.
 
-    The version is read again just before the first change. A move that has begun is finished, so that the bytes do not
-    stay on two back ends.
+    The version is read again just before the first change. Once started, a move is completed, so that the object is not
+    left split across two backends.
     """
     has_begun = False
     for row in Rows(store.metadata, version.bucket).of(version):
@@ -90,7 +90,7 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
         copy, sure_until_s = target.threads.offload(copy_blob, source, row.blob, row.claim, target)
         has_begun = has_begun or _is_as_judged(store, version)
         if not (has_begun and row.exchange(copy, store.now_ms(), sure_until_s)):
-            target.threads.offload(target.delete, copy)  # certainly refused, so no row refers to it
+            target.threads.offload(target.delete, copy)  # the commit definitely failed, so no row refers to the copy
         if not has_begun:
             raise VersionChanged
     if not ((has_begun or _is_as_judged(store, version)) and _change(store, version, attributes)):

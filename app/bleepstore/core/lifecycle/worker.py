@@ -1,8 +1,8 @@
-"""Carries out lifecycle rules in the background, as one process of the store.
+"""The background worker that applies lifecycle rules. It runs in one of the store's processes at a time.
 
-All progress is in the metadata. The process may be killed at any point, and its successor repeats the last seconds of
-work, which is harmless. What is due is decided by the store's date (core/clock/store_clock.py), never by a wall clock. A deletion
-names what its verdict rests on (`Premise`), and the commit refuses it if any of that has changed.
+All progress is stored in the metadata. If the process is killed, its successor harmlessly repeats the last few seconds
+of work. The store's date (core/clock/store_clock.py), never a wall clock, decides when an action is due. Each deletion
+carries the facts that it was based on (`Premise`), and the commit rejects it if any of them has changed.
 """
 
 from __future__ import annotations
@@ -50,8 +50,8 @@ EVERY_S: Final = 60.0
 SAVE_EVERY_S: Final = 5.0
 BUCKETS_PAGE: Final = 1_000
 VERSIONS_PAGE: Final = 1_000
-REMOVALS_MAX: Final = 30  # in one slice
-MOVES_MAX: Final = 8  # objects at a time
+REMOVALS_MAX: Final = 30  # per batch
+MOVES_MAX: Final = 8  # objects moved concurrently
 KEYS_REMEMBERED_MAX: Final = 10_000
 
 
@@ -60,7 +60,7 @@ _log = logging.getLogger("bleepstore.lifecycle")
 
 @dataclass(slots=True)
 class LifecycleReport:
-    """Counts what the rules have done so far."""
+    """Counters for the lifecycle actions performed so far."""
 
     objects_expired: int = 0
     versions_deleted: int = 0
@@ -78,7 +78,7 @@ _COUNTED: Final = {
 
 
 class Deed(NamedTuple):
-    """A deletion that is due. `newest` is the sequence that the key's newest row had when the version was judged."""
+    """A deletion that is due. `newest` is the sequence number of the key's newest row when the rules were evaluated."""
 
     verdict: Verdict
     version: Version
@@ -86,22 +86,25 @@ class Deed(NamedTuple):
 
 
 class Move(NamedTuple):
-    """A version whose bytes have to be on another back end: that of a storage class, or what its restore says."""
+    """A version to move to the backend of `storage_class`. If that is None, its restore state decides where it goes."""
 
     version: Version
     storage_class: str | None
 
 
 class RulesChanged(Exception):
-    """The bucket has other rules than those that are being carried out."""
+    """The bucket's lifecycle rules changed while they were being applied."""
 
 
 class MovesWait(Exception):
-    """A back end that bytes are moved from or to takes no requests now."""
+    """The source or target backend of a move is not accepting requests now."""
 
 
 class LifecycleRunner(Background):
-    """`holder` names this process in the lease. Use by one thread or greenlet at a time."""
+    """Applies the lifecycle rules of all buckets, in rounds.
+
+    `holder` identifies this process in the lease. Not thread-safe or greenlet-safe.
+    """
 
     def __init__(
         self,
@@ -116,15 +119,15 @@ class LifecycleRunner(Background):
         super().__init__(LEASE, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
         self._day_ms = store.limits.lifecycle_day_s * 1_000
         self.steps = (Step("rules", self.run, min(EVERY_S, store.limits.lifecycle_day_s / 4)),)
-        self._slices: Iterator[None] | None = None  # of the round under way
-        self._date_ms = 0  # up to which that round carries out what is due
-        self._done: dict[tuple[int, str, str], int] = {}  # the day on which a look came to its end
+        self._slices: Iterator[None] | None = None  # the remaining batches of the current round
+        self._date_ms = 0  # the current round performs the actions that are due by this date
+        self._done: dict[tuple[int, str, str], int] = {}  # the day on which each scan last finished
 
     def run(self, now: Moment) -> bool:
-        """Do the next slice of a round over all buckets that have rules. Return whether there is more to do."""
+        """Run the next batch of a round over all buckets that have rules. Return whether more work remains."""
         if now.is_ahead:
             return False
-        if self._slices is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # the round's date is in doubt now
+        if self._slices is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # or the date went back
             self._slices, self._date_ms = self._round(), now.date_ms
         try:
             next(self._slices)
@@ -137,7 +140,7 @@ class LifecycleRunner(Background):
         return True
 
     def _take_lease(self, now: Moment) -> bool:
-        """Leave the rules to another machine if this one would date delete markers and garbage in the future."""
+        """Take the lease, unless this machine's clock is ahead and would give markers and garbage future timestamps."""
         if now.is_ahead:
             self._lost()
             return False
@@ -147,20 +150,20 @@ class LifecycleRunner(Background):
         self._slices = None
 
     def _round(self) -> Iterator[None]:
-        """Yield after each slice of work."""
+        """Apply the rules to every bucket once, yielding after each batch."""
         marks, saved_s = Marks(self._store.metadata), self._monotonic()
         for name in self._names():
             for _ in self._bucket(name, marks):
                 if self._monotonic() - saved_s > SAVE_EVERY_S:
                     saved_s = self._monotonic()
                     if not marks.save():
-                        return  # another process is at work
+                        return  # another process is applying the rules
                 yield
         marks.drop_others()
         marks.save()
 
     def _names(self) -> Iterator[str]:
-        """Yield the buckets that have rules or reminders, by name."""
+        """Yield the names of the buckets that have rules or scheduled rechecks, in ascending order."""
         metadata = self._store.metadata
         yield from heapq.merge(
             _paged(partial(metadata.configured, DOCUMENT)),
@@ -171,7 +174,7 @@ class LifecycleRunner(Background):
         try:
             return self._store.metadata.bucket(name).documents
         except NoSuchBucket:
-            return {DOCUMENT: ""}  # there is nothing to do
+            return {DOCUMENT: ""}  # makes `_names` skip the deleted bucket
 
     def _bucket(self, name: str, marks: Marks) -> Iterator[None]:
         try:
@@ -180,12 +183,12 @@ class LifecycleRunner(Background):
         except NoSuchBucket:
             return
         except InternalError:
-            self._log.exception("lifecycle.unreadable", extra={"bucket": name})  # nothing is deleted there
+            self._log.exception("lifecycle.unreadable", extra={"bucket": name})  # the bucket is skipped
             return
         try:
             yield from self._rules_of(bucket, rules, marks)
         except (NoSuchBucket, RulesChanged):
-            return  # the next round sees what is there now
+            return  # the next round uses the bucket's new state
 
     def _rules_of(self, bucket: Bucket, rules: Configuration, marks: Marks) -> Iterator[None]:
         work = _BucketWork(self._store, bucket, rules, self._date_ms, self.report, self.renewing)
@@ -199,7 +202,7 @@ class LifecycleRunner(Background):
                 continue
             today, done = self._date_ms // self._day_ms, (bucket.id, str(places["rules"]), look.name)
             if look.days and self._done.get(done) == today:
-                continue  # nothing comes of age before midnight
+                continue  # no further version becomes due before midnight
             with self._postponing(bucket.name):
                 for mark in work.look(look, int(places.get(look.name, 0))):
                     places[look.name] = mark
@@ -210,7 +213,7 @@ class LifecycleRunner(Background):
 
     @contextmanager
     def _postponing(self, bucket: str) -> Iterator[None]:
-        """Return a context that ends early while a back end is away. The next round begins there again."""
+        """Return a context that logs and suppresses `MovesPostponed`. The next round retries the interrupted work."""
         try:
             yield
         except MovesWait as wait:
@@ -225,7 +228,7 @@ def _paged(read: Callable[[str, int], Sequence[str]]) -> Iterator[str]:
 
 
 class _BucketWork:
-    """One round in one bucket, for what is due at `date_ms`. It ends early if the bucket's rules are changed."""
+    """Applies the actions that are due at `date_ms` to one bucket. Stops early if the bucket's rules change."""
 
     def __init__(
         self,
@@ -244,15 +247,15 @@ class _BucketWork:
         self._day_ms = store.limits.lifecycle_day_s * 1_000
         self._report = report
         self._prefixes = tuple({rule.filter.prefix or "" for rule in rules.enabled})
-        self._seen: dict[str, int] = {}  # keys whose versions were judged in this round, with the newest sequence then
+        self._seen: dict[str, int] = {}  # keys evaluated in this round, with their newest sequence number then
         self._pending: list[Deed] = []
         self._moves: list[Move] = []
         self._renewing = renewing
 
-    # -- what to look at -----------------------------------------------------------------------------------------
+    # -- finding the versions to evaluate --
 
     def reminded(self) -> Iterator[None]:
-        """Look at the keys of which the metadata remind."""
+        """Evaluate the keys whose scheduled recheck (`Reminder`) is due."""
         while reminders := self._metadata.reminders(self._bucket, self._date_ms, REMOVALS_MAX):
             self._seen.clear()
             for each in reminders:
@@ -263,7 +266,7 @@ class _BucketWork:
         self._seen.clear()
 
     def look(self, look: Look, mark: int) -> Iterator[int]:
-        """Look at the versions behind `mark` that are old enough. Yield the new mark after each slice."""
+        """Evaluate the versions after `cursor` that are old enough. Yield the new cursor after each batch."""
         at, waits = mark, None
         while True:
             page = self._metadata.written_after(self._bucket, at, VERSIONS_PAGE)
@@ -309,10 +312,10 @@ class _BucketWork:
         if reminders:
             self._metadata.remind(self._bucket, reminders)
 
-    # -- what to do ----------------------------------------------------------------------------------------------
+    # -- applying actions --
 
     def _due(self, version: Version) -> Iterator[Deed | Move]:
-        """Return what is to be done with a version that has come of age, and with the others of its key."""
+        """Return the actions that are due for a version that is old enough, and for the other versions of its key."""
         if self._bucket.versioning is Versioning.UNVERSIONED:
             return self._chosen(lifecycle.judged(self._rules, [version], self._day_ms))
         is_judged = version.sequence <= self._seen.get(version.key, 0)
@@ -335,7 +338,7 @@ class _BucketWork:
                 yield Deed(verdict, version, newest)
 
     def _carry_out(self, due: Iterable[Deed | Move]) -> Iterator[None]:
-        """Collect what is due, and do it as soon as it is enough for one slice."""
+        """Queue the due actions, and apply them whenever the queue holds a full batch."""
         for deed in due:
             if isinstance(deed, Move):
                 self._moves.append(deed)
@@ -346,7 +349,7 @@ class _BucketWork:
                 yield
 
     def _finish(self) -> None:
-        """Do what was collected. Raises: RulesChanged, and errors that are not about a single key."""
+        """Apply the queued actions. Raises: RulesChanged, and any error that is not specific to one key."""
         deeds, self._pending = self._pending, []
         moves, self._moves = self._moves, []
         if len(self._seen) > KEYS_REMEMBERED_MAX:
@@ -367,7 +370,8 @@ class _BucketWork:
                 operation = "S3.CREATE.DELETEMARKER" if is_marked else "S3.EXPIRE.OBJECT"
                 access_logs.log_action(self._store, self._bucket, operation, removal.key, removal.version_id)
             elif isinstance(outcome, ObjectLocked):
-                # The end of a legal hold leaves a reminder. That of a retention is known now.
+                # Removing a legal hold schedules a recheck by itself. The end of a retention period is known, so
+                # schedule its recheck here.
                 if lock is not None and lock.until_ms is not None and lock.retains(self._date_ms):
                     self._remind([Reminder(lock.until_ms + 1, removal.key)])
             elif isinstance(outcome, PreconditionFailed):
@@ -375,11 +379,11 @@ class _BucketWork:
             else:
                 raise outcome
         if moves:
-            with self._renewing():  # a large object may take minutes
+            with self._renewing():  # moving a large object can take minutes
                 runtime.gather([partial(self._move, each) for each in moves], MOVES_MAX)
 
     def _removal(self, deed: Deed, generation: int) -> Removal:
-        """Return the removal for a deed. `generation` is one at which the bucket had the rules of this round."""
+        """Build the `Removal` for a due deletion. `generation` is a bucket generation that had this round's rules."""
         verdict, version, newest = deed
         newer_min = 1 + verdict.newer_noncurrent if verdict.action is Action.DELETE_VERSION else 0
         return Removal(
@@ -397,11 +401,11 @@ class _BucketWork:
         )
 
     def _judge_again(self, key: str) -> None:
-        """Leave a key to the next round, because it has changed since it was judged. It may still be due."""
+        """Schedule a key for the next round, because it changed after it was evaluated and may still be due."""
         self._remind([Reminder(self._date_ms, key)])
 
     def _move(self, move: Move) -> None:
-        """Raises: MovesWait."""
+        """Perform one transition or restore. Raises: MovesPostponed."""
         version, restored = move.version, move.version.attributes.restored
         try:
             if move.storage_class is not None:

@@ -1,1 +1,2 @@
-"""Maintenance commands that run alongside a server: fsck, recovery of orphans, and moving a bucket to another backend."""
+"""Maintenance commands that can run alongside a server: fsck, adopting orphans, and moving a bucket between backends.
+"""

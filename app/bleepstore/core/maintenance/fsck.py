@@ -1,8 +1,8 @@
-"""fsck: checks that every row has its bytes, and that there are no bytes without a row.
+"""fsck: checks that every row has its blob, and that every blob has a row.
 
-It only reads, in slices, whether a server runs or not. A problem is checked again before it is reported, because a live
-store changes between two reads. After the metadata engine's own check there are three passes: versions by sequence,
-parts by (upload id, number), and the storage's blobs.
+fsck is read-only, works in batches, and runs with or without a server. It confirms each problem before reporting it,
+because a live store can change between two reads. The metadata engine's own check runs first. Three passes follow:
+versions by sequence number, parts by upload id and number, and the blobs in the storage.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from bleepstore.storage.base import MAIN, BlobInfo, ObjectStorage
 
 ROWS_PER_SLICE = 100
 PARTS_PAGE = 1_000
-FINDINGS_MAX = 1_000  # kept in the report; all are counted
+FINDINGS_MAX = 1_000  # the number of findings kept in the report; all findings are counted
 GARBAGE_LOOK_MAX = 100_000
 _FAR_FUTURE_MS = 1 << 53
 
@@ -51,7 +51,7 @@ class Finding:
 
 @dataclass(slots=True)
 class FsckReport:
-    """What was checked and found. A later run can go on after `sequence` and `part`."""
+    """The counters and findings of an fsck run. A later run can resume after `sequence` and `part`."""
 
     versions: int = 0
     parts: int = 0
@@ -61,7 +61,7 @@ class FsckReport:
     part: tuple[str, int] = ("", 0)
     errors: int = 0
     orphans: int = 0  # older than the grace period: the sweep deletes them after their quarantine
-    young_orphans: int = 0  # may still be published
+    young_orphans: int = 0  # younger than the grace period, so they may still be published
     counts: Counter[str] = field(default_factory=Counter)  # findings by kind
     findings: list[Finding] = field(default_factory=list)  # the first FINDINGS_MAX
 
@@ -92,9 +92,9 @@ def fsck(
 ) -> FsckReport:
     """Check the versions after `after_sequence`, the parts after `after_part`, and all blobs.
 
-    `progress` is called after every slice. Without `verify_bytes`, only existence and length of the bytes are checked.
-    Problems are returned as findings.
-    Raises: only what keeps fsck from checking, such as the error of an engine or a back end that does not answer.
+    `progress` is called after every batch. If `verify_bytes` is False, only each blob's existence and length are
+    checked. Problems are returned as findings. Only errors that prevent the check are raised, such as an unavailable
+    engine or backend.
     """
     report = FsckReport(sequence=after_sequence, part=after_part)
     run = _Run(store, report, verify_bytes)
@@ -106,7 +106,7 @@ def fsck(
 
 
 class _Run:
-    """The passes of one run. Each yields after every slice."""
+    """The passes of one fsck run. Each pass is a generator that yields after every batch."""
 
     def __init__(self, store: Store, report: FsckReport, verify_bytes: bool) -> None:
         self._store = store
@@ -134,7 +134,7 @@ class _Run:
     def _version(self, row: Version) -> None:
         problems = self._problems_of(row)
         if problems and row.content.manifest is not None:
-            problems = self._problems_of(row)  # parts may have been moved to another back end between two reads
+            problems = self._problems_of(row)  # retry, because parts can move to another backend between two reads
         if problems and self._is_still(row):
             for problem in problems:
                 self._report.add(Finding(Severity.ERROR, problem.kind, _name(row), problem.detail))
@@ -171,7 +171,7 @@ class _Run:
                     )
                 else:
                     etags.append(part.etag)
-                    # `parts` verifies the bytes. Whether they exist is checked here, for every object.
+                    # The `parts` pass verifies the contents. This checks only that each object's parts exist.
                     problems += self._examine(part.blob, _claim_of_part(part), verify_bytes=False)
         if multipart.total_size_bytes(manifest.runs) != row.size_bytes:
             problems.append(Problem("manifest", f"the parts' sizes do not add up to {row.size_bytes}"))
@@ -188,7 +188,8 @@ class _Run:
                 yield number, rows.get(number)
 
     def _is_still(self, row: Version) -> bool:
-        """Return whether `row` is still in the store unchanged. If not, its bytes are gone because the row is."""
+        """Return whether `row` is still in the store, unchanged. If it is not, its blob may have been deleted normally.
+        """
         try:
             now = self._store.metadata.look_up(row.bucket, row.key, row.version_id).version
         except (NoSuchBucket, NoSuchVersion):
@@ -219,7 +220,8 @@ class _Run:
         for problem in problems:
             severity = Severity.ERROR
             if problem.kind == "missing":
-                # A killed sweep leaves rows whose blobs are deleted. `versions` has checked the parts of all objects.
+                # A killed sweep leaves part rows without blobs. The `versions` pass has checked the parts of live
+                # objects.
                 severity = self._severity_of_missing(upload_id)
             kind = problem.kind if severity is Severity.ERROR else "condemned"
             self._report.add(Finding(severity, kind, f"upload {upload_id} part {part.number}", problem.detail))
@@ -232,7 +234,7 @@ class _Run:
         rows = self._store.metadata.garbage(_FAR_FUTURE_MS, GARBAGE_LOOK_MAX)
         if any(row.ref == upload_id for row in rows):
             return Severity.INFO
-        # The garbage of a deleted bucket does not name the bucket's open uploads, so this may be one of them.
+        # A deleted bucket's garbage row does not list the bucket's open uploads, so this upload may be one of them.
         return Severity.INFO if any(row.kind is GarbageKind.BUCKET for row in rows) else Severity.ERROR
 
     # -- blobs ---------------------------------------------------------------------------------------------------
@@ -265,7 +267,7 @@ class _Run:
             yield
 
     def _next_blobs(self, name: str, scan: Iterator[BlobInfo]) -> Sequence[BlobInfo]:
-        """Return the next slice of blobs. If a named back end is unavailable, this is a finding; the others go on."""
+        """Return the next batch of blobs. An unavailable named backend is reported as a finding, and fsck continues."""
         try:
             return runtime.offload_scan(_take, scan)
         except (S3Error, OSError) as error:

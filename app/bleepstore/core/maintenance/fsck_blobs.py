@@ -1,4 +1,4 @@
-"""Compares the bytes of one blob with what its row claims. Runs in a thread. Problems are returned, not raised."""
+"""Verifies one blob against its row's size and digests. Runs in a thread. Problems are returned, not raised."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _MD5 = re.compile(r"[0-9a-f]{32}", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """What a row says about the bytes of a blob, or about inline bytes. An `etag` is compared only if it is an MD5."""
+    """The size and digests that a row records for a blob or inline data. `etag` is compared only if it is an MD5."""
 
     size_bytes: int
     etag: str
@@ -26,7 +26,7 @@ class Claim:
 
 
 def claim_of(size_bytes: int, etag: str, checksum: Checksum | None, seal: Seal | None) -> Claim:
-    """Return what a row says about the stored bytes. Encrypted ones are compared as they are, without any key."""
+    """Return the expected size and digests of the stored bytes. Encrypted data is verified as stored, without a key."""
     if seal is None:
         return Claim(size_bytes, etag, checksum)
     return Claim(sealed_bytes(size_bytes), "", Checksum(CRC, seal.crc))
@@ -39,7 +39,7 @@ class Problem:
 
 
 def examine(storage: ObjectStorage, ref: BlobRef, claim: Claim, verify_bytes: bool) -> tuple[list[Problem], int]:
-    """Return the problems of one blob, and how many of its bytes were read."""
+    """Verify one blob. Return its problems and the number of bytes read."""
     storage = storage.holder(ref)
     try:
         body = storage.read(ref)
@@ -54,12 +54,12 @@ def examine(storage: ObjectStorage, ref: BlobRef, claim: Claim, verify_bytes: bo
 
 
 def compare(data: bytes, claim: Claim) -> list[Problem]:
-    """Return the problems of inline bytes."""
+    """Verify inline data, and return its problems."""
     return differences(_digest(data, claim), claim)
 
 
 def digests_for(claim: Claim) -> digests.Digests:
-    """Return the digests that must be computed over the bytes to compare them with a claim."""
+    """Return a `Digests` object that computes the digests needed to verify data against `expected`."""
     checksum = claim.checksum
     return digests.Digests([checksum.algorithm] if checksum is not None and _is_comparable(checksum) else ())
 
@@ -76,7 +76,7 @@ def _digest(body: Body, claim: Claim) -> digests.Digests:
 
 
 def differences(computed: digests.Digests, claim: Claim) -> list[Problem]:
-    """Return the differences between a claim and `computed`: the result of `digests_for`, updated with all bytes."""
+    """Return the mismatches between `expected` and `computed`, a result of `digests_for` that was fed all the data."""
     if computed.size_bytes != claim.size_bytes:
         return [Problem("length", f"{computed.size_bytes} bytes, not {claim.size_bytes}")]
     problems = []
@@ -93,7 +93,7 @@ def _is_comparable(checksum: Checksum) -> bool:
 
 
 def _length(storage: ObjectStorage, ref: BlobRef, body: Body, claim: Claim) -> list[Problem]:
-    """Check the length without reading the bytes. For an iterator, check only that it is not shorter than claimed."""
+    """Check a blob's length without reading it. For an iterator body, check only that the blob is not too short."""
     if isinstance(body, bytes | FileSpan):
         size_bytes = len(body) if isinstance(body, bytes) else body.length
         bodies.close(body)

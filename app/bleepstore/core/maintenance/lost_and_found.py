@@ -1,8 +1,8 @@
-"""Makes objects of orphans: blobs without a row, because metadata were lost or restored from an old backup.
+"""Turns orphans into objects in the lost-and-found bucket, after metadata was lost or restored from an old backup.
 
-A blob knows neither its key nor its headers, and each part of a large object is a blob of its own. So the objects are
-put into a bucket of their own. Their keys are the day on which the bytes were written and the blob's reference, and
-people have to find out what they are.
+A blob does not record its object's key or headers, and each part of a large object is a separate blob. Each new object
+is therefore named after the day on which the blob was written and the blob's reference. The operator has to identify
+the contents.
 """
 
 from __future__ import annotations
@@ -28,12 +28,16 @@ from bleepstore.metadata.base import GARBAGE_SLICE_MAX, BlobCondemned
 from bleepstore.storage.base import BlobInfo, ObjectStorage
 
 BUCKET: Final = "lost-and-found"
-BUCKETS_MAX: Final = 100  # how many names are tried, if other users own buckets of these names
+BUCKETS_MAX: Final = 100  # the number of bucket names to try if other users own the earlier ones
 
 
 @dataclass(slots=True)
 class SalvageReport:
-    """Counts blobs. `young` ones may belong to requests that are under way; `given_up` ones were condemned before."""
+    """Blob counters for `adopt_orphans`.
+
+    `salvaged` blobs became objects. `young` blobs may belong to running requests. `given_up` blobs were already
+    condemned.
+    """
 
     salvaged: int = 0
     size_bytes: int = 0
@@ -46,10 +50,11 @@ Progress = Callable[[SalvageReport], object]
 
 
 def salvage(store: Store, owner_id: str, progress: Progress | None = None) -> SalvageReport:
-    """Make objects of all orphans, settle the places that were waiting for that, and end their quarantine.
+    """Turn all orphans into objects, clear the quarantine, and resume deletes where they were suspended.
 
-    A server may run meanwhile. If this is killed, start it again.
-    Raises: ServiceUnavailable if another server may use a place, because its blobs would be taken for orphans.
+    This is safe while a server runs, and can be run again if it is killed.
+    Raises: ServiceUnavailable if another server may be using a storage location, because its blobs would look like
+    orphans.
     """
     report = SalvageReport()
     custodian = store.custody if isinstance(store.custody, Custodian) else None
@@ -71,7 +76,7 @@ def salvage(store: Store, owner_id: str, progress: Progress | None = None) -> Sa
 
 
 def _orphans(store: Store, name: str, storage: ObjectStorage) -> Iterator[Sequence[BlobInfo]]:
-    """Yield the orphans in slices, without blobs that the metadata know under another name of their back end."""
+    """Yield the orphans in batches, skipping blobs that the metadata knows under another backend name."""
     scan = storage.scan(store.now_ms())
     while batch := runtime.offload_scan(_take, scan):
         free = store.metadata.unreferenced([blob.ref for blob in batch])

@@ -1,13 +1,13 @@
-"""Moves a bucket's bytes to another back end while the bucket is in use.
+"""Moves a bucket's blobs to another backend while the bucket is in use.
 
-First the bucket's document is changed, so that new bytes go to the new back end. Then each blob that is elsewhere is
-copied, compared with its row, and exchanged for the copy in one commit that changes nothing a client sees. The old blob
-becomes garbage, and its grace period lets readers finish. Parts belong to their upload, and so to every object that
-shares them.
+The bucket's configuration is changed first, so that new writes go to the new backend. Each blob on another backend is
+then copied and verified against its row. One commit, invisible to clients, points the row at the copy. The old blob
+becomes garbage, and its grace period lets readers finish. Parts belong to their upload, so they move for every object
+that shares them.
 
-All progress is in the rows: a second run skips what was moved, and copies that a killed run did not exchange are
-orphans for the sweep. Writes that were under way when the document changed may still reach the old back end. So passes
-are repeated until one finds nothing to do.
+The rows are the only record of progress. A second run skips the blobs that were moved, and a killed run's unused copies
+become orphans for the sweep. Writes that were in flight when the configuration changed can still reach the old backend,
+so the move repeats its pass until one finds nothing to do.
 """
 
 from __future__ import annotations
@@ -33,28 +33,32 @@ from bleepstore.storage.base import ObjectStorage
 
 MOVES_AT_ONCE = 8
 PASSES_MAX = 10
-NOT_SURE = 0.0  # `sure_until_s` of a copy that was made for another row
-PAUSES_S = (0.5, 2.0)  # between the attempts to move one blob
-PROBLEMS_MAX = 1_000  # kept in the report; all are counted
+NOT_SURE = 0.0  # the `sure_until_s` for a copy made for another row: an expired deadline, as the copy may be deleted
+PAUSES_S = (0.5, 2.0)  # delays between the attempts to move one blob
+PROBLEMS_MAX = 1_000  # the number of problems kept in the report; all problems are counted
 
 
 @dataclass(slots=True)
 class MoveReport:
-    """Counts the work so far. `moved` blobs were copied (or would be); `shared` rows took the copy of another row."""
+    """Counters for a bucket move.
+
+    `moved` counts the blobs that were copied, or would be in a dry run. `shared` counts rows that reused another row's
+    copy.
+    """
 
     moved: int = 0
     bytes_moved: int = 0
     shared: int = 0
-    there: int = 0  # rows whose bytes were on the back end already
-    gone: int = 0  # rows that were deleted or replaced meanwhile
-    wrong: int = 0  # blobs that do not match their row, and are left where they are
+    there: int = 0  # rows whose blobs were already on the target backend
+    gone: int = 0  # rows that were deleted or replaced during the move
+    wrong: int = 0  # blobs that were not moved because they do not match their row
     problems: list[str] = field(default_factory=list)
 
 
 class Done(NamedTuple):
-    """The outcome for one row. `copy` is the new blob, `is_fresh` if it was made for this row.
+    """The outcome of moving one row's blob. `copy` is the new blob.
 
-    `is_taken`: the row now refers to the copy.
+    `is_fresh` means that the copy was made for this row, and `is_taken` that the row now refers to it.
     """
 
     row: Row
@@ -68,7 +72,10 @@ Progress = Callable[[MoveReport], object]
 
 
 class Mover:
-    """One run. Use by one thread, which starts others. `backend` is a name that the store's placement knows."""
+    """Moves one bucket to `backend`, which must be a configured backend's name.
+
+    Use it once and from one thread; it starts its own worker threads.
+    """
 
     def __init__(
         self,
@@ -92,13 +99,13 @@ class Mover:
         self._progress: Progress = _nothing
 
     def run(self, progress: Progress | None = None) -> MoveReport:
-        """Move all bytes of the bucket. Raises: NoSuchBucket, and lasting errors (ServiceUnavailable, SlowDown)."""
+        """Move all of the bucket's blobs. Raises: NoSuchBucket, and ServiceUnavailable or SlowDown if retries fail."""
         self._progress = progress or self._progress
         remember_names(self._store)
         text = document(self._backend)
         is_there = self._store.metadata.bucket(self._bucket).documents.get(DOCUMENT) == text
         if not self._is_dry and not is_there:
-            with self._target.create():  # raises if the target takes no blobs, and the bucket stays where it is
+            with self._target.create():  # fail before changing the bucket if the target is not writable
                 pass
             self._store.metadata.put_document(self._bucket, DOCUMENT, text, new_op_id())
         with ThreadPoolExecutor(MOVES_AT_ONCE, "move") as pool:
@@ -112,10 +119,10 @@ class Mover:
                     break
         return self.report
 
-    # -- what is done with the rows ------------------------------------------------------------------------------
+    # -- in the calling thread --
 
     def _drain(self, pool: ThreadPoolExecutor, rows: Iterator[Row]) -> None:
-        """Move the rows, several blobs at a time. Rows that share a blob wait for its copy."""
+        """Move the rows' blobs, several at a time. A row whose blob is already being copied waits for that copy."""
         busy: dict[BlobRef, Future[Done]] = {}
         try:
             for row in rows:
@@ -142,7 +149,7 @@ class Mover:
             busy[row.blob] = pool.submit(self._patiently, row, copy)
 
     def _settle(self, busy: dict[BlobRef, Future[Done]]) -> None:
-        """Wait until at least one blob under way is done, and count it. Raises: the error that ended it."""
+        """Wait until at least one running move has finished, and count it. Raises: the error of a failed move."""
         done, _ = wait(busy.values(), return_when=FIRST_COMPLETED)
         for blob in [blob for blob, future in busy.items() if future in done]:
             self._count(busy.pop(blob).result())
@@ -165,10 +172,12 @@ class Mover:
             remember(self._copies, row.blob, done.copy)
         self._progress(report)
 
-    # -- in a thread ---------------------------------------------------------------------------------------------
+    # -- in a worker thread --
 
     def _patiently(self, row: Row, copy: BlobRef | None) -> Done:
-        """Call `_move`, and try again if a back end is unavailable or busy for a moment: a move may take days."""
+        """Call `_move`, and retry if a backend is briefly unavailable or busy, which is likely in a move that takes
+        days.
+        """
         for pause_s in PAUSES_S:
             try:
                 return self._move(row, copy)
@@ -179,7 +188,10 @@ class Mover:
         return self._move(row, copy)
 
     def _move(self, row: Row, copy: BlobRef | None) -> Done:
-        """Let a row refer to a copy of its blob. `copy` was made for another row, and is used if it still exists."""
+        """Point a row at a copy of its blob.
+
+        `copy`, if given, was made for another row and is reused if it still exists.
+        """
         if copy is not None:
             try:
                 return Done(row, copy, False, row.exchange(copy, self._store.now_ms(), NOT_SURE))
@@ -191,12 +203,12 @@ class Mover:
             return Done(row, problems=wrong.problems)
         is_taken = row.exchange(copy, self._store.now_ms(), sure_until_s)
         if not is_taken:
-            self._target.delete(copy)  # certainly refused, so no row refers to it
+            self._target.delete(copy)  # the commit definitely failed, so no row refers to the copy
         return Done(row, copy, True, is_taken)
 
 
 def _nothing(report: MoveReport) -> None:
-    """The `progress` of a run that nobody watches."""
+    """Ignore a progress report."""
 
 
 __all__ = ["MoveReport", "Mover"]

@@ -1,4 +1,4 @@
-"""Copies one blob to another back end, and compares its bytes with its row on the way. Runs in a thread."""
+"""Copies one blob to another backend, and verifies it against its row while copying. Runs in a thread."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from bleepstore.domain.errors import BlobMissing, InternalError
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import ObjectStorage
 
-SURE_S = 6 * 3_600.0  # much shorter than condemned blobs are remembered (Limits.condemned_keep_s)
+SURE_S = 6 * 3_600.0  # much shorter than the time for which condemned blobs stay on record (Limits.condemned_keep_s)
 
 
 class WrongBytes(Exception):
-    """The bytes of a blob do not match its row. Not raised for a back end that is unavailable or busy."""
+    """A blob does not match its row. Not raised when a backend is merely unavailable or busy."""
 
     def __init__(self, problems: Sequence[Problem]) -> None:
         super().__init__(problems)
@@ -24,10 +24,12 @@ class WrongBytes(Exception):
 
 
 def copy_blob(source: ObjectStorage, blob: BlobRef, claim: Claim, target: ObjectStorage) -> tuple[BlobRef, float]:
-    """Copy a blob. Return the durable copy, and its `sure_until_s` for `MetadataStore.move_blob`.
+    """Copy a blob. Return the durable copy and the deadline `sure_until_s` for `MetadataStore.move_blob`.
 
-    The sweep may delete a copy to which no row refers. Until `sure_until_s` (`time.monotonic`) the metadata remember
-    that and refuse the copy. A failure leaves no copy behind. Raises: WrongBytes, and what the back ends raise.
+    The sweep can delete a copy that no row refers to. Until the deadline (on `time.monotonic`), the metadata is certain
+    to have a record of such a deletion and to reject the copy. A failure leaves no copy behind.
+
+    Raises: WrongBytes, and any error from the backends.
     """
     computed = fsck_blobs.digests_for(claim)
     pieces = _open(source, blob)

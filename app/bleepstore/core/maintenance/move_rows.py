@@ -1,4 +1,4 @@
-"""The rows of a bucket that refer to blobs: versions, and the parts of uploads."""
+"""Iterates over the rows of a bucket that refer to blobs: versions, and the parts of uploads."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bleepstore.domain.types import BlobRef, Part, PartRun, Version
 from bleepstore.metadata.base import MetadataStore
 
 PAGE_ROWS = 1_000
-REMEMBERED_MAX = 50_000  # copied blobs, which several rows may share, and as many uploads
+REMEMBERED_MAX = 50_000  # the size of two caches: copied blobs, which several rows can share, and visited uploads
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -21,7 +21,7 @@ V = TypeVar("V")
 
 class Exchange(Protocol):
     def __call__(self, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
-        """Let the row refer to a copy, as `MetadataStore.move_blob` says; return whether it now does."""
+        """Point the row at a copy of its blob (see `MetadataStore.move_blob`). Return whether that succeeded."""
 
 
 class Row(NamedTuple):
@@ -31,20 +31,20 @@ class Row(NamedTuple):
     blob: BlobRef
     claim: Claim
     exchange: Exchange
-    is_still: Callable[[], bool]  # whether the row is unchanged; call in the thread that walks the rows
+    is_still: Callable[[], bool]  # whether the row is unchanged; call it in the thread that iterates over the rows
 
 
 class Rows:
-    """One walk over a bucket. Parts belong to their upload, so parts that several objects share are returned once.
+    """One pass over a bucket's rows. A part that several objects share is returned only once.
 
-    Objects of `own_classes` are left out, because their storage class says where they are.
+    Objects in `own_classes` are skipped, because their storage class determines their backend.
     """
 
     def __init__(self, metadata: MetadataStore, bucket: str, own_classes: Collection[str] = ()) -> None:
         self._metadata = metadata
         self._bucket = bucket
         self._own_classes = own_classes
-        self._uploads: OrderedDict[str, int] = OrderedDict()  # for each, a bit for every part number that was read
+        self._uploads: OrderedDict[str, int] = OrderedDict()  # by upload id, a bit mask of the part numbers seen
 
     def of_versions(self) -> Iterator[Row]:
         for version in iterate.versions_of(self._metadata, self._bucket):
@@ -64,7 +64,8 @@ class Rows:
                 yield from self._rows_of_parts(upload.upload_id, [PartRun(1, PART_NUMBER_MAX, 0)])
 
     def _rows_of_parts(self, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
-        """Yield the parts that were not yielded before. Manifests of one upload differ if it was appended to."""
+        """Yield the parts that were not yielded before. After appends, one upload can have several different manifests.
+        """
         for run in runs:
             seen = self._uploads.get(upload_id, 0)
             unseen = (((1 << run.count) - 1) << run.first_number) & ~seen
@@ -116,7 +117,7 @@ class Rows:
 
 
 def remember(kept: OrderedDict[K, V], key: K, value: V) -> None:
-    """Add an entry. If there are more than REMEMBERED_MAX, drop the oldest one."""
+    """Add an entry to a cache, and evict the oldest entry if the cache exceeds CACHE_ENTRIES_MAX."""
     kept[key] = value
     if len(kept) > REMEMBERED_MAX:
         kept.popitem(last=False)

@@ -1,15 +1,14 @@
-"""Decides whether a place holds this store's blobs, before anything is written or deleted there.
+"""Decides whether a storage location holds this store's blobs, before anything is written or deleted there.
 
-The place is compared with what the metadata know:
+    The metadata has a record of the location, and
+      the marker matches          it is ours
+      there is no marker          it is ours if it has known blobs (marker deleted), otherwise missing (not mounted)
+      the marker is foreign       rejected
 
-    The metadata know the place, and
-      its mark matches           it is ours
-      it has no mark             the disk is not mounted, or the mark was deleted: ours if some known blobs are there
-      its mark is another's      refused
-    The metadata do not know the place, and
-      they know its blobs        it is ours: older versions wrote no marks
-      it has no blobs            taken, unless the metadata have blobs that should be there
-      it has blobs of others     refused, until the operator gives the token
+    The metadata has no record of the location, and
+      it has known blobs          it is ours (older releases wrote no markers)
+      it is empty                 claimed, unless the metadata refers to blobs that should be there
+      it has only unknown blobs   rejected until the operator supplies the adoption token
 """
 
 from __future__ import annotations
@@ -27,21 +26,24 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage, PlaceGone, PlaceUnavailable
 
-SAMPLE: Final = 20  # how many known blobs are looked for in a place
-SCANNED: Final = 1_000  # how many blobs of a place are looked up in the metadata
+SAMPLE: Final = 20  # how many of the metadata's blobs are looked up in a location
+SCANNED: Final = 1_000  # how many of a location's blobs are looked up in the metadata
 FAR_FUTURE_MS: Final = 1 << 62
 
 
 class PlaceMissing(PlaceUnavailable):
-    """The place does not exist, or is empty although it should have blobs. It may come back."""
+    """The storage location does not exist, or is empty although it should have blobs. This may be temporary."""
 
 
 class PlaceForeign(PlaceUnavailable):
-    """The place holds blobs that belong to other metadata."""
+    """The storage location holds blobs that belong to another store's metadata."""
 
 
 class Place(NamedTuple):
-    """The place of a back end. `storage` takes references without the back end's name. `location` is for operators."""
+    """Where a backend keeps its blobs. Log events and stored fields call this a "place".
+
+    `storage` takes references without the backend name. `address` describes the location to operators.
+    """
 
     name: str
     storage: ObjectStorage
@@ -52,9 +54,10 @@ class Place(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """The decision to use a place under the id `place`, which is the recorded one if only the mark has to be restored.
+    """A decision to use a storage location under `location_id`.
 
-    `unsettled`: why nothing may be deleted there yet, or "".
+    If only the marker needs restoring, `location_id` is the id already on record. `suspension` is the reason why
+    deletes must be suspended there, or "".
     """
 
     place: str
@@ -62,19 +65,20 @@ class Claim(NamedTuple):
 
 
 class Recognition:
-    """Compares places with the metadata. `store` is the store's id, `adopt` the token that the operator has given."""
+    """Compares storage locations with the metadata. `store` is the store's id, `adopt` the operator's adoption token.
+    """
 
     def __init__(self, metadata: MetadataStore, store: str, adopt: str, known_as: Callable[[str], str | None]) -> None:
-        """`known_as` returns the name of the back end whose place has an id, or None for an unknown id."""
+        """`known_as` maps a location id to the name of its backend, or to None if the id is unknown."""
         self._metadata = metadata
         self._store = store
         self._adopt = adopt
         self._known_as = known_as
 
     def decide(self, place: Place, record: Record | None) -> Claim | None:
-        """Return how to take the place, or None if it is known and ours.
+        """Return a claim for the location, or None if it is already on record as ours.
 
-        Raises: PlaceMissing, PlaceForeign, and what the back end raises.
+        Raises: PlaceMissing, PlaceForeign, and any error from the backend.
         """
         try:
             mark = read_mark(place.storage.read_mark())
@@ -85,10 +89,10 @@ class Recognition:
         if mark is None:
             return self._without_its_mark(place, record)
         if (mark.place, mark.store) == (record.place, self._store) or mark.is_disputed:
-            return None  # two servers that dispute a place overwrite each other's marks, and both may use it
+            return None  # in a dispute, two servers overwrite each other's markers, and both may use the location
         return self._exchanged(place, record, mark)
 
-    # -- places that the metadata do not know --------------------------------------------------------------------
+    # -- locations without an ownership record --
 
     def _unmarked(self, place: Place) -> Claim:
         found = first_blobs(place.storage, SCANNED)
@@ -106,31 +110,35 @@ class Recognition:
     def _marked(self, place: Place, mark: Mark) -> Claim:
         if mark.store == self._store:
             self._require_its_name(place, mark)
-            # A start was killed after it wrote the mark and before the record, or the metadata are older than both.
+            # Either a server was killed between writing the marker and the record, or the metadata predates both.
             behind = mark.progress > self._metadata.progress() or self._may_lack_blobs(place, mark)
             return Claim(mark.place, "the metadata are older than the place: were they restored?" if behind else "")
         if self._has_none_of_others(place):
             return Claim(self._new_id(place, None))
         if mark.is_volatile:
-            # The metadata that knew these blobs went with their process. If it still lives, both notice: monitor.py.
+            # These blobs belonged to another process's in-memory metadata. If that process is still running, both
+            # servers detect the conflict (see monitor.py).
             return Claim(mark.place, "its blobs belonged to unknown metadata before" if mark.is_unsettled else "")
         return self._shared(place, mark)
 
-    # -- places that the metadata know ---------------------------------------------------------------------------
+    # -- locations with an ownership record --
 
     def _without_its_mark(self, place: Place, record: Record) -> Claim:
         wanted, is_filled = self._wanted(place), bool(first_blobs(place.storage, 1))
         if is_filled and any(is_there(place.storage, blob) for blob in wanted):
             return Claim(record.place)
         if not wanted and not is_filled and record.location != place.location:
-            return Claim(self._new_id(place, record))  # the configured place has changed, and nothing was stored yet
+            return Claim(self._new_id(place, record))  # the configured location changed before any blob was stored
         token = token_of(record.place, record.session)
         if self._adopt == token:
             return Claim(self._new_id(place, record))
         raise missing(place, token)
 
     def _exchanged(self, place: Place, record: Record, mark: Mark) -> Claim:
-        """Decide on a place whose mark does not match the record: another place, or the same with another's mark."""
+        """Decide on a location whose marker does not match the record.
+
+        Either it is a different location, or another store has overwritten the marker.
+        """
         if mark.store == self._store:
             self._require_its_name(place, mark)
         if self._has_none_of_others(place):
@@ -151,39 +159,43 @@ class Recognition:
             )
 
     def _may_lack_blobs(self, place: Place, mark: Mark) -> bool:
-        """Return whether the metadata have not counted as far as the mark, as after an import, and may not know every blob."""
+        """Return whether the metadata may not know all the location's blobs.
+
+        This can happen if its progress counter is lower than the marker's, for example after an import.
+        """
         if not Ticks(self._metadata).is_behind(mark):
             return False
         return len(first_blobs(place.storage, SCANNED)) == SCANNED or not self._has_none_of_others(place)
 
     def _shared(self, place: Place, mark: Mark) -> Claim:
-        """Decide on a place with blobs that these metadata do not know.
+        """Decide on a location that has blobs unknown to this metadata.
 
-        If they know some of the blobs, these metadata and the other ones are copies of the same store.
+        If the metadata knows some of the blobs, it and the other metadata are copies of the same store.
         """
         if self._has_some_of_ours(place):
             return Claim(mark.place, f"other metadata have used the place since: {mark.metadata}, seen {mark.seen}")
         return self._adopted(place, token_of(mark.place, mark.store), mark.place, _last_seen(mark))
 
     def _adopted(self, place: Place, token: str, place_id: str, last_seen: str) -> Claim:
-        """Return the claim that the operator allows with `token`. Raises: PlaceForeign if it was not given."""
+        """Return a claim if the operator has supplied `token`. Raises: PlaceForeign otherwise."""
         if self._adopt != token:
             raise foreign(place, token, last_seen)
         return Claim(place_id, "it was taken over with blobs that these metadata do not know")
 
     def _wanted(self, place: Place) -> Sequence[BlobRef]:
-        """Return some blobs that should be there, by their references without the back end's name."""
+        """Return a sample of the blobs that should be in the location, as references without the backend name."""
         if place.name == MAIN:
             return self._metadata.some_blobs(None, SAMPLE)
         return [BlobRef(blob.rpartition(":")[2]) for blob in self._metadata.some_blobs(place.name, SAMPLE)]
 
     def _has_none_of_others(self, place: Place) -> bool:
-        """Return whether the metadata know all blobs there: the place is empty, or was filled from a backup of them."""
+        """Return whether the metadata knows every sampled blob, as in an empty location or one restored from a backup.
+        """
         found = self._named(place, first_blobs(place.storage, SCANNED))
         return not found or not self._metadata.unreferenced(found)
 
     def _has_some_of_ours(self, place: Place) -> bool:
-        """Return whether a place with blobs has any that the metadata know, judging by a sample of both."""
+        """Return whether a non-empty location has any blob that the metadata knows, based on a sample of each."""
         if any(is_there(place.storage, blob) for blob in self._wanted(place)):
             return True
         found = first_blobs(place.storage, SCANNED)
@@ -193,13 +205,13 @@ class Recognition:
         return blobs if place.name == MAIN else [BlobRef(f"{place.name}:{blob}") for blob in blobs]
 
     def _new_id(self, place: Place, record: Record | None) -> str:
-        """Return an id for a place that is taken. Processes that take it at the same time compute the same one."""
+        """Return the id for a newly claimed location. Processes that claim it concurrently compute the same id."""
         before = "" if record is None else record.place
         return hashlib.sha256(f"{self._store}\0{place.name}\0{before}".encode()).hexdigest()[:32]
 
 
 def first_blobs(storage: ObjectStorage, count: int) -> list[BlobRef]:
-    """Return at most `count` blobs, or none if the place has gone since the back end was opened."""
+    """Return up to `count` blobs, or none if the location has disappeared since the backend was opened."""
     try:
         return [blob.ref for blob in islice(storage.scan(FAR_FUTURE_MS), count)]
     except PlaceGone:
@@ -207,7 +219,7 @@ def first_blobs(storage: ObjectStorage, count: int) -> list[BlobRef]:
 
 
 def is_there(storage: ObjectStorage, blob: BlobRef) -> bool:
-    """Return whether a blob can be opened. Raises: errors that leave this unknown, such as ServiceUnavailable."""
+    """Return whether a blob can be opened. Errors that leave this unknown, such as ServiceUnavailable, propagate."""
     try:
         body = storage.read(blob)
     except (BlobMissing, PlaceGone):

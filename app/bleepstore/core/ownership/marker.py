@@ -1,15 +1,16 @@
-"""The documents that say whose blobs are in a place: the mark in the place itself, and its record in the metadata.
+"""The documents that say who owns a storage location: the ownership marker there, and the record in the metadata.
 
-A place is where a back end keeps its blobs: a folder, a database file, a bucket and prefix, a container.
+A storage location ("place" in stored names) is where a backend keeps its blobs: a directory, a database file, a bucket
+and prefix, or a container.
 
-    place      identity.json: Mark         which store owns the blobs, and how far its metadata had progressed
-    metadata   note "store"                the store's id: 32 hexadecimal digits, created once
-               note "run": Run             the server that was started last
-               note "place:NAME": Record   where the blobs of the back end NAME are
-               note "ticks"                the progress of engines that report none: see core/clock/ticks.py
+    location   identity.json: OwnershipMarker           the store that owns the blobs, and its metadata's progress
+    metadata   property "store"                         the store's id: 32 hexadecimal digits, created once
+               property "run": ServerSession            the most recent start of a server
+               property "place:NAME": OwnershipRecord   where the backend NAME keeps its blobs
+               property "ticks"                         the progress counter: see core/clock/ticks.py
 
-Two servers cannot see each other's metadata, but both see the mark. Every start of a server begins a new session, so
-even two copies of one database can be told apart.
+Two servers cannot see each other's metadata, but both see the marker. Every server start begins a new session, so even
+two copies of one database can be told apart.
 """
 
 from __future__ import annotations
@@ -24,16 +25,21 @@ T = TypeVar("T", "Mark", "Run", "Record")
 
 
 class UnreadableMark(ValueError):
-    """The mark is damaged, or was written by a newer version."""
+    """The ownership marker is damaged, or was written by a newer release."""
 
 
 class Mark(NamedTuple):
-    """The mark in a place. `metadata` tells operators where the store's metadata are, `seen` when the mark was written.
+    """The ownership marker in a storage location. The field names are the stored format.
 
-    `beats`: how many times in a row the session has found its own mark since it took the place over, at most
-    ledger.BEATS_MIN. `home` is that of `Run`. `is_volatile`: the metadata are kept in memory. `is_disputed`: two
-    servers have found each other's marks. `is_unsettled`: nothing may be deleted here until the operator decides.
-    `ticks`: the session's count in core/clock/ticks.py. It is not part of `progress`, which earlier releases compare too.
+    * `place`, `store`, `session`: the ids of the location, its owner and the session that wrote the marker.
+    * `beats`: how many consecutive heartbeats have found this session's own marker, up to HEARTBEATS_MIN.
+    * `metadata`, `seen`: where the store's metadata is and when the marker was written, for operators.
+    * `home`: see `ServerSession`.
+    * `is_volatile`: the metadata is kept in memory.
+    * `is_disputed`: two servers have found each other's markers.
+    * `is_unsettled`: deletes are suspended until the operator decides.
+    * `ticks`: the session's value of the progress counter (core/clock/ticks.py). It is separate from `progress`,
+      because earlier releases compare that field too.
     """
 
     place: str
@@ -52,9 +58,9 @@ class Mark(NamedTuple):
 
 
 class Run(NamedTuple):
-    """The last start of a server. `home` identifies the lock file that it holds, within one boot of its machine.
+    """The most recent start of a server. `home` identifies the server's lock file, within one boot of its machine.
 
-    A server with the same `home` holds the same lock, so it knows that the earlier server is dead.
+    A later server with the same `home` holds the same lock, which proves that the earlier server is dead.
     """
 
     session: str
@@ -63,10 +69,13 @@ class Run(NamedTuple):
 
 
 class Record(NamedTuple):
-    """What the metadata know about a place. The session `session` has taken it over from the session `previous`.
+    """The metadata's record of a storage location. The field names are the stored format.
 
-    `location` is how the configuration named the place at that time. `unsettled`: why nothing may be deleted there, or
-    "". The operator allows it again by starting the server with `--storage.adopt` and `token`.
+    * `place`: the location's id.
+    * `session`, `previous`: the session that took the location over, and the session before it.
+    * `location`: the location as it was configured at that time.
+    * `unsettled`: the reason why deletes are suspended there, or "".
+    * `token`: the value of `--storage.adopt` with which the operator can resume deletes.
     """
 
     place: str
@@ -82,7 +91,7 @@ def dump(document: Mark | Run | Record) -> str:
 
 
 def load(kind: type[T], text: str | bytes) -> T:
-    """Return the document in `text`. Fields of later versions are ignored. Raises: ValueError, TypeError."""
+    """Parse a JSON document, ignoring fields added by later releases. Raises: ValueError, TypeError."""
     found: dict[str, Any] = json.loads(text)
     if not isinstance(found, dict):
         raise TypeError("expected an object")
@@ -90,7 +99,7 @@ def load(kind: type[T], text: str | bytes) -> T:
 
 
 def read_mark(text: bytes | None) -> Mark | None:
-    """Raises: UnreadableMark."""
+    """Parse an ownership marker, or return None if `text` is None. Raises: UnreadableMark."""
     if text is None:
         return None
     try:

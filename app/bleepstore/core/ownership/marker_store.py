@@ -1,4 +1,4 @@
-"""Reads and writes the documents of marker.py: notes in the metadata, and the mark in each place."""
+"""Reads and writes the ownership documents of marker.py, in the metadata and in the storage locations."""
 
 from __future__ import annotations
 
@@ -14,13 +14,14 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataStore, attempts_at
 from bleepstore.storage.base import MAIN
 
-BEATS_MIN: Final = 3  # a server that has found its own mark this many times in a row is alone in the place
+BEATS_MIN: Final = 3  # after finding its own marker this many times in a row, a server is the location's only user
 
 
 class Ledger:
-    """`home` returns the `home` of marks.Run, and is called when a session begins.
+    """Reads and writes ownership markers, ownership records and the current session.
 
-    `seen_as` tells the operators of other servers where these metadata are.
+    `home` is called when a session begins, and returns the value for `ServerSession.home`. `seen_as` tells the
+    operators of other servers where this metadata is.
     """
 
     def __init__(
@@ -41,14 +42,14 @@ class Ledger:
         return found
 
     def begin(self) -> None:
-        """Begin a new session. Call this when a server starts, or its metadata were set back."""
+        """Begin a new session. Call this when a server starts, or after its metadata was rolled back."""
         run = dump(Run(secrets.token_hex(8), self._home(), self._now_ms()))
         for _ in attempts_at("the store's session"):
             if self._metadata.put_note(RUN, run, self._metadata.note(RUN)):
                 return
 
     def run(self) -> Run:
-        """Return the session of the last start, or begin one if there was none."""
+        """Return the most recent session, beginning one if there is none."""
         text = self._metadata.note(RUN)
         if text is None:
             self.begin()
@@ -60,7 +61,7 @@ class Ledger:
         return None if text is None else load(Record, text)
 
     def change(self, backend: str, old: Record | None, new: Record) -> Record:
-        """Replace the record `old` by `new`, unless another process has changed it. Return the record stored then."""
+        """Replace the record `old` with `new`, unless another process has changed it. Return the stored record."""
         name = note_of(backend)
         text = self._metadata.note(name)
         if (None if text is None else load(Record, text)) == old:
@@ -68,7 +69,7 @@ class Ledger:
         return self.record(backend) or new
 
     def known_as(self, place_id: str) -> str | None:
-        """Return the name of the back end whose place has this id, or None if the metadata do not know the id."""
+        """Return the name of the backend whose location has this id, or None if the id is not on record."""
         for name in (MAIN, *self._metadata.backends()):
             record = self.record(name)
             if record is not None and record.place == place_id:
@@ -76,11 +77,11 @@ class Ledger:
         return None
 
     def mark(self, place: Place) -> Mark | None:
-        """Raises: UnreadableMark, and what the back end raises."""
+        """Read a location's marker, if it has one. Raises: UnreadableMark, and any error from the backend."""
         return read_mark(place.storage.read_mark())
 
     def write(self, place: Place, record: Record, *, beats: int, is_disputed: bool = False, ticks: int = 0) -> None:
-        """Mark a place as this store's, and note the progress of the metadata in the mark."""
+        """Write a marker that names this store as the location's owner and records the metadata's progress."""
         mark = Mark(
             place=record.place,
             store=self.store_id(),
@@ -99,7 +100,7 @@ class Ledger:
 
 
 def home_in(data_dir: str | None) -> str:
-    """Return the `home` (see marks.Run) of a server that holds a data directory's lock, or "" if it is unknown."""
+    """Return `ServerSession.home` for the server that holds a data directory's lock, or "" if it is unknown."""
     if data_dir is None:
         return ""
     try:

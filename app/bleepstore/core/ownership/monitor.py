@@ -1,18 +1,18 @@
-"""Custody of the places that hold a store's blobs.
+"""Monitors the ownership of the storage locations that hold a store's blobs.
 
-A server deletes blobs only in places that it has recognised, and that no other server uses.
+A server deletes blobs only in locations that it has verified and that no other server uses. At startup, and then every
+20 s (five minutes on a storage service), the worker that holds the lease compares each location's marker with the
+record in the metadata and renews the marker. This heartbeat detects two problems:
 
-At each start, and then every 20 s (a service: five minutes), the worker with the lease compares a place's mark with the
-record in the metadata, and renews the mark. In this way it notices two things:
+* The metadata was rolled back, so the marker has a later session or more progress. Blobs written since then look like
+  orphans.
+* Another server uses the location. Each server finds the other's marker, and both stop deleting. After taking over from
+  a server that may still be running, a server deletes nothing until it has found its own marker HEARTBEATS_MIN times.
 
-* The metadata were set back: the mark names a later session, or more progress, than the metadata do. Blobs that were
-  written since then look like orphans.
-* Another server uses the place: each server finds the other's mark, and both stop deleting. If a server takes a place
-  over from one that may still live, it deletes nothing until it has found its own mark BEATS_MIN times.
+In both cases the location is still served, but deletes are suspended until the operator decides. Log events and stored
+fields call such a location "unsettled".
 
-In both cases the place is *unsettled*: it is served, but nothing is deleted there until the operator has decided.
-
-Metadata in a database server can also be set back while the server runs. Every worker watches for that: see `tick`.
+Metadata in a database server can also be rolled back while the server runs. Every worker checks for that in `tick`.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage, PlaceUnavailable
 
 BEAT_S: Final = 20.0
-SEEN_EVERY_S: Final = 600.0  # a mark is written at least this often, even if only its time changes
+SEEN_EVERY_S: Final = 600.0  # a marker is rewritten at least this often, even if only its timestamp changes
 BEAT_REMOTE_S: Final = 300.0
-LOOK_S: Final = 10.0  # how long a permission to delete is valid
-LOOK_REMOTE_S: Final = 60.0  # the same for a remote back end
-LOOK_AGAIN_S: Final = 1.0  # how long a refusal is valid
+LOOK_S: Final = 10.0  # how long the result "deletes allowed" is cached
+LOOK_REMOTE_S: Final = 60.0  # the same, for a remote backend
+LOOK_AGAIN_S: Final = 1.0  # how long the result "deletes blocked" is cached
 FIRST_MEETING_MAX_S: Final = 5.0
 LEASE: Final = "places"
 LEASE_TTL_MS: Final = 90_000
@@ -49,13 +49,13 @@ _log = getLogger("bleepstore.places")
 
 
 class Custodian:
-    """One process's view of the places. Before any method except `add` and `only_look`, the metadata must be open.
+    """Verifies and monitors the storage locations for one process. Implements `DeleteGate`.
 
-    `home` returns the `home` of marks.Run, and is called when a session begins. `seen_as` tells the operators of other
-    servers where these metadata are. `adopt` is the token that the operator has given, or "".
+    The metadata must be open before any method except `add` and `forbid_takeover` is called. `home` and `seen_as` are
+    passed to `MarkerStore`. `adopt` is the operator's adoption token, or "".
 
-    `is_outdated`: the metadata went back in time while this process ran. Its caches and connections belong to the
-    metadata as they were, so a new process should replace it.
+    `is_outdated` becomes True if the metadata is rolled back while this process runs. The process should then be
+    replaced, because its caches and connections reflect the metadata before the rollback.
     """
 
     def __init__(
@@ -79,29 +79,31 @@ class Custodian:
         self._monotonic = monotonic
         self._takes_places = True
         self._places: dict[str, Place] = {}
-        self._answers: dict[str, tuple[float, str | None]] = {}  # of `refusal`, each with the time when it expires
-        self._due_s: dict[str, float] = {}  # when the next beat of each place is due
-        self._written_s: dict[str, float] = {}  # when the mark of each place was last written
+        self._answers: dict[str, tuple[float, str | None]] = {}  # by backend: expiry time and result of `refusal`
+        self._due_s: dict[str, float] = {}  # when each location's next heartbeat is due
+        self._written_s: dict[str, float] = {}  # when each location's marker was last written
 
     def add(self, name: str, storage: ObjectStorage, location: str) -> None:
-        """Add a back end, which takes references without its name. `location` tells the operator where its place is."""
+        """Add a backend. `storage` takes references without the backend name, and `location` is shown to operators."""
         self._places[name] = Place(name, storage, location)
 
     def only_look(self) -> None:
-        """Never take a place over. For commands that run beside the server.
+        """Stop this monitor from claiming locations. Used by commands that run alongside the server.
 
-        A command with another configuration would otherwise take a place that the server does not find.
+        Otherwise a command with a different configuration could claim a location that the server does not use.
         """
         self._takes_places = False
 
-    # -- a start -------------------------------------------------------------------------------------------------
+    # -- startup --
 
     def start(self) -> dict[str, PlaceUnavailable]:
-        """Begin a new session and take the places over. Call when a server starts.
+        """Begin a new session and take over the storage locations. Call this when a server starts.
 
-        Return the reasons why places cannot be used, by name of the back end. A remote back end is asked only if the
-        metadata do not know its place yet, and for FIRST_MEETING_MAX_S at most. Otherwise the server's workers take its
-        place over when it answers. Raises: PlaceForeign if running servers share the metadata but not a local place.
+        Returns the error for each unusable location, by backend name. A remote backend is contacted only if its
+        location is not on record yet, and for at most FIRST_CONTACT_MAX_S. Otherwise the workers take it over once it
+        responds.
+
+        Raises: PlaceForeign if running servers share this metadata but use a different local location.
         """
         if not self._metadata.is_remote:
             return self._start()
@@ -115,15 +117,15 @@ class Custodian:
             return self._start()
 
     def _is_another_disk(self, place: Place, record: Record) -> bool:
-        """Return whether a local place is not the recorded one, and the operator has not decided to use it anyway.
+        """Return whether a local location differs from the recorded one, without the operator having accepted that.
 
-        A named back end that is missing does not count: the server starts without it.
+        A missing named backend does not count, because the server starts without it.
         """
         if place.storage.threads is not runtime.DISK or self._adopt == token_of(record.place, record.session):
             return False
         try:
             claim = self._decide(place, record)
-        except S3Error as refusal:  # `_start` meets it again, and reports it
+        except S3Error as refusal:  # `_start` gets the same error, and reports it
             return isinstance(refusal, PlaceMissing) and place.name == MAIN
         return claim is not None and claim.place != record.place
 
@@ -146,10 +148,10 @@ class Custodian:
                 thread = threading.Thread(target=attempt, args=(name,), daemon=True)
                 thread.start()
                 thread.join(FIRST_MEETING_MAX_S)
-        return dict(refusals)  # a service that answers later may still add to the original
+        return dict(refusals)  # a copy, because a slow service's thread may still add to the original
 
     def foresee(self) -> dict[str, PlaceUnavailable]:
-        """Return what `start` would return for the places on this machine. This changes nothing."""
+        """Return the errors that `start` would return for the local storage locations, without changing anything."""
         refusals: dict[str, PlaceUnavailable] = {}
         for name, place in self._places.items():
             if place.storage.threads is runtime.DISK:
@@ -160,7 +162,7 @@ class Custodian:
         return refusals
 
     def take_over(self, name: str) -> None:
-        """Recognise a place and take it over for this session. Raises: as `recognise`."""
+        """Verify a location and take it over for this session. Raises: the same errors as `recognise`."""
         self.recognise(name)
         place = self._places[name]
         record, mark = self._ledger.record(name), self._ledger.mark(place)
@@ -170,9 +172,9 @@ class Custodian:
     # -- for requests --------------------------------------------------------------------------------------------
 
     def recognise(self, name: str) -> None:
-        """Check that a back end's place exists and is ours. Take it if it belongs to nobody.
+        """Check that a backend's location exists and is ours. Claim it if it has no owner.
 
-        Any process may call this at any time. Raises: PlaceUnavailable, and what the back end raises.
+        Any process may call this at any time. Raises: PlaceUnavailable, and any error from the backend.
         """
         place, record = self._places[name], self._ledger.record(name)
         claim = self._decide(place, record)
@@ -191,7 +193,7 @@ class Custodian:
         return recognition.decide(place, record)
 
     def why_unsettled(self, name: str) -> str:
-        """Return why nothing may be deleted in a place until the operator decides, or "" if the place is settled."""
+        """Return why deletes are suspended on a backend until the operator decides, or "" if they are not."""
         record = self._ledger.record(name)
         return "" if record is None else record.unsettled
 
@@ -203,7 +205,7 @@ class Custodian:
             return None
         now_s = self._monotonic()
         try:
-            self._ticks.read()  # an earlier permission does not hold for metadata that were set back since
+            self._ticks.read()  # a rollback of the metadata invalidates any cached result
             if self._ticks.went_back or self.is_outdated:
                 return WENT_BACK
             until_s, answer = self._answers.get(backend, (0.0, None))
@@ -237,7 +239,7 @@ class Custodian:
         return None
 
     def in_dispute(self, name: str) -> str:
-        """Return a sentence about another server that may be using a place now, or "" if there is none."""
+        """Return a message about another server that may be using a backend's location now, or "" if there is none."""
         place = self._places.get(name)
         record, mark = self._ledger.record(name), None if place is None else self._ledger.mark(place)
         if record is None or mark is None or (mark.session == record.session and not mark.is_disputed):
@@ -245,19 +247,22 @@ class Custodian:
         return _used_by_another(mark)
 
     def settle(self, name: str) -> None:
-        """Settle a place: as the operator has decided, blobs that these metadata do not know may be deleted there."""
+        """Resume deletes on a backend. The operator has decided that blobs unknown to this metadata may be deleted."""
         place, record = self._places.get(name), self._ledger.record(name)
         if place is not None and record is not None and record.unsettled:
             self._write(place, self._change(place, record, record._replace(unsettled="", token="")), beats=BEATS_MIN)
 
     def since_ms(self) -> int:
-        """Return when the last server started. The writers of older blobs are dead."""
+        """Return when the most recent server started. The writers of any older blobs are dead."""
         return self._ledger.run().since_ms
 
     # -- in the background ---------------------------------------------------------------------------------------
 
     def watch_forever(self, holder: str) -> None:
-        """Call `beat` regularly, as long as this process holds the lease, and `tick` in any case."""
+        """Call `heartbeat` regularly while this process holds the lease.
+
+        With a remote metadata engine, also call `tick` regularly, with or without the lease.
+        """
         if self._metadata.is_remote:
             runtime.spawn(self._tick_forever)
         while True:
@@ -265,7 +270,8 @@ class Custodian:
                 if self._metadata.lease(LEASE, holder, self._now_ms(), LEASE_TTL_MS):
                     self.beat()
             except Exception as error:
-                # This loop must not end. If another server takes a place over meanwhile, the next beat notices it.
+                # This loop must not end. If another server takes over a location meanwhile, the next heartbeat detects
+                # it.
                 _log.warning("places.failed", extra={"error": type(error).__name__}, exc_info=True)
             self._sleep(LEASE_EVERY_S)
 
@@ -274,13 +280,13 @@ class Custodian:
             try:
                 self.tick()
             except Exception as error:
-                # This loop must not end. A database that is away is normal during a restore, and is logged elsewhere.
+                # This loop must not end. An unavailable database is normal during a restore, and is logged elsewhere.
                 if not isinstance(error, S3Error):
                     _log.warning("places.failed", extra={"error": type(error).__name__}, exc_info=True)
             self._sleep(TICK_S)
 
     def tick(self) -> None:
-        """Keep the counter of core/clock/ticks.py going. If it has gone back, unsettle all places and set `is_outdated`."""
+        """Advance the progress counter. If it has decreased, suspend deletes in all locations and set `is_outdated`."""
         self._ticks.take_turn(self._ledger.run().session)
         if not self._ticks.went_back or self.is_outdated:
             return
@@ -288,20 +294,21 @@ class Custodian:
         settled = [(place, record) for place, record in records if record is not None and not record.unsettled]
         for place, record in settled:
             if not self._unsettle(place, record, WENT_BACK).unsettled:
-                return  # the record has just changed: try again at the next tick
+                return  # another process has just changed the record, so retry at the next tick
         if settled:
             self._begin_again()
         _log.error("metadata.went_back", extra={"reason": WENT_BACK})
         self.is_outdated = True
 
     def _begin_again(self) -> None:
-        """Begin a session that no dump has, so that a second restore is noticed too, even that of a newer dump."""
+        """Begin a session that is in no database dump, so that a second restore is detected too, even of a newer dump.
+        """
         self._ledger.begin()
         self._due_s.clear()
         self.beat()
 
     def beat(self) -> None:
-        """Compare the mark of each place that is due with its record, and renew the mark."""
+        """For each location whose heartbeat is due, compare its marker with its record and renew the marker."""
         for place in self._places.values():
             now_s, is_local = self._monotonic(), place.storage.threads is runtime.DISK
             if now_s < self._due_s.get(place.name, now_s):
@@ -320,7 +327,7 @@ class Custodian:
             self.take_over(place.name)
             return
         is_ours = (mark.place, mark.store) == (record.place, self._ledger.store_id())
-        is_last = is_ours and mark.session == record.session  # nobody else has written the mark since
+        is_last = is_ours and mark.session == record.session  # this session was the last to write the marker
         if is_last and not record.unsettled and self._ticks.is_behind(mark):
             self._unsettle(place, record, WENT_BACK)
             self._begin_again()
@@ -344,7 +351,7 @@ class Custodian:
         self._ledger.write(place, record, beats=beats, is_disputed=is_disputed, ticks=ticks)
         self._written_s[place.name] = self._monotonic()
 
-    # -- taking places over --------------------------------------------------------------------------------------
+    # -- taking over locations --
 
     def _take(self, place: Place, old: Record | None, claim: Claim) -> None:
         if old is not None and claim.place == old.place and not claim.unsettled:
@@ -357,7 +364,7 @@ class Custodian:
             record = record._replace(unsettled=claim.unsettled, token=secrets.token_hex(6))
             self._tell(place, record)
         is_free = before is None or _is_dead(before, run)
-        # Write the mark before the record: a record without a mark would mean that the disk is missing.
+        # Write the marker before the record, because a record without a marker means that the disk is missing.
         self._write(place, record, beats=BEATS_MIN if is_free else 0)
         self._change(place, old, record)
 
@@ -409,7 +416,7 @@ def advice_for(record: Record) -> str:
 
 
 def _is_dead(before: Mark, run: Run) -> bool:
-    """Return whether the server that wrote a mark is certainly dead, because this one holds the lock that it held."""
+    """Return whether the server that wrote a marker is certainly dead, because this server now holds its lock."""
     return bool(run.home) and before.home == run.home
 
 
