@@ -7,9 +7,9 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, TypeVar
 
-from bleepstore.core.backup.format import Needed, ref_of
+from bleepstore.core.backup.format import RequiredBlob, ref_of
 from bleepstore.core.backup.repository import Target, TargetError
-from bleepstore.core.objects import read as content
+from bleepstore.core.objects import read
 from bleepstore.domain.digests import Digests
 from bleepstore.domain.encryption import CRC
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
@@ -30,25 +30,25 @@ class Gone(Damaged):
     """The blob does not exist."""
 
 
-def save(storage: ObjectStorage, blob: Needed, target: Target) -> int:
+def save(storage: ObjectStorage, blob: RequiredBlob, repository: Target) -> int:
     """Copy a blob into the repository and return its size. Raises: Gone, Damaged, RepositoryError."""
     ref = ref_of(blob.name)
 
     def attempt() -> int:
         try:
-            pieces = content.chunks(storage.holder(ref).read(ref))
+            chunks = read.chunks(storage.holder(ref).read(ref))
         except BlobMissing:
             raise Gone("its bytes are missing") from None
         try:
-            target.put(blob.name, _compared(_readable(pieces), blob), blob.size_bytes)
+            repository.put(blob.name, _verified(_readable(chunks), blob), blob.size_bytes)
         finally:
-            pieces.close()
+            chunks.close()
         return blob.size_bytes
 
-    return _patiently(attempt)
+    return _with_retries(attempt)
 
 
-def load(target: Target, blob: Needed, storage: ObjectStorage) -> int:
+def load(repository: Target, blob: RequiredBlob, storage: ObjectStorage) -> int:
     """Restore a blob from the repository to its backend and return its size.
 
     Raises: Damaged, RepositoryError, S3Error.
@@ -57,69 +57,69 @@ def load(target: Target, blob: Needed, storage: ObjectStorage) -> int:
 
     def attempt() -> int:
         with storage.holder(ref).restore(ref, blob.size_bytes) as writer:
-            for piece in _compared(_stored(target, blob.name), blob):
-                writer.write(piece)
+            for chunk in _verified(_stored(repository, blob.name), blob):
+                writer.write(chunk)
             writer.commit()
         return blob.size_bytes
 
-    return _patiently(attempt)
+    return _with_retries(attempt)
 
 
-def check(target: Target, blob: Needed) -> int:
+def check(repository: Target, blob: RequiredBlob) -> int:
     """Verify a blob in the repository and return its size. Raises: Damaged, RepositoryError."""
 
     def attempt() -> int:
-        return sum(len(piece) for piece in _compared(_stored(target, blob.name), blob))
+        return sum(len(chunk) for chunk in _verified(_stored(repository, blob.name), blob))
 
-    return _patiently(attempt)
+    return _with_retries(attempt)
 
 
-def is_there(storage: ObjectStorage, blob: Needed) -> bool:
+def is_there(storage: ObjectStorage, blob: RequiredBlob) -> bool:
     """Return whether the backend has an intact copy of a blob. A damaged copy is deleted. Raises: S3Error."""
     ref = ref_of(blob.name)
     holder = storage.holder(ref)
     try:
-        pieces = content.chunks(holder.read(ref))
+        chunks = read.chunks(holder.read(ref))
     except BlobMissing:
         return False
     try:
-        for _ in _compared(_readable(pieces), blob):
+        for _ in _verified(_readable(chunks), blob):
             pass
     except Damaged:
         holder.delete(ref)
         return False
     finally:
-        pieces.close()
+        chunks.close()
     return True
 
 
-def _stored(target: Target, name: str) -> Iterator[bytes]:
+def _stored(repository: Target, name: str) -> Iterator[bytes]:
     try:
-        yield from target.get(name)
+        yield from repository.get(name)
     except TargetError as error:
         if error.may_pass:
             raise
         raise Damaged(str(error)) from error
 
 
-def _readable(pieces: Iterator[bytes]) -> Iterator[bytes]:
+def _readable(chunks: Iterator[bytes]) -> Iterator[bytes]:
     """Yield the chunks. Read errors are raised as Damaged, to distinguish them from the repository's errors."""
     try:
-        yield from pieces
+        yield from chunks
     except (SlowDown, ServiceUnavailable):
         raise
     except (S3Error, OSError) as error:
         raise Damaged(f"its bytes cannot be read: {error}") from error
 
 
-def _compared(pieces: Iterable[bytes], blob: Needed) -> Iterator[bytes]:
+def _verified(chunks: Iterable[bytes], blob: RequiredBlob) -> Iterator[bytes]:
     """Yield the chunks. On a wrong size or digest, raise Damaged after the last one, so the copy is not committed."""
     algorithm, _, expected = blob.digest.rpartition(":")
     computed = Digests((algorithm,) if algorithm else ())
     update = computed.update_others if algorithm else computed.update
-    for piece in pieces:
-        update(piece)
-        yield piece
+    for chunk in chunks:
+        update(chunk)
+        yield chunk
     if computed.size_bytes != blob.size_bytes:
         raise Damaged(f"it has {computed.size_bytes} bytes, not {blob.size_bytes}")
     found = computed.checksum(algorithm) if algorithm else computed.md5_hex()
@@ -127,7 +127,7 @@ def _compared(pieces: Iterable[bytes], blob: Needed) -> Iterator[bytes]:
         raise Damaged(f"its {algorithm or 'MD5'} is {found}, not {expected}")
 
 
-def _patiently(attempt: Callable[[], T]) -> T:
+def _with_retries(attempt: Callable[[], T]) -> T:
     """Call `attempt`, and retry it after transient errors."""
     for pause_s in PAUSES_S:
         try:

@@ -39,15 +39,15 @@ class Backup:
     `scratch` is a temporary directory (storage/local/temp_dir.py) with room for a copy of the metadata.
     """
 
-    def __init__(self, store: Store, target: Target, scratch: str, progress: Progress) -> None:
+    def __init__(self, store: Store, repository: Target, scratch: str, progress: Progress) -> None:
         self.report = BackupReport()
         self._store = store
-        self._target = target
+        self._target = repository
         self._scratch = scratch
         self._progress = progress
         run = f"{store.now_ms():x}-{secrets.token_hex(8)}"
-        self.presence = Presence(target, run)
-        self._hold = Hold(store, run)
+        self.presence = Presence(repository, run)
+        self._pin = Hold(store, run)
 
     def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> Manifest:
         """Create a snapshot and return its manifest. If `has_objects` is False, it contains only the metadata.
@@ -61,7 +61,7 @@ class Backup:
         for number in range(ROUNDS_MAX):
             self._begin("copying the metadata")
             if has_objects:
-                self._hold.begin(HOLD_FIRST_S * 2**number)
+                self._pin.begin(HOLD_FIRST_S * 2**number)
             moment_ms = self._store.now_ms()
             try:
                 with self._store.metadata.copy(
@@ -70,14 +70,14 @@ class Backup:
                     damaged = self._save_objects(copy) if has_objects else {}
                     if damaged is None:
                         continue
-                    self._hold.end()
-                    self._judge(damaged, skips_damaged=skips_damaged)
+                    self._pin.end()
+                    self._raise_if_damaged(damaged, skips_damaged=skips_damaged)
                     self._begin("saving the metadata")
                     writer = SnapshotWriter(self._target, self._scratch, self.report, self.tick)
                     origin = Origin(owner, self._store.metadata.name, moment_ms, self.presence.suffix)
                     return writer.write(copy, origin, damaged.keys() if has_objects else None)
             finally:
-                self._hold.end()
+                self._pin.end()
         raise BackupError(
             f"No backup was made: objects were deleted before they could be copied to {self._target.place}."
         )
@@ -85,7 +85,7 @@ class Backup:
     def tick(self) -> None:
         """Renew the GC pin and the repository lock when due, and report progress. Call this about once a second."""
         self.presence.renew()
-        self._hold.renew()
+        self._pin.renew()
         self._progress(self.report)
 
     def _begin(self, step: str) -> None:
@@ -109,7 +109,7 @@ class Backup:
         gone: dict[str, str] = {}
 
         def done(blob: CopiedBlob, outcome: int | Damaged) -> None:
-            self._looked_at(blob.size_bytes)
+            self._count_blob(blob.size_bytes)
             if isinstance(outcome, int):
                 self.report.copied += 1
                 self.report.copied_bytes += outcome
@@ -119,24 +119,24 @@ class Backup:
                 found[needed(blob).name] = f"{copy.name_of(blob.ref)}: {outcome} (blob {blob.ref})"
             if len(problems) == PROBLEMS_MAX:
                 # raises; give up, because each problem can cost half a minute.
-                self._judge(problems, skips_damaged=True)
+                self._raise_if_damaged(problems, skips_damaged=True)
 
         with Workers(self.tick) as workers:
             for blob, is_there in self._blobs(copy):
                 if is_there:
-                    self._looked_at(blob.size_bytes)
+                    self._count_blob(blob.size_bytes)
                 else:
                     workers.submit(partial(self._save, blob), partial(done, blob))
             workers.finish()
-        if gone and not self._hold.has_lasted():
+        if gone and not self._pin.has_lasted():
             self.report.problems = list(gone.values())
             return None
         return problems | gone
 
     def _blobs(self, copy: MetadataCopy) -> Iterator[tuple[CopiedBlob, bool]]:
         """Yield each blob that the snapshot needs, and whether the repository already has it."""
-        for folder, backend in backup_format.in_order(copy.backends()):
-            there = _Listing(self._target.list(folder))
+        for directory, backend in backup_format.in_order(copy.backends()):
+            there = _Listing(self._target.list(directory))
             for blob in copy.blobs(backend):
                 self.tick()
                 yield blob, there.size_of(needed(blob).name) == blob.size_bytes
@@ -149,11 +149,11 @@ class Backup:
         except S3Error as error:
             return Damaged(f"its bytes cannot be read: {error.message}")
 
-    def _looked_at(self, size_bytes: int) -> None:
+    def _count_blob(self, size_bytes: int) -> None:
         self.report.blobs += 1
         self.report.size_bytes += size_bytes
 
-    def _judge(self, damaged: dict[str, str], *, skips_damaged: bool) -> None:
+    def _raise_if_damaged(self, damaged: dict[str, str], *, skips_damaged: bool) -> None:
         self.report.problems = list(damaged.values())
         if len(damaged) >= PROBLEMS_MAX:
             raise BackupError("There is no new backup: too many objects of the store cannot be read.")

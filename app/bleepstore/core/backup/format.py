@@ -29,19 +29,19 @@ from bleepstore.storage.base import MAIN, name_in
 
 FORMAT: Final = 1
 OWNER: Final = "bleepstore-backup.json"
-PIECE_BYTES: Final = 1 << 20
+CHUNK_BYTES: Final = 1 << 20
 METADATA_LIST: Final = "metadata.txt"
 OBJECT_LIST: Final = "objects.txt.gz"
 MANIFEST: Final = "manifest.json"
 SMALL_MAX_BYTES: Final = 64 << 20  # the limit for a file that is read into memory whole
 
 _SNAPSHOT = re.compile(r"snapshots/(\d{4}-\d\d-\d\dT\d{6}Z-[0-9a-f]{4})/([a-z.]+)", re.ASCII)
-_PIECE = re.compile(r"metadata/([0-9a-f]{2})/(\1[0-9a-f]{62})", re.ASCII)
+_CHUNK = re.compile(r"metadata/([0-9a-f]{2})/(\1[0-9a-f]{62})", re.ASCII)
 _OBJECT = re.compile(r"objects/([a-z][a-z0-9-]{0,31})/([^/]{1,6})/([^/]+)", re.ASCII)
 _ID_TIME = "%Y-%m-%dT%H%M%SZ"
 
 
-class Needed(NamedTuple):
+class RequiredBlob(NamedTuple):
     """A blob that a snapshot needs. `name` is its file name in the repository.
 
     `digest` is the blob's MD5 in hexadecimal, or `CRC64NVME:` followed by that checksum in base64, or empty if unknown.
@@ -77,16 +77,16 @@ class Manifest:
         return json.dumps(asdict(self), indent=1).encode() + b"\n"
 
     @classmethod
-    def load(cls, text: bytes, place: str) -> Self:
+    def load(cls, text: bytes, source: str) -> Self:
         """Parse a manifest. `source` names the file in error messages. Raises: BackupError."""
         try:
             found: dict[str, Any] = json.loads(text)
             if found["format"] > FORMAT:
-                raise BackupError(f"{place} was written by a newer version of BleepStore ({found.get('version')}).")
+                raise BackupError(f"{source} was written by a newer version of BleepStore ({found.get('version')}).")
             known = {each.name: found[each.name] for each in fields(cls)}
             return cls(**(known | {"backends": tuple(known["backends"])}))
         except (ValueError, KeyError, TypeError) as error:
-            raise BackupError(f"{place} is damaged: {type(error).__name__} {error}") from error
+            raise BackupError(f"{source} is damaged: {type(error).__name__} {error}") from error
 
 
 # -- Names -------------------------------------------------------------------------------------------------------
@@ -124,7 +124,7 @@ def ref_of(name: str) -> BlobRef:
     return BlobRef(unquote(bare) if backend == MAIN else f"{backend}:{unquote(bare)}")
 
 
-def name_of_piece(sha256: str) -> str:
+def name_of_chunk(sha256: str) -> str:
     return f"metadata/{sha256[:2]}/{sha256}"
 
 
@@ -137,14 +137,14 @@ def is_large(name: str) -> bool:
     return is_object(name) or _SNAPSHOT.fullmatch(name) is not None
 
 
-def is_piece(name: str) -> bool:
-    return _PIECE.fullmatch(name) is not None
+def is_chunk(name: str) -> bool:
+    return _CHUNK.fullmatch(name) is not None
 
 
-def snapshot_files(target: Target) -> dict[str, set[str]]:
+def snapshot_files(repository: Target) -> dict[str, set[str]]:
     """Return each snapshot's file names, in ascending order of id. A snapshot without a MANIFEST is incomplete."""
     found: dict[str, set[str]] = {}
-    for entry in target.list("snapshots/"):
+    for entry in repository.list("snapshots/"):
         match = _SNAPSHOT.fullmatch(entry.name)
         if match is not None and match[2] in (METADATA_LIST, OBJECT_LIST, MANIFEST):
             found.setdefault(match[1], set()).add(match[2])
@@ -158,47 +158,47 @@ def complete(files: dict[str, set[str]]) -> list[str]:
 # -- Files -------------------------------------------------------------------------------------------------------
 
 
-def read_small(target: Target, name: str) -> bytes:
+def read_small(repository: Target, name: str) -> bytes:
     """Return the contents of a file of up to SMALL_MAX_BYTES. Raises: FileMissing, RepositoryError, BackupError."""
     data = bytearray()
-    for piece in target.get(name):
-        data += piece
+    for chunk in repository.get(name):
+        data += chunk
         if len(data) > SMALL_MAX_BYTES:
-            raise BackupError(f"{name} in {target.place} is longer than any that BleepStore writes")
+            raise BackupError(f"{name} in {repository.place} is longer than any that BleepStore writes")
     return bytes(data)
 
 
-def read_manifest(target: Target, snapshot: str) -> Manifest:
+def read_manifest(repository: Target, snapshot: str) -> Manifest:
     """Return a snapshot's manifest. Raises: BackupError."""
     name = in_snapshot(snapshot, MANIFEST)
-    manifest = Manifest.load(read_small(target, name), f"{name} in {target.place}")
+    manifest = Manifest.load(read_small(repository, name), f"{name} in {repository.place}")
     if manifest.id != snapshot:
-        raise BackupError(f"{name} in {target.place} is the manifest of another snapshot, {manifest.id}")
+        raise BackupError(f"{name} in {repository.place} is the manifest of another snapshot, {manifest.id}")
     return manifest
 
 
-def read_pieces(target: Target, manifest: Manifest) -> list[str]:
+def read_chunk_list(repository: Target, manifest: Manifest) -> list[str]:
     """Return the SHA-256 of each chunk of a snapshot's metadata, in order. Raises: BackupError."""
     name = in_snapshot(manifest.id, METADATA_LIST)
-    text = read_small(target, name)
+    text = read_small(repository, name)
     if hashlib.sha256(text).hexdigest() != manifest.metadata_sha256:
-        raise BackupError(f"{name} in {target.place} is damaged")
+        raise BackupError(f"{name} in {repository.place} is damaged")
     return text.decode().split()
 
 
-def read_needed(target: Target, manifest: Manifest) -> Iterator[Needed]:
+def read_required_blobs(repository: Target, manifest: Manifest) -> Iterator[RequiredBlob]:
     """Yield the blobs that a snapshot needs, in ascending order of name.
 
     Raises: BackupError. Damage to the list may be detected only after its last entry was yielded.
     """
     name = in_snapshot(manifest.id, OBJECT_LIST)
-    damaged = BackupError(f"{name} in {target.place} is damaged")
-    stream = _Hashed(target.get(name))
+    damaged = BackupError(f"{name} in {repository.place} is damaged")
+    stream = _Hashed(repository.get(name))
     try:
         with gzip.open(io.BufferedReader(stream, 1 << 16)) as lines:
             for line in lines:
                 blob, size_bytes, digest = line.decode().rstrip("\n").split("\t")
-                yield Needed(blob, int(size_bytes), digest)
+                yield RequiredBlob(blob, int(size_bytes), digest)
         while stream.readinto(memoryview(bytearray(1 << 16))):
             pass
     except (ValueError, EOFError, gzip.BadGzipFile, gzip.zlib.error) as error:  # type: ignore[attr-defined]
@@ -210,9 +210,9 @@ def read_needed(target: Target, manifest: Manifest) -> Iterator[Needed]:
 class _Hashed(io.RawIOBase):
     """Presents an iterator of chunks as a file, and updates `digest` as the file is read."""
 
-    def __init__(self, pieces: Iterator[bytes]) -> None:
+    def __init__(self, chunks: Iterator[bytes]) -> None:
         self.digest = hashlib.sha256()
-        self._pieces = pieces
+        self._chunks = chunks
         self._rest = memoryview(b"")
 
     def readable(self) -> bool:
@@ -220,11 +220,11 @@ class _Hashed(io.RawIOBase):
 
     def readinto(self, buffer: Any) -> int:
         while not self._rest:
-            piece = next(self._pieces, None)
-            if piece is None:
+            chunk = next(self._chunks, None)
+            if chunk is None:
                 return 0
-            self.digest.update(piece)
-            self._rest = memoryview(piece)
+            self.digest.update(chunk)
+            self._rest = memoryview(chunk)
         count = min(len(buffer), len(self._rest))
         buffer[:count] = self._rest[:count]
         self._rest = self._rest[count:]
@@ -234,30 +234,30 @@ class _Hashed(io.RawIOBase):
 # -- The owner ---------------------------------------------------------------------------------------------------
 
 
-def claim(target: Target, store: str) -> bool:
+def claim(repository: Target, store: str) -> bool:
     """Make `store` the repository's owner, and return whether the repository was new.
 
     Raises: BackupError if another store owns it.
     """
-    owner = owner_of(target)
+    owner = owner_of(repository)
     if owner is None:
         text = json.dumps({"format": FORMAT, "store": store}, indent=1).encode() + b"\n"
-        target.put(OWNER, [text], len(text))
+        repository.put(OWNER, [text], len(text))
     elif owner != store:
         raise BackupError(
-            f"{target.place} has the backups of another store ({owner}). Name another folder or prefix for this one."
+            f"{repository.place} has the backups of another store ({owner}). Name another folder or prefix for this one."
         )
     return owner is None
 
 
-def owner_of(target: Target) -> str | None:
+def owner_of(repository: Target) -> str | None:
     """Return the id of the store that owns the repository, or None if the repository is new. Raises: BackupError."""
     try:
-        found = json.loads(read_small(target, OWNER))
+        found = json.loads(read_small(repository, OWNER))
         if found["format"] > FORMAT:
-            raise BackupError(f"{target.place} is used by a newer version of BleepStore")
+            raise BackupError(f"{repository.place} is used by a newer version of BleepStore")
         return str(found["store"])
     except FileMissing:
         return None
     except (ValueError, KeyError, TypeError) as error:
-        raise BackupError(f"{OWNER} in {target.place} is damaged") from error
+        raise BackupError(f"{OWNER} in {repository.place} is damaged") from error

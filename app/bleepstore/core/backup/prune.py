@@ -30,7 +30,7 @@ class Pruned:
 
 
 def prune(
-    target: Target, presence: Presence, keep: int, tick: Callable[[], object], *, has_objects: bool = True
+    repository: Target, presence: Presence, keep: int, tick: Callable[[], object], *, has_objects: bool = True
 ) -> Pruned:
     """Remove the snapshots that are older than the newest `keep` intact ones.
 
@@ -42,44 +42,48 @@ def prune(
     if not presence.may_delete():
         pruned.must_wait = True
         return pruned
-    files = backup_format.snapshot_files(target)
-    complete = [backup_format.read_manifest(target, snapshot) for snapshot in backup_format.complete(files)]
+    files = backup_format.snapshot_files(repository)
+    complete = [backup_format.read_manifest(repository, snapshot) for snapshot in backup_format.complete(files)]
     whole = [each.id for each in complete if each.has_objects == has_objects and not each.damaged]
     oldest = whole[-keep:][0] if whole else ""
     manifests = [each for each in complete if each.has_objects != has_objects or each.id >= oldest]
     kept = {each.id for each in manifests}
-    pieces = {backup_format.name_of_piece(each) for one in manifests for each in backup_format.read_pieces(target, one)}
+    chunks = {
+        backup_format.name_of_chunk(each)
+        for one in manifests
+        for each in backup_format.read_chunk_list(repository, one)
+    }
     for manifest in manifests:  # detect a damaged list before anything is deleted
-        for _ in backup_format.read_needed(target, manifest):
+        for _ in backup_format.read_required_blobs(repository, manifest):
             tick()
     for snapshot in files.keys() - kept:
         pruned.snapshots += MANIFEST in files[snapshot]
         for name in sorted(files[snapshot], key=lambda each: each != MANIFEST):
-            target.delete(in_snapshot(snapshot, name))
+            repository.delete(in_snapshot(snapshot, name))
             tick()
-    target.settle()  # a power failure must not bring back a manifest whose files are deleted next
+    repository.settle()  # a power failure must not bring back a manifest whose files are deleted next
 
-    needed = _Names(heapq.merge(*(_names(target, manifest) for manifest in manifests)))
+    needed = _Names(heapq.merge(*(_names(repository, manifest) for manifest in manifests)))
     with Workers(tick) as workers:
-        for entry in target.list("objects/"):
+        for entry in repository.list("objects/"):
             tick()
             if backup_format.is_object(entry.name) and not needed.has(entry.name):
-                workers.submit(partial(target.delete, entry.name), _nothing)
+                workers.submit(partial(repository.delete, entry.name), _ignore)
                 pruned.files, pruned.size_bytes = pruned.files + 1, pruned.size_bytes + entry.size_bytes
-        for entry in target.list("metadata/"):
-            if backup_format.is_piece(entry.name) and entry.name not in pieces:
-                workers.submit(partial(target.delete, entry.name), _nothing)
+        for entry in repository.list("metadata/"):
+            if backup_format.is_chunk(entry.name) and entry.name not in chunks:
+                workers.submit(partial(repository.delete, entry.name), _ignore)
                 pruned.files, pruned.size_bytes = pruned.files + 1, pruned.size_bytes + entry.size_bytes
         workers.finish()
-    target.clean_up()
+    repository.clean_up()
     return pruned
 
 
-def _names(target: Target, manifest: backup_format.Manifest) -> Iterator[str]:
-    return (blob.name for blob in backup_format.read_needed(target, manifest))
+def _names(repository: Target, manifest: backup_format.Manifest) -> Iterator[str]:
+    return (blob.name for blob in backup_format.read_required_blobs(repository, manifest))
 
 
-def _nothing(_: None) -> None:
+def _ignore(_: None) -> None:
     """Ignore the result of a deletion."""
 
 

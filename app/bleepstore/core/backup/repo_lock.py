@@ -32,14 +32,14 @@ class Presence:
 
     def __init__(
         self,
-        target: Target,
+        repository: Target,
         run: str,
         *,
         monotonic: Callable[[], float] = time.monotonic,
         wall_s: Callable[[], float] = time.time,
         sleep: Callable[[float], object] = time.sleep,
     ) -> None:
-        self._target = target
+        self._target = repository
         self._run = run
         self._monotonic = monotonic
         self._wall_s = wall_s

@@ -37,7 +37,7 @@ class Target(ABC):
     place: str  # the repository's path or URL, as the operator gave it
 
     @abstractmethod
-    def put(self, name: str, pieces: Iterable[bytes], size_bytes: int) -> None:
+    def put(self, name: str, chunks: Iterable[bytes], size_bytes: int) -> None:
         """Store a file atomically and durably, replacing any file with this name.
 
         `size_bytes` is only a hint. Exceptions raised by the iterable propagate.

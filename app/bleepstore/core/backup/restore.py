@@ -17,7 +17,7 @@ from typing import Final
 
 from bleepstore.core.backup import blob_copy, format as backup_format
 from bleepstore.core.backup.blob_copy import Damaged
-from bleepstore.core.backup.format import Manifest, Needed
+from bleepstore.core.backup.format import Manifest, RequiredBlob
 from bleepstore.core.backup.repository import BackupError, Target, TargetError
 from bleepstore.core.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
 from bleepstore.core.gc.quarantine import NOTE as ORPHANS
@@ -28,27 +28,27 @@ from bleepstore.util import file_modes
 
 # System properties that apply only to the server that was backed up: its GC pins, session and ownership records. Its
 # quarantine lists (ORPHANS) are dropped too. Rows may have referred to those blobs since, so quarantine starts again.
-HOLDS: Final = "backup"
+PINS: Final = "backup"
 SESSION: Final = "run"
-PLACE: Final = "place:"
+OWNERSHIP_RECORDS: Final = "place:"
 
 
-def find(target: Target, snapshot: str | None) -> Manifest:
+def find(repository: Target, snapshot: str | None) -> Manifest:
     """Return the manifest of `snapshot`, or of the newest snapshot if that is None. Raises: BackupError."""
-    known = backup_format.complete(backup_format.snapshot_files(target))
+    known = backup_format.complete(backup_format.snapshot_files(repository))
     if not known:
-        raise BackupError(f"There is no complete backup in {target.place}.")
+        raise BackupError(f"There is no complete backup in {repository.place}.")
     if snapshot is not None and snapshot not in known:
-        raise BackupError(f"There is no snapshot {snapshot} in {target.place}; there are {', '.join(known[-10:])}.")
-    return backup_format.read_manifest(target, snapshot or known[-1])
+        raise BackupError(f"There is no snapshot {snapshot} in {repository.place}; there are {', '.join(known[-10:])}.")
+    return backup_format.read_manifest(repository, snapshot or known[-1])
 
 
 class Reader:
     """Verifies or restores one snapshot. Use it once and from one thread; it starts its own worker threads."""
 
-    def __init__(self, target: Target, manifest: Manifest, progress: Progress) -> None:
+    def __init__(self, repository: Target, manifest: Manifest, progress: Progress) -> None:
         self.report = BackupReport(blobs_total=manifest.blobs, total_bytes=manifest.blobs_bytes)
-        self._target = target
+        self._target = repository
         self._manifest = manifest
         self._progress = progress
 
@@ -59,7 +59,7 @@ class Reader:
         """
         self._each("checking objects", partial(blob_copy.check, self._target))
         self.restore_metadata(trial, dict)
-        self._judge("This backup is damaged")
+        self._raise_if_damaged("This backup is damaged")
 
     def restore_objects(self, storage: ObjectStorage, *, resumes: bool, skips_damaged: bool) -> None:
         """Restore the blobs to their backends. If `resumes`, intact blobs that are already there are kept.
@@ -67,43 +67,43 @@ class Reader:
         Raises: BackupError, S3Error.
         """
 
-        def restore(blob: Needed) -> int:
+        def restore(blob: RequiredBlob) -> int:
             if resumes and blob_copy.is_there(storage, blob):
                 return 0
             return blob_copy.load(self._target, blob, storage)
 
         self._each("restoring objects", restore)
         if not skips_damaged:
-            self._judge("Nothing can be served yet: this backup is damaged")
+            self._raise_if_damaged("Nothing can be served yet: this backup is damaged")
 
     def restore_metadata(self, metadata: MetadataStore, edit_notes: EditNotes) -> None:
         """Restore the metadata, passing its system properties through `edit_notes`. Raises: BackupError, S3Error."""
         self.report.begin("restoring the metadata")
-        metadata.restore(self._pieces(), edit_notes)
+        metadata.restore(self._chunks(), edit_notes)
 
-    def _pieces(self) -> Iterator[bytes]:
+    def _chunks(self) -> Iterator[bytes]:
         done_bytes = 0
-        for sha256 in backup_format.read_pieces(self._target, self._manifest):
-            piece = backup_format.read_small(self._target, backup_format.name_of_piece(sha256))
-            if hashlib.sha256(piece).hexdigest() != sha256:
-                raise BackupError(f"{backup_format.name_of_piece(sha256)} in {self._target.place} is damaged.")
-            done_bytes += len(piece)
+        for sha256 in backup_format.read_chunk_list(self._target, self._manifest):
+            chunk = backup_format.read_small(self._target, backup_format.name_of_chunk(sha256))
+            if hashlib.sha256(chunk).hexdigest() != sha256:
+                raise BackupError(f"{backup_format.name_of_chunk(sha256)} in {self._target.place} is damaged.")
+            done_bytes += len(chunk)
             self.report.share = done_bytes / max(self._manifest.metadata_bytes, 1)
             self._progress(self.report)
-            yield piece
+            yield chunk
 
-    def _each(self, step: str, work: Callable[[Needed], int]) -> None:
+    def _each(self, step: str, work: Callable[[RequiredBlob], int]) -> None:
         """Call `work` for every blob, several at a time."""
         report = self.report
         report.begin(step)
 
-        def attempt(blob: Needed) -> int | str:
+        def attempt(blob: RequiredBlob) -> int | str:
             try:
                 return work(blob)
             except (Damaged, TargetError) as error:
                 return f"{blob.name}: {error}"
 
-        def done(blob: Needed, outcome: int | str) -> None:
+        def done(blob: RequiredBlob, outcome: int | str) -> None:
             report.blobs += 1
             report.size_bytes += blob.size_bytes
             if isinstance(outcome, int):
@@ -115,11 +115,11 @@ class Reader:
                 raise BackupError(f"More than {PROBLEMS_MAX} files in {self._target.place} are damaged or missing.")
 
         with Workers(lambda: self._progress(report)) as workers:
-            for blob in backup_format.read_needed(self._target, self._manifest):
+            for blob in backup_format.read_required_blobs(self._target, self._manifest):
                 workers.submit(partial(attempt, blob), partial(done, blob))
             workers.finish()
 
-    def _judge(self, sentence: str) -> None:
+    def _raise_if_damaged(self, sentence: str) -> None:
         if self.report.problems:
             raise BackupError(
                 f"{sentence}: {len(self.report.problems)} files in {self._target.place} are damaged or missing."
@@ -136,16 +136,16 @@ class Restore:
         self,
         metadata: MetadataStore,
         storage: ObjectStorage,
-        target: Target,
+        repository: Target,
         manifest: Manifest,
-        mark: str,
+        marker_path: str,
         progress: Progress,
     ) -> None:
         self._metadata = metadata
         self._storage = storage
         self._manifest = manifest
-        self._mark = Mark(mark, manifest.id)
-        self._reader = Reader(target, manifest, progress)
+        self._marker = RestoreMarker(marker_path, manifest.id)
+        self._reader = Reader(repository, manifest, progress)
         self.report = self._reader.report
 
     def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> None:
@@ -155,15 +155,17 @@ class Restore:
             storage = self._storage
             storage.open()
             try:
-                resumes = self._mark.is_there()
+                resumes = self._marker.is_there()
                 if not resumes:
                     self._require_empty()
-                    self._mark.write()
+                    self._marker.write()
                 self._reader.restore_objects(storage, resumes=resumes, skips_damaged=skips_damaged)
             finally:
                 storage.close()
-        self._reader.restore_metadata(self._metadata, in_new_places if has_objects else in_old_places)
-        self._mark.remove()
+        self._reader.restore_metadata(
+            self._metadata, notes_for_full_restore if has_objects else notes_for_metadata_restore
+        )
+        self._marker.remove()
 
     def _check(self, *, has_objects: bool) -> None:
         manifest, members = self._manifest, self._storage.members()
@@ -190,7 +192,7 @@ class Restore:
                 )
 
 
-def in_new_places(notes: Mapping[str, str]) -> dict[str, str]:
+def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
     """Return the system properties to keep in a full restore.
 
     The ownership records are dropped. The next start recognises the storage locations by their blobs.
@@ -198,29 +200,29 @@ def in_new_places(notes: Mapping[str, str]) -> dict[str, str]:
     return {
         name: text
         for name, text in notes.items()
-        if name not in (HOLDS, SESSION) and not name.startswith((PLACE, ORPHANS))
+        if name not in (PINS, SESSION) and not name.startswith((OWNERSHIP_RECORDS, ORPHANS))
     }
 
 
-def in_old_places(notes: Mapping[str, str]) -> dict[str, str]:
+def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
     """Return the system properties to keep in a metadata-only restore, where the storage may also have newer blobs.
 
     The sessions in the ownership records are cleared. The next start recognises the storage locations, but finds that
     an unknown session used them last. It therefore suspends deletes until the operator decides, however recent the
     backup is.
     """
-    kept = {name: text for name, text in notes.items() if name != HOLDS and not name.startswith(ORPHANS)}
-    return kept | {name: _in_no_session(text) for name, text in kept.items() if name.startswith(PLACE)}
+    kept = {name: text for name, text in notes.items() if name != PINS and not name.startswith(ORPHANS)}
+    return kept | {name: _without_session(text) for name, text in kept.items() if name.startswith(OWNERSHIP_RECORDS)}
 
 
-def _in_no_session(text: str) -> str:
+def _without_session(text: str) -> str:
     try:
         return json.dumps(json.loads(text) | {"session": "", "previous": ""}, indent=1)
     except (ValueError, TypeError):
         return text
 
 
-class Mark:
+class RestoreMarker:
     """A file that exists during a restore and names the snapshot being restored."""
 
     def __init__(self, path: str, snapshot: str) -> None:

@@ -13,12 +13,12 @@ from typing import Final, NamedTuple
 from bleepstore.core.backup import format as backup_format
 from bleepstore.core.backup.blob_copy import is_digest
 from bleepstore.core.backup.format import (
+    CHUNK_BYTES,
     MANIFEST,
     METADATA_LIST,
     OBJECT_LIST,
-    PIECE_BYTES,
     Manifest,
-    Needed,
+    RequiredBlob,
     in_snapshot,
 )
 from bleepstore.core.backup.repository import Target
@@ -39,8 +39,8 @@ class Origin(NamedTuple):
     suffix: str
 
 
-def needed(blob: CopiedBlob) -> Needed:
-    return Needed(
+def needed(blob: CopiedBlob) -> RequiredBlob:
+    return RequiredBlob(
         backup_format.name_of_object(blob.ref), blob.size_bytes, blob.digest if is_digest(blob.digest) else ""
     )
 
@@ -48,8 +48,8 @@ def needed(blob: CopiedBlob) -> Needed:
 class SnapshotWriter:
     """Writes snapshots to a repository. `scratch` is a temporary directory. `tick` is called at least once a second."""
 
-    def __init__(self, target: Target, scratch: str, report: BackupReport, tick: Callable[[], object]) -> None:
-        self._target = target
+    def __init__(self, repository: Target, scratch: str, report: BackupReport, tick: Callable[[], object]) -> None:
+        self._target = repository
         self._scratch = scratch
         self._report = report
         self._tick = tick
@@ -61,9 +61,9 @@ class SnapshotWriter:
         """
         others = backup_format.snapshot_files(self._target)
         snapshot = backup_format.new_id(origin.now_ms, others, origin.suffix)
-        pieces = "".join(f"{sha256}\n" for sha256 in self._save_metadata(copy)).encode()
-        self._target.put(in_snapshot(snapshot, METADATA_LIST), [pieces], len(pieces))
-        listed = _Listed(os.path.join(self._scratch, secrets.token_hex(16)))
+        chunks = "".join(f"{sha256}\n" for sha256 in self._save_metadata(copy)).encode()
+        self._target.put(in_snapshot(snapshot, METADATA_LIST), [chunks], len(chunks))
+        listed = _BlobList(os.path.join(self._scratch, secrets.token_hex(16)))
         if without is not None:
             for blob in listed.write(copy, without):
                 self._report.size_bytes += blob.size_bytes
@@ -75,7 +75,7 @@ class SnapshotWriter:
             version=__version__,
             engine=origin.engine,
             metadata_bytes=copy.size_bytes,
-            metadata_sha256=hashlib.sha256(pieces).hexdigest(),
+            metadata_sha256=hashlib.sha256(chunks).hexdigest(),
             blobs=listed.blobs,
             blobs_bytes=listed.size_bytes,
             blobs_sha256=sha256,
@@ -95,15 +95,15 @@ class SnapshotWriter:
         there = {entry.name for entry in self._target.list("metadata/") if entry.size_bytes}
         digests = []
         with Workers(self._tick) as workers:
-            for piece in copy.pieces(PIECE_BYTES):
-                digests.append(hashlib.sha256(piece).hexdigest())
-                name = backup_format.name_of_piece(digests[-1])
+            for chunk in copy.pieces(CHUNK_BYTES):
+                digests.append(hashlib.sha256(chunk).hexdigest())
+                name = backup_format.name_of_chunk(digests[-1])
                 if name not in there:
                     there.add(name)
                     workers.submit(
-                        partial(self._target.put, name, [piece], len(piece)), partial(self._saved, len(piece))
+                        partial(self._target.put, name, [chunk], len(chunk)), partial(self._saved, len(chunk))
                     )
-                self._report.share = len(digests) * PIECE_BYTES / max(copy.size_bytes, 1)
+                self._report.share = len(digests) * CHUNK_BYTES / max(copy.size_bytes, 1)
                 self._tick()
             workers.finish()
         return digests
@@ -111,22 +111,22 @@ class SnapshotWriter:
     def _saved(self, size_bytes: int, _: None) -> None:
         self._report.metadata_bytes += size_bytes
 
-    def _save_file(self, name: str, listed: _Listed) -> str:
+    def _save_file(self, name: str, listed: _BlobList) -> str:
         """Store the blob list under `name`, and return its SHA-256."""
         digest = hashlib.sha256()
 
-        def pieces() -> Iterator[bytes]:
+        def chunks() -> Iterator[bytes]:
             with open(listed.path, "rb") as file:
-                while piece := file.read(READ_BYTES):
-                    digest.update(piece)
+                while chunk := file.read(READ_BYTES):
+                    digest.update(chunk)
                     self._tick()
-                    yield piece
+                    yield chunk
 
-        self._target.put(name, pieces(), os.stat(listed.path).st_size)
+        self._target.put(name, chunks(), os.stat(listed.path).st_size)
         return digest.hexdigest()
 
 
-class _Listed:
+class _BlobList:
     """The list of a snapshot's blobs, written to a local file at `path`."""
 
     def __init__(self, path: str) -> None:
@@ -137,7 +137,7 @@ class _Listed:
         with gzip.open(path, "wb"):
             pass
 
-    def write(self, copy: MetadataCopy, without: Collection[str]) -> Iterator[Needed]:
+    def write(self, copy: MetadataCopy, without: Collection[str]) -> Iterator[RequiredBlob]:
         """Write an entry for each blob that the metadata copy refers to, and yield each entry after writing it."""
         with gzip.open(self.path, "wb", compresslevel=1) as file:
             for _, backend in backup_format.in_order(copy.backends()):

@@ -58,16 +58,16 @@ class Workers:
         Raises: the error of an earlier job.
         """
         while len(self._busy) >= 2 * AT_ONCE:
-            self._settle()
+            self._wait_for_one()
         self._busy[self._pool.submit(job)] = done
         self._tick()
 
     def finish(self) -> None:
         """Wait for all jobs. Raises: the first error."""
         while self._busy:
-            self._settle()
+            self._wait_for_one()
 
-    def _settle(self) -> None:
+    def _wait_for_one(self) -> None:
         finished, _ = wait(self._busy, TICK_S, FIRST_COMPLETED)
         for future in finished:
             self._busy.pop(future)(future.result())

@@ -103,27 +103,27 @@ class StoreClock:
     def look(self) -> Moment:
         """Return the current moment, and save the clock's state if other processes need the update."""
         for _ in range(TRIES_MAX):
-            text, was, state = self._read()
-            if text is not None and was is not None and not _must_be_saved(was, state):
+            text, previous, state = self._load()
+            if text is not None and previous is not None and not _must_be_saved(previous, state):
                 break
             try:
                 if self._save(state, text):
-                    _warn(was, state)
+                    _warn(previous, state)
                     break
             except S3Error:
                 break  # a full disk must not stop the sweep from freeing space; the next reading saves the state
-        self._tell(state)
+        self._update_local_clock(state)
         return state.moment()
 
     def peek(self) -> State:
         """Return the current state without saving it."""
-        *_, state = self._read()
-        self._tell(state)
+        *_, state = self._load()
+        self._update_local_clock(state)
         return state
 
     def difference_s(self) -> float:
         """Return how many seconds this machine's wall clock is ahead of the store's date."""
-        *_, state = self._read()
+        *_, state = self._load()
         return (state.machines[-1].reading.wall_ms - state.date_ms) / 1_000
 
     def accept(self) -> State:
@@ -132,31 +132,31 @@ class StoreClock:
         Other machines are dropped from the state, because they may be gone. Running ones rejoin at their next reading.
         """
         for _ in range(TRIES_MAX):
-            text, _, state = self._read()
+            text, _, state = self._load()
             mine = state.machines[-1]
             state = _with_spans(state, state._replace(date_ms=mine.reading.wall_ms, machines=(mine,)), 0)
             if self._save(state, text):
-                self._tell(state)
+                self._update_local_clock(state)
                 return state
         raise SlowDown("Other processes keep saving the store's clock.")
 
-    def _read(self) -> tuple[str | None, State | None, State]:
+    def _load(self) -> tuple[str | None, State | None, State]:
         """Return the stored text, the saved state and the current state."""
         metadata = self._metadata
         text = metadata.note(NOTE) if metadata.keeps_notes else self._text
-        was = loaded(text)
+        previous = loaded(text)
         if text is None and metadata.keeps_notes:
-            was = _loaded_former(metadata.note(FORMER_NOTE))
+            previous = _loaded_former(metadata.note(FORMER_NOTE))
         # Read the wall clock first, so that a pause before the monotonic reading cannot make anything seem older.
         wall_ms = self._local.wall_ms()
-        state = advanced(was, Reading(self._boot, int(self._local.monotonic() * 1_000), wall_ms))
-        return text, was, state._replace(date_ms=wall_ms) if self._local.is_trusted else state
+        state = advanced(previous, Reading(self._boot, int(self._local.monotonic() * 1_000), wall_ms))
+        return text, previous, state._replace(date_ms=wall_ms) if self._local.is_trusted else state
 
     def _save(self, state: State, expected: str | None) -> bool:
         self._text = dumped(state)
         return not self._metadata.keeps_notes or self._metadata.put_note(NOTE, self._text, expected)
 
-    def _tell(self, state: State) -> None:
+    def _update_local_clock(self, state: State) -> None:
         floor_ms = max(state.date_ms, state.wall_ms) - JUMP_MIN_MS
         self._local.set(state.machines[-1].reading.monotonic_ms, state.moment().date_ms, floor_ms)
 
@@ -196,14 +196,14 @@ def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> i
     return min(max(state.earliest_ms, state.date_ms - step_ms), state.date_ms + step_ms)
 
 
-def _with_spans(was: State, now: State, elapsed_ms: int) -> State:
+def _with_spans(previous: State, now: State, elapsed_ms: int) -> State:
     """Return the new state, with a new span if the earliest wall clock has jumped."""
-    last = was.spans[-1]
+    last = previous.spans[-1]
     if abs(now.wall_ms - (last.wall_ms + now.steady_ms - last.start_ms)) <= JUMP_MIN_MS:
         return now
     # The wall clock jumped at an unknown time since the last reading, so a timestamp from the gap may be brand new.
-    gap = Span(was.steady_ms, min(was.wall_ms, now.wall_ms - elapsed_ms), False)
-    return now._replace(spans=_bounded((*was.spans, gap, Span(now.steady_ms, now.wall_ms, True))))
+    gap = Span(previous.steady_ms, min(previous.wall_ms, now.wall_ms - elapsed_ms), False)
+    return now._replace(spans=_bounded((*previous.spans, gap, Span(now.steady_ms, now.wall_ms, True))))
 
 
 def _bounded(spans: tuple[Span, ...]) -> tuple[Span, ...]:
@@ -214,19 +214,19 @@ def _bounded(spans: tuple[Span, ...]) -> tuple[Span, ...]:
     return spans
 
 
-def _must_be_saved(was: State, now: State) -> bool:
+def _must_be_saved(previous: State, now: State) -> bool:
     mine = now.machines[-1]
-    saved = next((each for each in was.machines if each.reading.boot == mine.reading.boot), None)
-    return saved is None or was.spans != now.spans or mine.steady_ms - saved.steady_ms >= SAVE_EVERY_MS
+    saved = next((each for each in previous.machines if each.reading.boot == mine.reading.boot), None)
+    return saved is None or previous.spans != now.spans or mine.steady_ms - saved.steady_ms >= SAVE_EVERY_MS
 
 
-def _warn(was: State | None, now: State) -> None:
+def _warn(previous: State | None, now: State) -> None:
     """Log a warning if a wall clock is far from the store's date: after a jump, and then once an hour."""
     differences_ms = [each.wall_at(now.steady_ms) - now.date_ms for each in now.machines]
-    if was is None or max(map(abs, differences_ms)) <= DIFFERENCE_MAX_MS:
+    if previous is None or max(map(abs, differences_ms)) <= DIFFERENCE_MAX_MS:
         return
-    is_news = was.spans != now.spans or len(was.machines) < len(now.machines)
-    if is_news or was.steady_ms // WARN_EVERY_MS != now.steady_ms // WARN_EVERY_MS:
+    has_changed = previous.spans != now.spans or len(previous.machines) < len(now.machines)
+    if has_changed or previous.steady_ms // WARN_EVERY_MS != now.steady_ms // WARN_EVERY_MS:
         fields = {
             "this_machine_ahead_s": round(differences_ms[-1] / 1_000),
             "others_ahead_s": [round(each / 1_000) for each in differences_ms[:-1]],

@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 from typing import Final
 
-from bleepstore.core.ownership.marker import Mark
+from bleepstore.core.ownership.marker import OwnershipMarker
 from bleepstore.metadata.base import MetadataStore, attempts_at
 
 NOTE: Final = "ticks"
@@ -32,7 +32,7 @@ class Ticks:
         self._metadata = metadata
         self.is_needed = type(metadata).progress is MetadataStore.progress and not metadata.is_volatile
         self._seen: dict[str, int] = {}
-        self._after_last_turn: dict[str, int] | None = None
+        self._after_last_advance: dict[str, int] | None = None
 
     def read(self) -> dict[str, int]:
         """Return the counts by session."""
@@ -51,18 +51,18 @@ class Ticks:
                 return count
         return 0
 
-    def take_turn(self, session: str) -> None:
+    def advance(self, session: str) -> None:
         """Increment the counter, unless another process has done so since the last call.
 
         All servers together therefore write it about once per TICK_S.
         """
-        if self.read() == self._after_last_turn:
+        if self.read() == self._after_last_advance:
             self.count(session)
-        self._after_last_turn = self._seen
+        self._after_last_advance = self._seen
 
-    def is_behind(self, mark: Mark) -> bool:
+    def is_behind(self, marker: OwnershipMarker) -> bool:
         """Return whether the metadata has less progress than a marker records. Read the marker before calling this."""
-        return _lacks(self.read(), mark.session, mark.ticks) or mark.progress > self._metadata.progress()
+        return _lacks(self.read(), marker.session, marker.ticks) or marker.progress > self._metadata.progress()
 
     def _read(self) -> tuple[str | None, dict[str, int]]:
         # Copy the last seen count before reading, because another thread may see a later count meanwhile.

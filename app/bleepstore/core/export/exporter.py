@@ -32,8 +32,8 @@ class Exporter:
     """Produces the lines of a metadata export.
 
     `scratch` is an empty directory for temporary files, which grow as large as the export. `users` has the ids of the
-    users in the configuration, whose quotas are exported too. `progress` is called often with the fraction of objects
-    exported.
+    users in the configuration, whose quotas are exported too. `tell` is a progress callback that receives the fraction
+    of objects exported.
     """
 
     def __init__(
@@ -49,7 +49,7 @@ class Exporter:
         self._scratch = scratch
         self._users = users
         self._has_secrets = has_secrets
-        self._tell = tell
+        self._on_progress = tell
         self.versions = 0
 
     def lines(self) -> Iterator[str]:
@@ -115,9 +115,7 @@ class Exporter:
             yield from (each.name for each in page.entries)
 
     def _bucket(self, bucket: Bucket) -> Iterator[str]:
-        """Yield a bucket's lines: the bucket, its versions, its uploads, and last its settings, which may forbid
-        writes.
-        """
+        """Yield the lines for a bucket, its versions and its uploads. Settings come last, as they may forbid writes."""
         yield _text(
             {
                 "kind": "bucket",
@@ -166,8 +164,7 @@ class Exporter:
     # -- versions ------------------------------------------------------------------------------------------------
 
     def _write_versions(self) -> None:
-        """Write the version lines to one temporary file per bucket, because engines return all buckets' versions mixed.
-        """
+        """Write the version lines to one temporary file per bucket, because engines return all buckets' versions mixed."""
         total = max(self._metadata.usage(0).versions, 1)
         sequence = 0
         while found := self._metadata.scan_versions(sequence, PAGE, inline=True):
@@ -179,7 +176,7 @@ class Exporter:
                     file.writelines(texts)
             sequence = found[-1].sequence
             self.versions += len(found)
-            self._tell(min(self.versions / total, 1.0))
+            self._on_progress(min(self.versions / total, 1.0))
 
     def _version(self, version: Version) -> Line:
         line = {"kind": "version", **to_plain(version, without=frozenset({"sequence", "is_current"}))}

@@ -96,13 +96,13 @@ class Checked:
         self.buckets: dict[str, int] = {}
         self.writers: set[str] = set()
         self.shared: dict[str, dict[int, Part]] = {}
-        with _refusing_damage(path):
+        with _rejecting_damage(path):
             self._file = text_stream(file)
         self._first_runs: dict[str, tuple[PartRun, ...]] = {}
         self.lines = self._count()
         for number, line in self.numbered():
             try:
-                self._take_note(number, parse(line))
+                self._register(number, parse(line))
             except (AttributeError, KeyError, TypeError, ValueError) as error:
                 reason = f"{error} is missing" if isinstance(error, KeyError) else error
                 raise ImportRefused(f"{path}, line {self._line_of(number)}: {reason}.") from error
@@ -115,7 +115,7 @@ class Checked:
 
     def _all_lines(self) -> Iterator[str]:
         self._file.seek(0)
-        with _refusing_damage(self.path):
+        with _rejecting_damage(self.path):
             yield from iter(self._file.readline, "")
 
     def _line_of(self, number: int) -> int:
@@ -143,7 +143,7 @@ class Checked:
             )
         return count
 
-    def _take_note(self, number: int, record: Record) -> None:
+    def _register(self, number: int, record: Record) -> None:
         bucket = bucket_of(record)
         if isinstance(record, NewBucket):
             if self.buckets.setdefault(record.name, number) != number:
@@ -216,7 +216,7 @@ def bucket_of(record: Record) -> str | None:
 
 
 @contextmanager
-def _refusing_damage(path: str) -> Iterator[None]:
+def _rejecting_damage(path: str) -> Iterator[None]:
     try:
         yield
     except (EOFError, UnicodeError, zlib.error, gzip.BadGzipFile) as error:

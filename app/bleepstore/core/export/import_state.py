@@ -19,7 +19,7 @@ UNFINISHED: Final = (
 )
 
 
-class Mark(NamedTuple):
+class ImportProgress(NamedTuple):
     """The progress of an import. The field names are the stored format.
 
     `digest` is the digest of the first `line` lines, which are done. It is empty if no import is in progress. `bucket`
@@ -48,4 +48,4 @@ def require_finished(metadata: MetadataStore) -> None:
         raise ServiceUnavailable(UNFINISHED)
 
 
-__all__ = ["NOTE", "UNFINISHED", "Mark", "is_unfinished", "require_finished"]
+__all__ = ["NOTE", "UNFINISHED", "ImportProgress", "is_unfinished", "require_finished"]

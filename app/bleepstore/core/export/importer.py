@@ -36,7 +36,7 @@ from bleepstore.core.export.file_reader import (
     bucket_of,
     parse,
 )
-from bleepstore.core.export.import_state import NOTE, Mark
+from bleepstore.core.export.import_state import NOTE, ImportProgress
 from bleepstore.core.identities.sealing_key import NOTE as IDENTITY_KEY
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
@@ -96,8 +96,8 @@ class Report:
 class Importer:
     """Loads an export file into `metadata`, which must be open and not in use by any server.
 
-    `progress` is called often with the fraction of lines done. `has_blob` returns whether the storage has a blob. It is
-    called only if buckets are replaced, or if the file was exported from this same store.
+    `tell` is a progress callback that receives the fraction of lines done. `has_blob` returns whether the storage has a
+    blob. It is called only if buckets are replaced, or if the file was exported from this same store.
     """
 
     def __init__(
@@ -113,11 +113,11 @@ class Importer:
         self._file = file
         self._replaces = replaces
         self._has_blob = has_blob
-        self._tell = tell
+        self._on_progress = tell
         self._versions: list[NewVersion] = []  # read but not yet written
         self._edits: list[IdentityEdit] = []
         self._digest = hashlib.sha256()  # of the completed lines
-        self._mark = Mark(self._digest.hexdigest())
+        self._state = ImportProgress(self._digest.hexdigest())
         self._done = 0  # the number of completed lines
         self._longest = (0, "")  # the longest key so far: its size in bytes, and "bucket/key"
         self._saved: str | None = None
@@ -141,11 +141,11 @@ class Importer:
             ) from error
         except BlobCondemned as error:
             raise ImportRefused(
-                f"The bucket {self._mark.bucket} needs bytes that this store has deleted: the file is outdated. Give the "
+                f"The bucket {self._state.bucket} needs bytes that this store has deleted: the file is outdated. Give the "
                 "import up with `bleepstore import --abandon`."
             ) from error
-        _end(self._metadata, self._mark, self._saved)
-        self.report.kept = list(self._mark.kept)
+        _end(self._metadata, self._state, self._saved)
+        self.report.kept = list(self._state.kept)
         return self.report
 
     def _load_lines(self) -> None:
@@ -155,32 +155,31 @@ class Importer:
             self._done = number
             if time.monotonic() - self._saved_s > SAVE_EVERY_S:
                 self._save()
-            self._tell(number / self._file.lines)
+            self._on_progress(number / self._file.lines)
         self._save()
 
     def _begin(self) -> None:
-        """Start a new import, or load an interrupted one's progress. Raises: ImportRefused, before changing anything.
-        """
+        """Start a new import, or load an interrupted one's progress. Raises: ImportRefused, before changing anything."""
         self._saved = self._metadata.note(NOTE)
-        mark = _mark_in(self._saved)
-        if mark.digest:
-            self._go_on(mark)
+        state = _parse_state(self._saved)
+        if state.digest:
+            self._resume(state)
         else:
-            self._mark = self._first_mark()
-        replaces = self._replaces or self._mark.replaces
+            self._state = self._initial_state()
+        replaces = self._replaces or self._state.replaces
         if replaces:
             self._check_replacement()
-        if not mark.digest and import_checks.is_own_export(self._metadata, self._file):
+        if not state.digest and import_checks.is_own_export(self._metadata, self._file):
             deleted = {name for name in self._file.buckets if not self._has_bucket(name)}
             import_checks.require_blobs(self._metadata, self._file, deleted, self._has_blob)
         self._save(replaces=replaces)
         if replaces and not self._done:
             self._remove_identities()
             self._save(keeps_identities=False)
-        for user, *_ in self._mark.quotas:
+        for user, *_ in self._state.quotas:
             self._metadata.limit_user(user, NO_LIMITS)
 
-    def _first_mark(self) -> Mark:
+    def _initial_state(self) -> ImportProgress:
         metadata = self._metadata
         has_identities = not self._replaces and any(metadata.identities(kind, "", 1) for kind in Kind)
         has_buckets = metadata.usage(0).buckets > 0
@@ -188,38 +187,38 @@ class Importer:
         # them.
         quotas = {user: metadata.user_quota(user) for user in self._file.writers if metadata.has_quotas}
         limits = [(user, quota.max_bytes, quota.max_objects) for user, quota in sorted(quotas.items())]
-        return self._mark._replace(
+        return self._state._replace(
             is_new=not has_identities and not has_buckets,
             keeps_identities=has_identities,
             salt=secrets.token_hex(16) if metadata.scan_parts(("", 0), 1) or (has_buckets and self._replaces) else "",
             quotas=tuple(each for each in limits if Limits(*each[1:]) != NO_LIMITS),
         )
 
-    def _go_on(self, mark: Mark) -> None:
+    def _resume(self, state: ImportProgress) -> None:
         """Skip the lines that an earlier run completed."""
-        for _, line in islice(self._file.numbered(), mark.line):
+        for _, line in islice(self._file.numbered(), state.line):
             self._digest.update(line)
-        if self._digest.hexdigest() != mark.digest:
+        if self._digest.hexdigest() != state.digest:
             raise ImportRefused(
-                f"The import of another file has done {mark.line} lines and is not complete. Finish it first, or give it up "
+                f"The import of another file has done {state.line} lines and is not complete. Finish it first, or give it up "
                 "with `bleepstore import --abandon`."
             )
-        self._mark, self._done = mark, mark.line
+        self._state, self._done = state, state.line
 
     def _check_replacement(self) -> None:
         ahead = [name for name, number in self._file.buckets.items() if number > self._done]
-        doomed = {name for name in ahead if name != self._mark.bucket and self._has_bucket(name)}
-        import_checks.require_unlocked(self._metadata, sorted(doomed))
-        import_checks.require_blobs(self._metadata, self._file, doomed, self._has_blob)
+        replaced = {name for name in ahead if name != self._state.bucket and self._has_bucket(name)}
+        import_checks.require_unlocked(self._metadata, sorted(replaced))
+        import_checks.require_blobs(self._metadata, self._file, replaced, self._has_blob)
 
     def _save(self, **changed: Any) -> None:
         """Write all buffered changes, and record the import's progress."""
         self._flush()
-        self._mark = self._mark._replace(digest=self._digest.hexdigest(), line=self._done, **changed)
-        self._saved, self._saved_s = _put_mark(self._metadata, self._mark, self._saved), time.monotonic()
+        self._state = self._state._replace(digest=self._digest.hexdigest(), line=self._done, **changed)
+        self._saved, self._saved_s = _save_state(self._metadata, self._state, self._saved), time.monotonic()
 
     def _load(self, record: Record) -> None:
-        if bucket_of(record) in self._mark.kept:
+        if bucket_of(record) in self._state.kept:
             return
         if isinstance(record, VersionLine | UploadLine):
             row = record[0]
@@ -254,11 +253,11 @@ class Importer:
         """Import a system property. The store keeps its own id and sealing key if existing data depends on them."""
         if name == key_checks.NOTE:
             key_checks.take_over(self._metadata, text)
-        elif (name == STORE_NOTE and self._mark.is_new) or (name == IDENTITY_KEY and not self._mark.keeps_identities):
+        elif (name == STORE_NOTE and self._state.is_new) or (name == IDENTITY_KEY and not self._state.keeps_identities):
             self._metadata.put_note(name, text, self._metadata.note(name))
 
     def _identity(self, kind: Kind, name: str, record: dict[str, Any]) -> None:
-        if self._mark.keeps_identities:
+        if self._state.keeps_identities:
             self.report.identities_skipped += 1
             return
         if kind is Kind.KEY and not record.get("sealed"):
@@ -291,19 +290,18 @@ class Importer:
     def _limits(self, user: str, max_bytes: int | None, max_objects: int | None) -> None:
         """Set a user's quota from the file, replacing any that was lifted. Quota lines come after all versions."""
         self._metadata.limit_user(user, Limits(max_bytes, max_objects))
-        self._mark = self._mark._replace(quotas=tuple(each for each in self._mark.quotas if each[0] != user))
+        self._state = self._state._replace(quotas=tuple(each for each in self._state.quotas if each[0] != user))
 
     # -- buckets -------------------------------------------------------------------------------------------------
 
     def _bucket(self, new: NewBucket) -> None:
-        """Create a bucket. A versioned bucket starts with versioning enabled, so that all its versions keep their ids.
-        """
+        """Create a bucket. A versioned bucket starts with versioning enabled, so that all its versions keep their ids."""
         self._flush_identities()
         if self._has_bucket(new.name):
-            if new.name == self._mark.bucket:
+            if new.name == self._state.bucket:
                 return  # an earlier run created it
-            if not self._mark.replaces:
-                self._save(kept=(*self._mark.kept, new.name))
+            if not self._state.replaces:
+                self._save(kept=(*self._state.kept, new.name))
                 return
             self._remove_bucket(new.name)
         self._save(bucket=new.name)
@@ -387,8 +385,8 @@ class Importer:
         other versions need those parts, a placeholder version that lists all parts completes the upload instead.
         """
         shared = self._file.shared.get(manifest.upload_id)
-        if self._mark.salt:
-            upload_id = hashlib.sha256(f"{self._mark.salt}{manifest.upload_id}".encode()).hexdigest()[:32]
+        if self._state.salt:
+            upload_id = hashlib.sha256(f"{self._state.salt}{manifest.upload_id}".encode()).hexdigest()[:32]
             manifest = replace(manifest, upload_id=upload_id)
             new = new._replace(content=Content(manifest=manifest))
         upload_id = manifest.upload_id
@@ -459,30 +457,30 @@ class Importer:
 def abandon(metadata: MetadataStore) -> bool:
     """Abandon an unfinished import, keeping the data that it has loaded. Return False if there is no such import."""
     saved = metadata.note(NOTE)
-    mark = _mark_in(saved)
-    if mark.digest:
-        _end(metadata, mark, saved)
-    return bool(mark.digest)
+    state = _parse_state(saved)
+    if state.digest:
+        _end(metadata, state, saved)
+    return bool(state.digest)
 
 
 def bucket_being_filled(metadata: MetadataStore) -> str:
     """Return the last bucket that an unfinished import started to fill, or an empty string."""
-    return _mark_in(metadata.note(NOTE)).bucket
+    return _parse_state(metadata.note(NOTE)).bucket
 
 
-def _end(metadata: MetadataStore, mark: Mark, saved: str | None) -> None:
-    for user, max_bytes, max_objects in mark.quotas:
+def _end(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> None:
+    for user, max_bytes, max_objects in state.quotas:
         metadata.limit_user(user, Limits(max_bytes, max_objects))
-    _put_mark(metadata, Mark(""), saved)
+    _save_state(metadata, ImportProgress(""), saved)
 
 
-def _mark_in(text: str | None) -> Mark:
-    mark: Mark = Mark("") if text is None else from_plain(Mark, json.loads(text))
-    return mark
+def _parse_state(text: str | None) -> ImportProgress:
+    state: ImportProgress = ImportProgress("") if text is None else from_plain(ImportProgress, json.loads(text))
+    return state
 
 
-def _put_mark(metadata: MetadataStore, mark: Mark, saved: str | None) -> str:
-    text = json.dumps(to_plain(mark))
+def _save_state(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> str:
+    text = json.dumps(to_plain(state))
     if text != saved and not metadata.put_note(NOTE, text, saved):
         raise ImportRefused("Another import is writing to these metadata.")
     return text

@@ -23,10 +23,10 @@ METADATA = ""  # the key in `reasons` for damaged metadata; all other keys are b
 _log = logging.getLogger("bleepstore.sweep")
 
 
-def members_of(storage: ObjectStorage) -> dict[str, ObjectStorage]:
+def backends_of(storage: ObjectStorage) -> dict[str, ObjectStorage]:
     """Return the backends of `storage` by name. With a single backend, the result is `{MAIN: storage}`."""
-    members = storage.members()
-    return dict(members) if len(members) > 1 else {MAIN: storage}
+    backends = storage.members()
+    return dict(backends) if len(backends) > 1 else {MAIN: storage}
 
 
 class Permission:
@@ -39,10 +39,10 @@ class Permission:
     def __init__(self, store: Store) -> None:
         self.reasons: dict[str, str] = {}
         self._store = store
-        self._custody = store.custody
-        self.is_whole = False  # True once a check has found the metadata undamaged
+        self._gate = store.custody
+        self.is_metadata_intact = False  # True once a check has found the metadata undamaged
         self._checked_s: float | None = None
-        self._members = members_of(store.storage)
+        self._backends = backends_of(store.storage)
         self._since_s: dict[str, float] = {}
         self._lasted_s: dict[str, float] = {}  # how long each reason had persisted at its last check
         self._logged_s: dict[str, float] = {}
@@ -53,11 +53,11 @@ class Permission:
         Returns None for a backend that is not configured, because its blobs are not deleted anyway. Exceptions from the
         `DeleteGate` propagate.
         """
-        member = self._members.get(name)
-        if member is None:
+        backend = self._backends.get(name)
+        if backend is None:
             return None
         is_importing = import_state.is_unfinished(self._store.metadata)
-        reason = import_state.UNFINISHED if is_importing else member.threads.offload(self._custody.refusal, name)
+        reason = import_state.UNFINISHED if is_importing else backend.threads.offload(self._gate.refusal, name)
         if reason is None:
             self.reasons.pop(name, None)
             self._since_s.pop(name, None)
@@ -70,7 +70,7 @@ class Permission:
     def blocked(self) -> set[str]:
         """Return the names of the backends on which deletes are blocked now, or for which the check fails."""
         names = set()
-        for name in self._members:
+        for name in self._backends:
             try:
                 if self.refusal(name) is not None:
                     names.add(name)
@@ -85,16 +85,16 @@ class Permission:
         Raises: ServiceUnavailable if the metadata cannot be checked now.
         """
         now_s = self._store.monotonic()
-        if not self.is_whole and (self._checked_s is None or now_s - self._checked_s >= RECHECK_S):
+        if not self.is_metadata_intact and (self._checked_s is None or now_s - self._checked_s >= RECHECK_S):
             problems = runtime.offload_scan(self._store.metadata.recheck)
-            self._checked_s, self.is_whole = now_s, not problems
+            self._checked_s, self.is_metadata_intact = now_s, not problems
             self.reasons.pop(METADATA, None)
             if problems:
                 found = "; ".join(problems[:PROBLEMS_MAX])
                 self.reasons[METADATA] = (
                     f"The metadata are damaged, see `bleepstore fsck`. No orphans are deleted: {found}"
                 )
-        return self.is_whole
+        return self.is_metadata_intact
 
     def log(self, now_s: float) -> None:
         """Log each reason after it has persisted for LOG_AFTER_S, then hourly, and once more when it ends.
@@ -123,4 +123,4 @@ class Permission:
         return ServiceUnavailable(" ".join(reasons))
 
 
-__all__ = ["Permission", "members_of"]
+__all__ = ["Permission", "backends_of"]

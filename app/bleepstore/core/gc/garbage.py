@@ -16,7 +16,7 @@ from typing import TypeVar
 from bleepstore import runtime
 from bleepstore.core.clock.store_clock import Moment
 from bleepstore.core.gc import quarantine
-from bleepstore.core.gc.delete_guard import Permission, members_of
+from bleepstore.core.gc.delete_guard import Permission, backends_of
 from bleepstore.core.gc.pins import is_held
 from bleepstore.core.gc.sweep_steps import SweepReport
 from bleepstore.core.store import Store
@@ -26,14 +26,14 @@ from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.storage.base import ObjectStorage, name_in
 
 SLICE_ROWS_MAX = GARBAGE_SLICE_MAX
-SLICE_MAX_S = 0.020
-HELD_BACK_MAX = 10_000  # the number of deferred garbage rows that one batch can skip
+BATCH_MAX_S = 0.020
+DEFERRED_MAX = 10_000  # the number of deferred garbage rows that one batch can skip
 PARTS_PAGE = 1_000
 FAR_FUTURE_MS = 1 << 50
 AHEAD_ROWS_MAX = 1_000  # few enough to read on the gevent hub in one batch
-ASK_AGAIN_S = 10.0
+RECHECK_AFTER_S = 10.0
 DELETE_WITHIN_S = 60.0  # a delete must start within this time after the `DeleteGuard` was checked
-AT_ONCE_MAX = 16  # garbage rows processed concurrently if a backend is remote, where deleting is mostly waiting
+CONCURRENCY_MAX = 16  # garbage rows processed concurrently if a backend is remote, where deleting is mostly waiting
 
 
 Row = TypeVar("Row", Garbage, Upload)
@@ -47,25 +47,25 @@ class GarbageCollector:
     def __init__(
         self,
         store: Store,
-        permission: Permission,
+        guard: Permission,
         report: SweepReport,
         *,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._store = store
-        self._permission = permission
+        self._guard = guard
         self._report = report
         self._monotonic = monotonic
-        self._held_back: set[int] = set()  # ids of the garbage rows that could not be deleted
+        self._deferred: set[int] = set()  # ids of the garbage rows that could not be deleted
         self._allowed: dict[str, float] = {}  # backends that allowed deletes in this batch, and until when
         self._refused: set[str] = set()  # backends with blocked deletes, since the first row was deferred
-        self._away: set[str] = set()  # backends that failed in that time (only with several backends)
+        self._unavailable: set[str] = set()  # backends that failed in that time (only with several backends)
         self._failure: Exception | None = None  # the first error from an unavailable backend
         self._left = Counter[str]()  # by backend, the blobs that this batch left on unconfigured backends
-        members = members_of(store.storage)
-        self._names = frozenset(members)
-        is_remote = any(each.threads is not runtime.DISK for each in members.values())
-        self._at_once = AT_ONCE_MAX if is_remote else 1
+        backends = backends_of(store.storage)
+        self._names = frozenset(backends)
+        is_remote = any(each.threads is not runtime.DISK for each in backends.values())
+        self._concurrency = CONCURRENCY_MAX if is_remote else 1
 
     def run(self, now: Moment) -> bool:
         """Delete one batch of the garbage that is older than the grace period. Return whether more may remain.
@@ -76,15 +76,15 @@ class GarbageCollector:
             return False  # a backup is running
         grace_s = max(self._store.limits.garbage_grace_s, self._store.storage.garbage_grace_s)
         # Read extra rows to skip the deferred ones, so that they do not block the garbage after them.
-        limit = SLICE_ROWS_MAX + min(len(self._held_back), HELD_BACK_MAX)
-        rows = aged(self._store.metadata.garbage, now, grace_s, limit)
-        waiting = [row for row in rows if row.id not in self._held_back]
+        limit = SLICE_ROWS_MAX + min(len(self._deferred), DEFERRED_MAX)
+        rows = rows_older_than(self._store.metadata.garbage, now, grace_s, limit)
+        waiting = [row for row in rows if row.id not in self._deferred]
         if not waiting:
             failure, self._failure = self._failure, None
-            if failure is None and self._refused and self._is_refused_still():
+            if failure is None and self._refused and self._is_still_refused():
                 return False  # the remaining garbage is blocked until the operator acts
-            self._held_back.clear()
-            self._away.clear()
+            self._deferred.clear()
+            self._unavailable.clear()
             self._refused.clear()
             if failure is not None:
                 raise failure
@@ -94,18 +94,17 @@ class GarbageCollector:
             quarantine.expect(self._store.metadata, *self._left.popitem(), now)
         return bool(waiting)
 
-    def _is_refused_still(self) -> bool:
-        return all(self._permission.refusal(name) is not None for name in self._refused)
+    def _is_still_refused(self) -> bool:
+        return all(self._guard.refusal(name) is not None for name in self._refused)
 
     def _collect_some(self, rows: Sequence[Garbage], now: Moment) -> None:
-        """Delete about one batch of garbage. Raises: the first error, unless it affects only one of several backends.
-        """
+        """Delete about one batch of garbage. Raises: the first error, unless it affects only one of several backends."""
         self._allowed.clear()
-        deadline_s = self._monotonic() + SLICE_MAX_S
+        deadline_s = self._monotonic() + BATCH_MAX_S
         deleted = 0
-        for first in range(0, len(rows), self._at_once):
-            some = rows[first : first + self._at_once]
-            for outcome in runtime.gather([partial(self._collect, row, now) for row in some], self._at_once):
+        for first in range(0, len(rows), self._concurrency):
+            some = rows[first : first + self._concurrency]
+            for outcome in runtime.gather([partial(self._collect, row, now) for row in some], self._concurrency):
                 if isinstance(outcome, Exception):
                     raise outcome
                 deleted += outcome
@@ -117,32 +116,32 @@ class GarbageCollector:
 
         The row itself is deleted when it has no more blobs to condemn.
         """
-        places: set[str] = set()
+        names: set[str] = set()
         blobs: Sequence[BlobRef] = ()
         until_s = time.monotonic() + DELETE_WITHIN_S
         try:
             if self._must_wait(row):
-                self._held_back.add(row.id)
+                self._deferred.add(row.id)
                 return 0
             self._recheck(row)
             blobs = self._store.metadata.condemn(row.id, now.steady_ms)
-            places = {name_in(blob) for blob in blobs}
+            names = {name_in(blob) for blob in blobs}
             # Check for a GC pin after the commit, because a backup that started before it may need these blobs.
-            if any(map(self._is_closed, places)) or is_held(self._store.metadata, self._store.now_ms()):
-                self._held_back.add(row.id)
+            if any(map(self._is_closed, names)) or is_held(self._store.metadata, self._store.now_ms()):
+                self._deferred.add(row.id)
                 return 0
             if blobs:
                 blobs = self._delete(blobs, until_s)
                 self._store.metadata.forget(row.id, blobs)
         except Exception as error:
-            self._held_back.add(row.id)
-            if not places or len(self._names) == 1:
+            self._deferred.add(row.id)
+            if not names or len(self._names) == 1:
                 return error
-            self._away |= places
+            self._unavailable |= names
             self._failure = self._failure or error
             return 0
         except BaseException:
-            self._held_back.add(row.id)
+            self._deferred.add(row.id)
             raise
         self._report.blobs_deleted += len(blobs)
         if self._store.limits.orphan_keep_s:
@@ -157,8 +156,7 @@ class GarbageCollector:
             _log.error("sweep.garbage_spared", extra={"kind": row.kind.value, "ref": row.ref, "advice": advice})
 
     def _must_wait(self, row: Garbage) -> bool:
-        """Return whether a garbage row may have blobs on a blocked backend. If so, none of its blobs may be condemned.
-        """
+        """Return whether a garbage row may have blobs on a blocked backend. If so, none of its blobs may be condemned."""
         if row.kind is GarbageKind.BLOB:
             return self._is_closed(name_in(BlobRef(row.ref)))
         closed = {name for name in self._names if self._is_closed(name)}
@@ -169,20 +167,20 @@ class GarbageCollector:
 
     def _is_closed(self, name: str) -> bool:
         """Return whether nothing can be deleted on a backend now, because it has failed or its deletes are blocked."""
-        if name in self._away or name in self._refused:
+        if name in self._unavailable or name in self._refused:
             return True
         if time.monotonic() > self._allowed.get(name, 0.0):
             try:
-                if self._permission.refusal(name) is not None:
+                if self._guard.refusal(name) is not None:
                     self._refused.add(name)
                     return True
             except Exception as error:
                 if len(self._names) == 1:
                     raise
-                self._away.add(name)
+                self._unavailable.add(name)
                 self._failure = self._failure or error
                 return True
-            self._allowed[name] = time.monotonic() + ASK_AGAIN_S
+            self._allowed[name] = time.monotonic() + RECHECK_AFTER_S
         return False
 
     def _delete(self, blobs: Sequence[BlobRef], until_s: float) -> list[BlobRef]:
@@ -192,12 +190,12 @@ class GarbageCollector:
             holder = self._store.storage.holder(blob)
             by_holder.setdefault(id(holder), (holder, []))[1].append(blob)
         gone: list[BlobRef] = []
-        for holder, theirs in by_holder.values():
-            gone += holder.threads.offload(delete_all, holder, theirs, until_s)
+        for holder, refs in by_holder.values():
+            gone += holder.threads.offload(delete_all, holder, refs, until_s)
         return gone
 
 
-def aged(read: Callable[[int, int], Sequence[Row]], now: Moment, age_s: float, limit: int) -> Sequence[Row]:
+def rows_older_than(read: Callable[[int, int], Sequence[Row]], now: Moment, age_s: float, limit: int) -> Sequence[Row]:
     """Return up to `limit` rows that are at least `age_s` old, oldest first, from `read(before_ms, limit)`.
 
     Rows with a future timestamp, written while the clock was ahead, are returned only when no other rows are left.
@@ -232,4 +230,4 @@ def delete_all(storage: ObjectStorage, blobs: Sequence[BlobRef], until_s: float)
     return blobs
 
 
-__all__ = ["DELETE_WITHIN_S", "SLICE_ROWS_MAX", "GarbageCollector", "aged", "delete_all", "has_parts_on"]
+__all__ = ["DELETE_WITHIN_S", "SLICE_ROWS_MAX", "GarbageCollector", "rows_older_than", "delete_all", "has_parts_on"]

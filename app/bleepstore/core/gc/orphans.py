@@ -11,7 +11,7 @@ from itertools import islice
 from bleepstore import runtime
 from bleepstore.core.clock.store_clock import Moment
 from bleepstore.core.gc import quarantine
-from bleepstore.core.gc.delete_guard import Permission, members_of
+from bleepstore.core.gc.delete_guard import Permission, backends_of
 from bleepstore.core.gc.garbage import DELETE_WITHIN_S, delete_all
 from bleepstore.core.gc.pins import is_held
 from bleepstore.core.gc.quarantine import Census, Quarantine
@@ -45,13 +45,11 @@ class OrphanHunt:
     deleted.
     """
 
-    def __init__(
-        self, store: Store, name: str, storage: ObjectStorage, permission: Permission, report: SweepReport
-    ) -> None:
+    def __init__(self, store: Store, name: str, storage: ObjectStorage, guard: Permission, report: SweepReport) -> None:
         self._store = store
         self._name = name
         self._storage = storage
-        self._permission = permission
+        self._guard = guard
         self._report = report
         # Remote backends have their own thread pool, so a slow network cannot block listings.
         is_local = storage.threads is runtime.DISK
@@ -61,7 +59,7 @@ class OrphanHunt:
         self._census: Census | None = None  # the current scan's findings, if the quarantine is enabled
         self._due: list[BlobRef] = []  # orphans from the last scan whose quarantine has ended
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """Abandon the current scan. The next batch starts a new one."""
         self._scan, self._batch, self._census, self._due = None, (), None, []
 
@@ -72,25 +70,25 @@ class OrphanHunt:
         """
         if self._due:
             has_more = self._delete_due(now)
-        elif self._scan is None and not (self._permission.may_hunt() and self._permission.refusal(self._name) is None):
+        elif self._scan is None and not (self._guard.may_hunt() and self._guard.refusal(self._name) is None):
             has_more = False
         else:
-            has_more = self._scan_on(now)
+            has_more = self._continue_scan(now)
         if not has_more:
-            self.forget()
+            self.reset()
         return has_more
 
-    def _scan_on(self, now: Moment) -> bool:
+    def _continue_scan(self, now: Moment) -> bool:
         if not self._batch:
             self._batch = self._next_batch(now)
-        if self._permission.refusal(self._name) is not None:  # check for every batch, because a scan can take hours
+        if self._guard.refusal(self._name) is not None:  # check for every batch, because a scan can take hours
             return False
         if not self._batch:
             return self._conclude(now)
         orphans = self._store.metadata.unreferenced([blob.ref for blob in self._batch])
-        known = known_otherwise(self._store, other_names(self._store, self._name), orphans) if orphans else ()
+        known = refs_under_other_names(self._store, other_names(self._store, self._name), orphans) if orphans else ()
         if known:
-            self.forget()
+            self.reset()
             raise InternalError(
                 f"Blobs on the storage back end {self._name} are known as those of {name_in(next(iter(known)))}: "
                 "the back end had that name when they were written. Give it that name again in the configuration. Nothing was deleted."
@@ -115,7 +113,7 @@ class OrphanHunt:
     def _conclude(self, now: Moment) -> bool:
         """Update the quarantine after a complete scan. Return whether there are orphans to delete."""
         census = self._census
-        self.forget()
+        self.reset()
         if census is None:
             # Without a quarantine, the scan has deleted all orphans, including any that an earlier sweep quarantined.
             quarantine.change(self._store.metadata, self._name, lambda old: old if old.is_suspended else Quarantine())
@@ -139,7 +137,7 @@ class OrphanHunt:
         Each blob is first condemned in a commit, so a request that is still trying to publish it fails (I3).
         """
         metadata, until_s = self._store.metadata, time.monotonic() + DELETE_WITHIN_S
-        if self._permission.refusal(self._name) is not None or quarantine.suspensions(self._store):
+        if self._guard.refusal(self._name) is not None or quarantine.suspensions(self._store):
             return False
         orphans = metadata.condemn_orphans(blobs, now.steady_ms)
         if is_held(metadata, self._store.now_ms()):
@@ -154,7 +152,7 @@ def other_names(store: Store, name: str) -> list[str]:
     return sorted(known - {name})
 
 
-def known_otherwise(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]) -> set[BlobRef]:
+def refs_under_other_names(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]) -> set[BlobRef]:
     """Return the references under which the metadata knows any of `blobs`, trying each of the backend `names`.
 
     `blobs` must be unreferenced under their backend's current name. References are random, so a match is the same blob.
@@ -167,17 +165,17 @@ def known_otherwise(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]
     return found
 
 
-def bare(blob: BlobRef) -> str:
+def bare_ref(blob: BlobRef) -> str:
     """Return a blob reference without its backend name."""
     return blob.rpartition(":")[2]
 
 
 def _renamed(blob: BlobRef, name: str) -> BlobRef:
-    return BlobRef(bare(blob) if name == MAIN else f"{name}:{bare(blob)}")
+    return BlobRef(bare_ref(blob) if name == MAIN else f"{name}:{bare_ref(blob)}")
 
 
 def _take(scan: Iterator[BlobInfo]) -> list[BlobInfo]:
     return list(islice(scan, GARBAGE_SLICE_MAX))
 
 
-__all__ = ["OrphanHunt", "bare", "known_otherwise", "members_of", "other_names", "remember_names"]
+__all__ = ["OrphanHunt", "bare_ref", "refs_under_other_names", "backends_of", "other_names", "remember_names"]

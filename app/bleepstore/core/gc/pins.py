@@ -31,7 +31,7 @@ def is_held(metadata: MetadataStore, now_ms: int) -> bool:
 
     A pin that expires more than PIN_TTL_MS from now was written with a wrong clock, and is ignored.
     """
-    return any(now_ms < until_ms <= now_ms + HOLD_MS for until_ms in _holds(metadata.note(NOTE)).values())
+    return any(now_ms < until_ms <= now_ms + HOLD_MS for until_ms in _pins(metadata.note(NOTE)).values())
 
 
 def hold(metadata: MetadataStore, backup: str, now_ms: int) -> bool:
@@ -46,16 +46,16 @@ def release(metadata: MetadataStore, backup: str, now_ms: int) -> None:
 def _change(metadata: MetadataStore, backup: str, now_ms: int, until_ms: int) -> bool:
     for _ in range(TRIES_MAX):
         text = metadata.note(NOTE)
-        holds = _holds(text)
-        lasted = now_ms < holds.get(backup, 0) <= now_ms + HOLD_MS
-        others = {name: until for name, until in holds.items() if name != backup and now_ms < until <= now_ms + HOLD_MS}
+        pins = _pins(text)
+        lasted = now_ms < pins.get(backup, 0) <= now_ms + HOLD_MS
+        others = {name: until for name, until in pins.items() if name != backup and now_ms < until <= now_ms + HOLD_MS}
         new = json.dumps(others | ({backup: until_ms} if until_ms else {}))
         if new == text or metadata.put_note(NOTE, new, text):
             return lasted
     return False
 
 
-def _holds(text: str | None) -> dict[str, int]:
+def _pins(text: str | None) -> dict[str, int]:
     try:
         found = json.loads(text or "{}")
         return {str(name): int(until_ms) for name, until_ms in found.items()}
@@ -91,11 +91,11 @@ class Hold:
         if now_s >= self._until_s:
             self.end()
         elif now_s - self._renewed_s >= RENEW_EVERY_S:
-            self._go_on()
+            self._extend()
 
     def has_lasted(self) -> bool:
         """Return whether the pin has been valid without a gap since `begin`, so that no garbage was deleted."""
-        return self._until_s is not None and self._go_on()
+        return self._until_s is not None and self._extend()
 
     def end(self) -> None:
         if self._until_s is not None:
@@ -103,7 +103,7 @@ class Hold:
             with suppress(S3Error):  # the pin expires anyway
                 release(self._store.metadata, self._backup, self._store.now_ms())
 
-    def _go_on(self) -> bool:
+    def _extend(self) -> bool:
         self._renewed_s = self._monotonic()
         lasted = self._put()
         if not lasted:

@@ -95,7 +95,7 @@ class Census:
         blobs = {_digest(blob): blob for blob in islice(chain(self._listed, self._others), LISTED_MAX)}
         new = 0
 
-        def judged(old: Quarantine) -> Quarantine:
+        def updated(old: Quarantine) -> Quarantine:
             nonlocal new
             new = max(self._orphans - len(blobs.keys() & old.found.keys()) - old.unlisted, 0)
             is_many = new - old.expected > explicable(self._blobs)
@@ -108,7 +108,7 @@ class Census:
                 is_suspended=is_many or (old.is_suspended and self._orphans > 0),
             )
 
-        state = change(self._store.metadata, self._name, judged)
+        state = change(self._store.metadata, self._name, updated)
         if not now.before(limits.orphan_keep_s):
             # The store's clock is younger than the quarantine period, so any earlier time comes from a previous clock.
             return state, new, []

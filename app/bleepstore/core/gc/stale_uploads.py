@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from bleepstore.core.clock.store_clock import LAG_MAX_MS, Moment
 from bleepstore.core.gc.delete_guard import Permission
-from bleepstore.core.gc.garbage import SLICE_MAX_S, SLICE_ROWS_MAX, aged, has_parts_on
+from bleepstore.core.gc.garbage import BATCH_MAX_S, SLICE_ROWS_MAX, has_parts_on, rows_older_than
 from bleepstore.core.gc.sweep_steps import SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket, NoSuchUpload
@@ -20,23 +20,23 @@ class Expiry:
     def __init__(
         self,
         store: Store,
-        permission: Permission,
+        guard: Permission,
         report: SweepReport,
         *,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._store = store
-        self._permission = permission
+        self._guard = guard
         self._report = report
         self._monotonic = monotonic
         self._kept: set[str] = set()  # stale uploads with parts on a backend where deletes are blocked
 
     def expire_uploads(self, now: Moment) -> bool:
         """Abort stale uploads, which turns their parts into garbage. Return whether more may remain."""
-        deadline_s = self._monotonic() + SLICE_MAX_S
+        deadline_s = self._monotonic() + BATCH_MAX_S
         limit = SLICE_ROWS_MAX + len(self._kept)
-        stale = aged(self._store.metadata.stale_uploads, now, self._store.limits.upload_expiry_s, limit)
-        blocked = self._permission.blocked() if stale else set()
+        stale = rows_older_than(self._store.metadata.stale_uploads, now, self._store.limits.upload_expiry_s, limit)
+        blocked = self._guard.blocked() if stale else set()
         expired, kept = 0, len(self._kept)
         for upload in stale:
             if upload.upload_id in self._kept:

@@ -14,7 +14,7 @@ from functools import partial
 from bleepstore import runtime
 from bleepstore.core.background import LEASE_TTL_MS, Background
 from bleepstore.core.clock.store_clock import Moment
-from bleepstore.core.gc.delete_guard import Permission, members_of
+from bleepstore.core.gc.delete_guard import Permission, backends_of
 from bleepstore.core.gc.garbage import GarbageCollector
 from bleepstore.core.gc.orphans import OrphanHunt, remember_names
 from bleepstore.core.gc.quarantine import suspensions
@@ -25,7 +25,7 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.storage.base import MAIN, ObjectStorage
 
 LEASE = "sweep"
-PERMISSION_EVERY_S = 20.0
+GUARD_CHECK_EVERY_S = 20.0
 
 
 class Sweeper(Background):
@@ -42,26 +42,29 @@ class Sweeper(Background):
     ) -> None:
         self.report = SweepReport()
         super().__init__(LEASE, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
-        self._permission = Permission(store)
-        members = members_of(store.storage)
-        self._hunts = {
-            name: OrphanHunt(store, name, each, self._permission, self.report) for name, each in members.items()
+        self._guard = Permission(store)
+        backends = backends_of(store.storage)
+        self._scanners = {
+            name: OrphanHunt(store, name, each, self._guard, self.report) for name, each in backends.items()
         }
-        garbage = GarbageCollector(store, self._permission, self.report, monotonic=monotonic)
-        expiry = Expiry(store, self._permission, self.report, monotonic=monotonic)
+        garbage = GarbageCollector(store, self._guard, self.report, monotonic=monotonic)
+        expiry = Expiry(store, self._guard, self.report, monotonic=monotonic)
         # "condemned" comes before "orphans", so that a run never expires the records of orphans that it condemned
         # itself.
         self.steps = (
-            Step("permission", self._ask, PERMISSION_EVERY_S),
+            Step("permission", self._check_guard, GUARD_CHECK_EVERY_S),
             *(
                 Step(_step("temporary", name), partial(self._clean_up, name, each), 600)
-                for name, each in members.items()
+                for name, each in backends.items()
             ),
             Step("condemned", expiry.expire_condemned, every_s=3_600),
             Step("uploads", expiry.expire_uploads, every_s=600),
             Step("garbage", garbage.run, every_s=5),
             Step("annotations", self._drop_annotations, every_s=600),
-            *(Step(_step("orphans", name), partial(self._hunt, hunt), 3_600) for name, hunt in self._hunts.items()),
+            *(
+                Step(_step("orphans", name), partial(self._scan_orphans, scanner), 3_600)
+                for name, scanner in self._scanners.items()
+            ),
         )
 
     def run_once(self, progress: Callable[[SweepReport], object] | None = None) -> SweepReport:
@@ -82,12 +85,12 @@ class Sweeper(Background):
                 try:
                     is_done = not step.run(now)
                 except (S3Error, OSError) as error:
-                    if len(self._hunts) == 1:
+                    if len(self._scanners) == 1:
                         raise
                     failure, is_done = failure or error, True
                 if progress is not None:
                     progress(self.report)
-        refusal = self._permission.error()
+        refusal = self._guard.error()
         if refusal is not None:
             raise refusal from failure
         if failure is not None:
@@ -100,26 +103,26 @@ class Sweeper(Background):
         return self.report
 
     def _attempted(self, now_s: float) -> None:
-        self._permission.log(now_s)
+        self._guard.log(now_s)
 
     def _lost(self) -> None:
-        for hunt in self._hunts.values():
-            hunt.forget()
+        for scanner in self._scanners.values():
+            scanner.reset()
 
-    # -- steps: each runs one batch, and returns whether more may remain --
+    # -- steps: each runs one batch, and returns whether more may remain -------------------------------------------
 
-    def _ask(self, now: Moment) -> bool:
+    def _check_guard(self, now: Moment) -> bool:
         """Check on every backend whether deletes are blocked, so that any change is logged promptly."""
-        self._permission.blocked()
+        self._guard.blocked()
         return False
 
-    def _hunt(self, hunt: OrphanHunt, now: Moment) -> bool:
+    def _scan_orphans(self, scanner: OrphanHunt, now: Moment) -> bool:
         """Run one batch of the orphan scan. Orphans are left by writers that died before publishing, or lost a race."""
         remember_names(self._store)
-        if not self._permission.is_whole:
+        if not self._guard.is_metadata_intact:
             with self.renewing():  # checking the metadata can take minutes
-                self._permission.may_hunt()
-        return hunt.run(now)
+                self._guard.may_hunt()
+        return scanner.run(now)
 
     def _drop_annotations(self, now: Moment) -> bool:
         """Delete the annotations that deleted versions have left behind."""
@@ -127,14 +130,14 @@ class Sweeper(Background):
 
     def _clean_up(self, name: str, storage: ObjectStorage, now: Moment) -> bool:
         """Remove the temporary files of dead writers. A writer counts as alive by its lock, not by the file's age."""
-        if self._permission.refusal(name) is None:
+        if self._guard.refusal(name) is None:
             self.report.temporary_removed += storage.threads.offload(storage.clean_up)
         return False
 
 
-def _step(name: str, member: str) -> str:
+def _step(name: str, backend: str) -> str:
     """Return a step's name for one backend, such as "orphans" for the main one or "orphans.NAME" for a named one."""
-    return name if member == MAIN else f"{name}.{member}"
+    return name if backend == MAIN else f"{name}.{backend}"
 
 
 __all__ = ["LEASE", "LEASE_TTL_MS", "Sweeper"]

@@ -21,7 +21,7 @@ NOTE: Final = "lifecycle"
 DISORDER_MAX_MS: Final = 600_000
 
 
-class Look(NamedTuple):
+class Scan(NamedTuple):
     """A scan for versions that are at least `days` old. It does not run before the date `from_ms`."""
 
     days: int
@@ -35,27 +35,27 @@ class Look(NamedTuple):
         return max(self.from_ms, due_after(modified_ms, self.days, day_ms) if self.days else modified_ms)
 
 
-def looks_of(rules: Configuration) -> Iterator[Look]:
+def scans_of(rules: Configuration) -> Iterator[Scan]:
     """Return the scans that a bucket's enabled rules need, without duplicates."""
-    return iter(dict.fromkeys(_looks(rules)))
+    return iter(dict.fromkeys(_scans(rules)))
 
 
-def _looks(rules: Configuration) -> Iterator[Look]:
+def _scans(rules: Configuration) -> Iterator[Scan]:
     for rule in rules.enabled:
         moves = (*rule.transitions, *rule.noncurrent_transitions)
         for days in (rule.expiration_days, rule.noncurrent_days, *(move.days for move in moves)):
             if days is not None:
-                yield Look(days)
+                yield Scan(days)
         for date_ms in (rule.expiration_date_ms, *(move.date_ms for move in moves)):
             if date_ms is not None:
-                yield Look(0, date_ms)
+                yield Scan(0, date_ms)
         # A new version can exceed the limit on noncurrent versions, and a new delete marker can be its key's only
         # version.
         if rule.deletes_lone_markers or rule.newer_noncurrent or any(move.newer_noncurrent for move in moves):
-            yield Look(0)
+            yield Scan(0)
 
 
-class Marks:
+class ScanCursors:
     """The position of each lifecycle scan in each bucket, stored in a system property.
 
     Changing a bucket's rules resets its cursors, so all its versions are scanned again.
@@ -64,27 +64,27 @@ class Marks:
     def __init__(self, metadata: MetadataStore) -> None:
         self._metadata = metadata
         self._text = metadata.note(NOTE)
-        self._marks: dict[str, dict[str, int | str]] = json.loads(self._text or "{}")
+        self._cursors: dict[str, dict[str, int | str]] = json.loads(self._text or "{}")
         self._used: set[str] = set()
 
     def of(self, bucket_id: int, rules: str) -> dict[str, int | str]:
         """Return a bucket's cursors by scan name, for the caller to update in place. `rules` is the rules' text."""
         name, digest = str(bucket_id), hashlib.sha256(rules.encode()).hexdigest()[:16]
         self._used.add(name)
-        if self._marks.get(name, {}).get("rules") != digest:
-            self._marks[name] = {"rules": digest}
-        return self._marks[name]
+        if self._cursors.get(name, {}).get("rules") != digest:
+            self._cursors[name] = {"rules": digest}
+        return self._cursors[name]
 
     def drop_others(self) -> None:
         """Drop the cursors of buckets for which `of` was never called, because those buckets have no rules any more."""
-        self._marks = {name: marks for name, marks in self._marks.items() if name in self._used}
+        self._cursors = {name: cursors for name, cursors in self._cursors.items() if name in self._used}
 
     def save(self) -> bool:
         """Save the cursors. Return False if another process has saved its own meanwhile.
 
         Raises: the errors of `MetadataStore.put_note`.
         """
-        text = json.dumps(self._marks, separators=(",", ":"))
+        text = json.dumps(self._cursors, separators=(",", ":"))
         if text == (self._text or "{}"):
             return True
         if not self._metadata.put_note(NOTE, text, self._text):
@@ -93,4 +93,4 @@ class Marks:
         return True
 
 
-__all__ = ["DISORDER_MAX_MS", "Look", "Marks", "looks_of"]
+__all__ = ["DISORDER_MAX_MS", "Scan", "ScanCursors", "scans_of"]

@@ -66,7 +66,7 @@ def abortion(store: Store, bucket: Bucket, upload: Upload) -> Verdict | None:
     return lifecycle.abortion(configuration(bucket), upload, store.limits.lifecycle_day_s * 1_000)
 
 
-class Judged(NamedTuple):
+class Evaluation(NamedTuple):
     """A version, the actions that the rules prescribe for it, and the sequence number of its key's newest row."""
 
     version: Version
@@ -74,7 +74,7 @@ class Judged(NamedTuple):
     newest: int
 
 
-def judged(rules: Configuration, versions: Iterable[Version], day_ms: int) -> Iterator[Judged]:
+def evaluate(rules: Configuration, versions: Iterable[Version], day_ms: int) -> Iterator[Evaluation]:
     """Evaluate the rules for each version of one key. `versions` must be ordered newest first."""
     remaining = iter(versions)
     version, newer, newest, noncurrent = next(remaining, None), None, 0, 0
@@ -86,7 +86,7 @@ def judged(rules: Configuration, versions: Iterable[Version], day_ms: int) -> It
             newer_noncurrent=max(noncurrent - 1, 0),
             is_alone=newer is None and older is None,
         )
-        yield Judged(version, lifecycle.verdicts(rules, version, standing, day_ms), newest)
+        yield Evaluation(version, lifecycle.verdicts(rules, version, standing, day_ms), newest)
         noncurrent += 1
         newer, version = version, older
 
@@ -99,20 +99,20 @@ def versions_of(metadata: MetadataStore, bucket: str, key: str) -> Iterator[Vers
         yield version
 
 
-def judged_bucket(metadata: MetadataStore, bucket: str, rules: Configuration, day_ms: int) -> Iterator[Judged]:
+def judged_bucket(metadata: MetadataStore, bucket: str, rules: Configuration, day_ms: int) -> Iterator[Evaluation]:
     """Evaluate the rules for every version in a bucket, in ascending key order and newest first within a key."""
     for _, same_key in groupby(iterate.versions_of(metadata, bucket), key=lambda version: version.key):
-        yield from judged(rules, same_key, day_ms)
+        yield from evaluate(rules, same_key, day_ms)
 
 
 __all__ = [
     "DOCUMENT",
-    "Judged",
+    "Evaluation",
     "abortion",
     "configuration",
     "delete_configuration",
     "expiration",
-    "judged",
+    "evaluate",
     "judged_bucket",
     "put_configuration",
     "versions_of",

@@ -87,22 +87,22 @@ def _move(store: Store, version: Version, target: ObjectStorage, attributes: Att
         source = store.storage.holder(row.blob)
         if source is target:
             continue
-        copy, sure_until_s = target.threads.offload(copy_blob, source, row.blob, row.claim, target)
-        has_begun = has_begun or _is_as_judged(store, version)
+        copy, sure_until_s = target.threads.offload(copy_blob, source, row.blob, row.expected, target)
+        has_begun = has_begun or _is_unchanged(store, version)
         if not (has_begun and row.exchange(copy, store.now_ms(), sure_until_s)):
             target.threads.offload(target.delete, copy)  # the commit definitely failed, so no row refers to the copy
         if not has_begun:
             raise VersionChanged
-    if not ((has_begun or _is_as_judged(store, version)) and _change(store, version, attributes)):
+    if not ((has_begun or _is_unchanged(store, version)) and _change(store, version, attributes)):
         raise VersionChanged
 
 
-def _is_as_judged(store: Store, version: Version) -> bool:
+def _is_unchanged(store: Store, version: Version) -> bool:
     now = store.metadata.look_up(version.bucket, version.key, version.version_id).version
     if now is None:
         return False
-    judged = (version.sequence, version.is_current, version.tags, version.attributes)
-    return (now.sequence, now.is_current, now.tags, now.attributes) == judged
+    evaluated = (version.sequence, version.is_current, version.tags, version.attributes)
+    return (now.sequence, now.is_current, now.tags, now.attributes) == evaluated
 
 
 def _change(store: Store, version: Version, attributes: Attributes) -> bool:

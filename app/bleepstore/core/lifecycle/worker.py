@@ -21,8 +21,9 @@ from bleepstore.core import iterate
 from bleepstore.core.background import Background
 from bleepstore.core.clock.moment import JUMP_MIN_MS, Moment
 from bleepstore.core.gc.sweep_steps import Step, Watch
-from bleepstore.core.lifecycle import rules as lifecycle, transitions
-from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Look, Marks, looks_of
+from bleepstore.core.lifecycle import transitions
+from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Scan, ScanCursors, scans_of
+from bleepstore.core.lifecycle.rules import Evaluation, configuration, evaluate, versions_of
 from bleepstore.core.maintenance.move_copy import WrongBytes
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import DOCUMENT, Action, Configuration, Verdict, abortion, chosen
@@ -52,7 +53,7 @@ BUCKETS_PAGE: Final = 1_000
 VERSIONS_PAGE: Final = 1_000
 REMOVALS_MAX: Final = 30  # per batch
 MOVES_MAX: Final = 8  # objects moved concurrently
-KEYS_REMEMBERED_MAX: Final = 10_000
+SEEN_KEYS_MAX: Final = 10_000
 
 
 _log = logging.getLogger("bleepstore.lifecycle")
@@ -77,7 +78,7 @@ _COUNTED: Final = {
 }
 
 
-class Deed(NamedTuple):
+class DueDeletion(NamedTuple):
     """A deletion that is due. `newest` is the sequence number of the key's newest row when the rules were evaluated."""
 
     verdict: Verdict
@@ -85,7 +86,7 @@ class Deed(NamedTuple):
     newest: int
 
 
-class Move(NamedTuple):
+class DueMove(NamedTuple):
     """A version to move to the backend of `storage_class`. If that is None, its restore state decides where it goes."""
 
     version: Version
@@ -96,7 +97,7 @@ class RulesChanged(Exception):
     """The bucket's lifecycle rules changed while they were being applied."""
 
 
-class MovesWait(Exception):
+class MovesPostponed(Exception):
     """The source or target backend of a move is not accepting requests now."""
 
 
@@ -119,7 +120,7 @@ class LifecycleRunner(Background):
         super().__init__(LEASE, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
         self._day_ms = store.limits.lifecycle_day_s * 1_000
         self.steps = (Step("rules", self.run, min(EVERY_S, store.limits.lifecycle_day_s / 4)),)
-        self._slices: Iterator[None] | None = None  # the remaining batches of the current round
+        self._batches: Iterator[None] | None = None  # the remaining batches of the current round
         self._date_ms = 0  # the current round performs the actions that are due by this date
         self._done: dict[tuple[int, str, str], int] = {}  # the day on which each scan last finished
 
@@ -127,15 +128,15 @@ class LifecycleRunner(Background):
         """Run the next batch of a round over all buckets that have rules. Return whether more work remains."""
         if now.is_ahead:
             return False
-        if self._slices is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # or the date went back
-            self._slices, self._date_ms = self._round(), now.date_ms
+        if self._batches is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # or the date went back
+            self._batches, self._date_ms = self._round(), now.date_ms
         try:
-            next(self._slices)
+            next(self._batches)
         except StopIteration:
-            self._slices = None
+            self._batches = None
             return False
         except BaseException:
-            self._slices = None
+            self._batches = None
             raise
         return True
 
@@ -147,20 +148,20 @@ class LifecycleRunner(Background):
         return super()._take_lease(now)
 
     def _lost(self) -> None:
-        self._slices = None
+        self._batches = None
 
     def _round(self) -> Iterator[None]:
         """Apply the rules to every bucket once, yielding after each batch."""
-        marks, saved_s = Marks(self._store.metadata), self._monotonic()
+        cursors, saved_s = ScanCursors(self._store.metadata), self._monotonic()
         for name in self._names():
-            for _ in self._bucket(name, marks):
+            for _ in self._bucket(name, cursors):
                 if self._monotonic() - saved_s > SAVE_EVERY_S:
                     saved_s = self._monotonic()
-                    if not marks.save():
+                    if not cursors.save():
                         return  # another process is applying the rules
                 yield
-        marks.drop_others()
-        marks.save()
+        cursors.drop_others()
+        cursors.save()
 
     def _names(self) -> Iterator[str]:
         """Yield the names of the buckets that have rules or scheduled rechecks, in ascending order."""
@@ -176,36 +177,36 @@ class LifecycleRunner(Background):
         except NoSuchBucket:
             return {DOCUMENT: ""}  # makes `_names` skip the deleted bucket
 
-    def _bucket(self, name: str, marks: Marks) -> Iterator[None]:
+    def _bucket(self, name: str, cursors: ScanCursors) -> Iterator[None]:
         try:
             bucket = self._store.metadata.bucket(name)
-            rules = lifecycle.configuration(bucket) if DOCUMENT in bucket.documents else Configuration(())
+            rules = configuration(bucket) if DOCUMENT in bucket.documents else Configuration(())
         except NoSuchBucket:
             return
         except InternalError:
             self._log.exception("lifecycle.unreadable", extra={"bucket": name})  # the bucket is skipped
             return
         try:
-            yield from self._rules_of(bucket, rules, marks)
+            yield from self._rules_of(bucket, rules, cursors)
         except (NoSuchBucket, RulesChanged):
             return  # the next round uses the bucket's new state
 
-    def _rules_of(self, bucket: Bucket, rules: Configuration, marks: Marks) -> Iterator[None]:
+    def _rules_of(self, bucket: Bucket, rules: Configuration, cursors: ScanCursors) -> Iterator[None]:
         work = _BucketWork(self._store, bucket, rules, self._date_ms, self.report, self.renewing)
         with self._postponing(bucket.name):
-            yield from work.reminded()
+            yield from work.rechecks()
         if not rules.rules:
             return
-        places = marks.of(bucket.id, bucket.documents[DOCUMENT])
-        for look in looks_of(rules):
-            if look.from_ms > self._date_ms:
+        positions = cursors.of(bucket.id, bucket.documents[DOCUMENT])
+        for scan in scans_of(rules):
+            if scan.from_ms > self._date_ms:
                 continue
-            today, done = self._date_ms // self._day_ms, (bucket.id, str(places["rules"]), look.name)
-            if look.days and self._done.get(done) == today:
+            today, done = self._date_ms // self._day_ms, (bucket.id, str(positions["rules"]), scan.name)
+            if scan.days and self._done.get(done) == today:
                 continue  # no further version becomes due before midnight
             with self._postponing(bucket.name):
-                for mark in work.look(look, int(places.get(look.name, 0))):
-                    places[look.name] = mark
+                for cursor in work.scan(scan, int(positions.get(scan.name, 0))):
+                    positions[scan.name] = cursor
                     yield
                 self._done[done] = today
         if any(rule.abort_days is not None for rule in rules.enabled):
@@ -216,7 +217,7 @@ class LifecycleRunner(Background):
         """Return a context that logs and suppresses `MovesPostponed`. The next round retries the interrupted work."""
         try:
             yield
-        except MovesWait as wait:
+        except MovesPostponed as wait:
             self._log.warning("lifecycle.postponed", extra={"bucket": bucket, "reason": str(wait)})
 
 
@@ -248,51 +249,51 @@ class _BucketWork:
         self._report = report
         self._prefixes = tuple({rule.filter.prefix or "" for rule in rules.enabled})
         self._seen: dict[str, int] = {}  # keys evaluated in this round, with their newest sequence number then
-        self._pending: list[Deed] = []
-        self._moves: list[Move] = []
+        self._pending: list[DueDeletion] = []
+        self._moves: list[DueMove] = []
         self._renewing = renewing
 
-    # -- finding the versions to evaluate --
+    # -- finding the versions to evaluate --------------------------------------------------------------------------
 
-    def reminded(self) -> Iterator[None]:
+    def rechecks(self) -> Iterator[None]:
         """Evaluate the keys whose scheduled recheck (`Reminder`) is due."""
         while reminders := self._metadata.reminders(self._bucket, self._date_ms, REMOVALS_MAX):
             self._seen.clear()
             for each in reminders:
-                yield from self._carry_out(self._due_of_key(each.key))
-            self._finish()
+                yield from self._enqueue(self._due_of_key(each.key))
+            self._flush()
             self._metadata.forget_reminders(self._bucket, reminders)
             yield
         self._seen.clear()
 
-    def look(self, look: Look, mark: int) -> Iterator[int]:
+    def scan(self, scan: Scan, cursor: int) -> Iterator[int]:
         """Evaluate the versions after `cursor` that are old enough. Yield the new cursor after each batch."""
-        at, waits = mark, None
+        at, first_waiting = cursor, None
         while True:
             page = self._metadata.written_after(self._bucket, at, VERSIONS_PAGE)
             if page.up_to == at:
                 return
             future: list[Reminder] = []
             for version in page.versions:
-                due_ms = look.due_ms(version.modified_ms, self._day_ms)
+                due_ms = scan.due_ms(version.modified_ms, self._day_ms)
                 if due_ms <= self._date_ms:
                     if version.key.startswith(self._prefixes):
-                        for _ in self._carry_out(self._due(version)):
-                            yield mark
+                        for _ in self._enqueue(self._due(version)):
+                            yield cursor
                 elif version.modified_ms > self._store.now_ms() + DISORDER_MAX_MS:
                     future.append(Reminder(due_ms, version.key))  # written while the clock was ahead
                 else:
-                    waits = waits or version.sequence
-                    if look.due_ms(version.modified_ms - DISORDER_MAX_MS, self._day_ms) > self._date_ms:
-                        self._remind(future)
-                        self._finish()
-                        yield waits - 1
+                    first_waiting = first_waiting or version.sequence
+                    if scan.due_ms(version.modified_ms - DISORDER_MAX_MS, self._day_ms) > self._date_ms:
+                        self._schedule_rechecks(future)
+                        self._flush()
+                        yield first_waiting - 1
                         return
-            self._remind(future)
-            self._finish()
+            self._schedule_rechecks(future)
+            self._flush()
             at = page.up_to
-            mark = at if waits is None else waits - 1
-            yield mark
+            cursor = at if first_waiting is None else first_waiting - 1
+            yield cursor
 
     def uploads(self) -> Iterator[None]:
         """Abort unfinished uploads that are too old."""
@@ -308,83 +309,83 @@ class _BucketWork:
             access_logs.log_action(self._store, self._bucket, "S3.DELETE.UPLOAD", upload.key)
             yield
 
-    def _remind(self, reminders: list[Reminder]) -> None:
+    def _schedule_rechecks(self, reminders: list[Reminder]) -> None:
         if reminders:
             self._metadata.remind(self._bucket, reminders)
 
-    # -- applying actions --
+    # -- applying actions ------------------------------------------------------------------------------------------
 
-    def _due(self, version: Version) -> Iterator[Deed | Move]:
+    def _due(self, version: Version) -> Iterator[DueDeletion | DueMove]:
         """Return the actions that are due for a version that is old enough, and for the other versions of its key."""
         if self._bucket.versioning is Versioning.UNVERSIONED:
-            return self._chosen(lifecycle.judged(self._rules, [version], self._day_ms))
-        is_judged = version.sequence <= self._seen.get(version.key, 0)
-        return iter(()) if is_judged else self._due_of_key(version.key)
+            return self._chosen(evaluate(self._rules, [version], self._day_ms))
+        is_evaluated = version.sequence <= self._seen.get(version.key, 0)
+        return iter(()) if is_evaluated else self._due_of_key(version.key)
 
-    def _due_of_key(self, key: str) -> Iterator[Deed | Move]:
-        versions = lifecycle.versions_of(self._metadata, self._bucket.name, key)
-        return self._chosen(lifecycle.judged(self._rules, versions, self._day_ms))
+    def _due_of_key(self, key: str) -> Iterator[DueDeletion | DueMove]:
+        versions = versions_of(self._metadata, self._bucket.name, key)
+        return self._chosen(evaluate(self._rules, versions, self._day_ms))
 
-    def _chosen(self, judged: Iterable[lifecycle.Judged]) -> Iterator[Deed | Move]:
-        for version, verdicts, newest in judged:
+    def _chosen(self, evaluations: Iterable[Evaluation]) -> Iterator[DueDeletion | DueMove]:
+        for version, verdicts, newest in evaluations:
             self._seen[version.key] = newest
             verdict = chosen(verdicts, version.storage_class, self._date_ms)
             if verdict is None:
                 if version.attributes.restored is not None:
-                    yield Move(version, None)
+                    yield DueMove(version, None)
             elif verdict.action is Action.TRANSITION:
-                yield Move(version, verdict.storage_class)
+                yield DueMove(version, verdict.storage_class)
             else:
-                yield Deed(verdict, version, newest)
+                yield DueDeletion(verdict, version, newest)
 
-    def _carry_out(self, due: Iterable[Deed | Move]) -> Iterator[None]:
+    def _enqueue(self, due: Iterable[DueDeletion | DueMove]) -> Iterator[None]:
         """Queue the due actions, and apply them whenever the queue holds a full batch."""
-        for deed in due:
-            if isinstance(deed, Move):
-                self._moves.append(deed)
+        for action in due:
+            if isinstance(action, DueMove):
+                self._moves.append(action)
             else:
-                self._pending.append(deed)
+                self._pending.append(action)
             if len(self._pending) >= REMOVALS_MAX or len(self._moves) >= MOVES_MAX:
-                self._finish()
+                self._flush()
                 yield
 
-    def _finish(self) -> None:
+    def _flush(self) -> None:
         """Apply the queued actions. Raises: RulesChanged, and any error that is not specific to one key."""
-        deeds, self._pending = self._pending, []
+        deletions, self._pending = self._pending, []
         moves, self._moves = self._moves, []
-        if len(self._seen) > KEYS_REMEMBERED_MAX:
+        if len(self._seen) > SEEN_KEYS_MAX:
             self._seen.clear()
-        if not deeds and not moves:
+        if not deletions and not moves:
             return
         bucket = self._metadata.bucket(self._bucket.name)
         if (bucket.id, bucket.documents.get(DOCUMENT)) != (self._bucket.id, self._bucket.documents.get(DOCUMENT)):
             raise RulesChanged
-        removals = [self._removal(deed, bucket.generation) for deed in deeds]
+        removals = [self._removal(deletion, bucket.generation) for deletion in deletions]
         outcomes = self._metadata.remove_all([(removal, None, new_op_id()) for removal in removals])
-        for deed, removal, outcome in zip(deeds, removals, outcomes, strict=True):
-            action, lock = deed.verdict.action, deed.version.lock
+        for deletion, removal, outcome in zip(deletions, removals, outcomes, strict=True):
+            action, lock = deletion.verdict.action, deletion.version.lock
             if isinstance(outcome, Removed):
                 name = _COUNTED[action]
                 setattr(self._report, name, getattr(self._report, name) + 1)
-                is_marked = action is Action.EXPIRE and outcome.is_delete_marker
-                operation = "S3.CREATE.DELETEMARKER" if is_marked else "S3.EXPIRE.OBJECT"
+                adds_marker = action is Action.EXPIRE and outcome.is_delete_marker
+                operation = "S3.CREATE.DELETEMARKER" if adds_marker else "S3.EXPIRE.OBJECT"
                 access_logs.log_action(self._store, self._bucket, operation, removal.key, removal.version_id)
             elif isinstance(outcome, ObjectLocked):
                 # Removing a legal hold schedules a recheck by itself. The end of a retention period is known, so
                 # schedule its recheck here.
                 if lock is not None and lock.until_ms is not None and lock.retains(self._date_ms):
-                    self._remind([Reminder(lock.until_ms + 1, removal.key)])
+                    self._schedule_rechecks([Reminder(lock.until_ms + 1, removal.key)])
             elif isinstance(outcome, PreconditionFailed):
-                self._judge_again(removal.key)
+                self._recheck_later(removal.key)
             else:
                 raise outcome
         if moves:
             with self._renewing():  # moving a large object can take minutes
                 runtime.gather([partial(self._move, each) for each in moves], MOVES_MAX)
 
-    def _removal(self, deed: Deed, generation: int) -> Removal:
+    def _removal(self, deletion: DueDeletion, generation: int) -> Removal:
         """Build the `Removal` for a due deletion. `generation` is a bucket generation that had this round's rules."""
-        verdict, version, newest = deed
+        verdict, version, newest = deletion
         newer_min = 1 + verdict.newer_noncurrent if verdict.action is Action.DELETE_VERSION else 0
         return Removal(
             version.bucket,
@@ -400,11 +401,11 @@ class _BucketWork:
             ),
         )
 
-    def _judge_again(self, key: str) -> None:
+    def _recheck_later(self, key: str) -> None:
         """Schedule a key for the next round, because it changed after it was evaluated and may still be due."""
-        self._remind([Reminder(self._date_ms, key)])
+        self._schedule_rechecks([Reminder(self._date_ms, key)])
 
-    def _move(self, move: Move) -> None:
+    def _move(self, move: DueMove) -> None:
         """Perform one transition or restore. Raises: MovesPostponed."""
         version, restored = move.version, move.version.attributes.restored
         try:
@@ -415,9 +416,9 @@ class _BucketWork:
                 transitions.follow_restore(self._store, version, self._date_ms)
                 self._report.objects_restored += restored is not None and not restored.is_done
         except transitions.VersionChanged:
-            self._judge_again(version.key)
+            self._recheck_later(version.key)
         except (ServiceUnavailable, SlowDown) as error:
-            raise MovesWait(str(error)) from error
+            raise MovesPostponed(str(error)) from error
         except WrongBytes as wrong:
             fields = {"bucket": version.bucket, "key": version.key, "problems": [str(each) for each in wrong.problems]}
             _log.error("lifecycle.damaged", extra=fields)

@@ -1,2 +1,1 @@
-"""Maintenance commands that can run alongside a server: fsck, adopting orphans, and moving a bucket between backends.
-"""
+"""Maintenance commands that can run alongside a server: fsck, adopting orphans, and moving a bucket between backends."""

@@ -15,9 +15,9 @@ from itertools import islice
 
 from bleepstore import runtime
 from bleepstore.core.gc import quarantine
-from bleepstore.core.gc.orphans import bare, known_otherwise, members_of, other_names
+from bleepstore.core.gc.orphans import backends_of, bare_ref, other_names, refs_under_other_names
 from bleepstore.core.maintenance import fsck_blobs
-from bleepstore.core.maintenance.fsck_blobs import Claim, Problem, claim_of
+from bleepstore.core.maintenance.fsck_blobs import ExpectedContent, Problem, expected_content
 from bleepstore.core.ownership.monitor import Custodian
 from bleepstore.core.store import Store
 from bleepstore.domain import digests, multipart
@@ -26,10 +26,10 @@ from bleepstore.domain.types import GarbageKind, Manifest, Part, PartRun, Versio
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.storage.base import MAIN, BlobInfo, ObjectStorage
 
-ROWS_PER_SLICE = 100
+ROWS_PER_BATCH = 100
 PARTS_PAGE = 1_000
 FINDINGS_MAX = 1_000  # the number of findings kept in the report; all findings are counted
-GARBAGE_LOOK_MAX = 100_000
+GARBAGE_ROWS_MAX = 100_000
 _FAR_FUTURE_MS = 1 << 53
 
 
@@ -98,8 +98,8 @@ def fsck(
     """
     report = FsckReport(sequence=after_sequence, part=after_part)
     run = _Run(store, report, verify_bytes)
-    for look in (run.metadata, run.versions, run.parts, run.blobs):
-        for _ in look():
+    for run_pass in (run.metadata, run.versions, run.parts, run.blobs):
+        for _ in run_pass():
             if progress is not None:
                 progress(report)
     return report
@@ -122,7 +122,7 @@ class _Run:
 
     def versions(self) -> Iterator[None]:
         while True:
-            rows = self._store.metadata.scan_versions(self._report.sequence, ROWS_PER_SLICE, inline=self._verify_bytes)
+            rows = self._store.metadata.scan_versions(self._report.sequence, ROWS_PER_BATCH, inline=self._verify_bytes)
             if not rows:
                 return
             for row in rows:
@@ -135,7 +135,7 @@ class _Run:
         problems = self._problems_of(row)
         if problems and row.content.manifest is not None:
             problems = self._problems_of(row)  # retry, because parts can move to another backend between two reads
-        if problems and self._is_still(row):
+        if problems and self._is_unchanged(row):
             for problem in problems:
                 self._report.add(Finding(Severity.ERROR, problem.kind, _name(row), problem.detail))
 
@@ -146,9 +146,9 @@ class _Run:
         if where.manifest is not None:
             return self._problems_of_manifest(row, where.manifest)
         seal = None if row.encryption is None else row.encryption.seal
-        claim = claim_of(row.size_bytes, row.etag, row.checksum, seal)
+        expected = expected_content(row.size_bytes, row.etag, row.checksum, seal)
         if where.blob is not None:
-            return self._examine(where.blob, claim, self._verify_bytes)
+            return self._examine(where.blob, expected, self._verify_bytes)
         if not where.is_inline:
             return [Problem("missing", "the row names no content")]
         if not self._verify_bytes:
@@ -156,7 +156,7 @@ class _Run:
         if where.inline is None:
             return [Problem("missing", "the inline bytes are not there")]
         self._report.bytes_read += len(where.inline)
-        return fsck_blobs.compare(where.inline, claim)
+        return fsck_blobs.compare(where.inline, expected)
 
     def _problems_of_manifest(self, row: Version, manifest: Manifest) -> list[Problem]:
         problems: list[Problem] = []
@@ -172,7 +172,7 @@ class _Run:
                 else:
                     etags.append(part.etag)
                     # The `parts` pass verifies the contents. This checks only that each object's parts exist.
-                    problems += self._examine(part.blob, _claim_of_part(part), verify_bytes=False)
+                    problems += self._examine(part.blob, _expected_part_content(part), verify_bytes=False)
         if multipart.total_size_bytes(manifest.runs) != row.size_bytes:
             problems.append(Problem("manifest", f"the parts' sizes do not add up to {row.size_bytes}"))
         if not problems and digests.multipart_etag(etags) != row.etag:
@@ -187,9 +187,8 @@ class _Run:
             for number in range(first, last + 1):
                 yield number, rows.get(number)
 
-    def _is_still(self, row: Version) -> bool:
-        """Return whether `row` is still in the store, unchanged. If it is not, its blob may have been deleted normally.
-        """
+    def _is_unchanged(self, row: Version) -> bool:
+        """Return whether `row` is still in the store, unchanged. If it is not, its blob may have been deleted normally."""
         try:
             now = self._store.metadata.look_up(row.bucket, row.key, row.version_id).version
         except (NoSuchBucket, NoSuchVersion):
@@ -204,7 +203,7 @@ class _Run:
 
     def parts(self) -> Iterator[None]:
         while True:
-            rows = self._store.metadata.scan_parts(self._report.part, ROWS_PER_SLICE)
+            rows = self._store.metadata.scan_parts(self._report.part, ROWS_PER_BATCH)
             if not rows:
                 return
             for upload_id, part in rows:
@@ -214,8 +213,8 @@ class _Run:
             yield
 
     def _part(self, upload_id: str, part: Part) -> None:
-        problems = self._examine(part.blob, _claim_of_part(part), self._verify_bytes)
-        if not problems or not self._is_still_part(upload_id, part):
+        problems = self._examine(part.blob, _expected_part_content(part), self._verify_bytes)
+        if not problems or not self._is_part_unchanged(upload_id, part):
             return
         for problem in problems:
             severity = Severity.ERROR
@@ -226,12 +225,12 @@ class _Run:
             kind = problem.kind if severity is Severity.ERROR else "condemned"
             self._report.add(Finding(severity, kind, f"upload {upload_id} part {part.number}", problem.detail))
 
-    def _is_still_part(self, upload_id: str, part: Part) -> bool:
+    def _is_part_unchanged(self, upload_id: str, part: Part) -> bool:
         now = self._store.metadata.parts(upload_id, part.number, part.number, 1)
         return bool(now) and now[0].blob == part.blob
 
     def _severity_of_missing(self, upload_id: str) -> Severity:
-        rows = self._store.metadata.garbage(_FAR_FUTURE_MS, GARBAGE_LOOK_MAX)
+        rows = self._store.metadata.garbage(_FAR_FUTURE_MS, GARBAGE_ROWS_MAX)
         if any(row.ref == upload_id for row in rows):
             return Severity.INFO
         # A deleted bucket's garbage row does not list the bucket's open uploads, so this upload may be one of them.
@@ -240,12 +239,12 @@ class _Run:
     # -- blobs ---------------------------------------------------------------------------------------------------
 
     def blobs(self) -> Iterator[None]:
-        for name, storage in members_of(self._store.storage).items():
+        for name, storage in backends_of(self._store.storage).items():
             yield from self._blobs_on(name, storage)
 
     def _blobs_on(self, name: str, storage: ObjectStorage) -> Iterator[None]:
-        custody = self._store.custody
-        why = custody.why_unsettled(name) if isinstance(custody, Custodian) else ""
+        gate = self._store.custody
+        why = gate.why_unsettled(name) if isinstance(gate, Custodian) else ""
         if why:
             detail = f"{why}. Blobs without an object may belong to newer metadata; fsck --adopt makes objects of them"
             self._report.add(Finding(Severity.WARNING, "place", f"back end {name}", detail))
@@ -256,10 +255,12 @@ class _Run:
         scan = storage.scan(now_ms)
         while batch := self._next_blobs(name, scan):
             free = self._store.metadata.unreferenced([blob.ref for blob in batch])
-            others = {bare(ref) for ref in known_otherwise(self._store, other_names(self._store, name), free)}
+            others = {
+                bare_ref(ref) for ref in refs_under_other_names(self._store, other_names(self._store, name), free)
+            }
             for blob in batch:
                 self._report.blobs += 1
-                if bare(blob.ref) in others:
+                if bare_ref(blob.ref) in others:
                     detail = f"the metadata know this blob on a back end with another name than {name}: was the back end renamed?"
                     self._report.add(Finding(Severity.ERROR, "name", f"blob {blob.ref}", detail))
                 elif blob.ref in free:
@@ -289,14 +290,16 @@ class _Run:
             detail += "; in quarantine: fsck --adopt makes an object of it"
         self._report.add(Finding(severity, "orphan", f"blob {blob.ref}", detail))
 
-    def _examine(self, ref: str, claim: Claim, verify_bytes: bool) -> list[Problem]:
-        problems, size_bytes = runtime.offload_scan(fsck_blobs.examine, self._store.storage, ref, claim, verify_bytes)
+    def _examine(self, ref: str, expected: ExpectedContent, verify_bytes: bool) -> list[Problem]:
+        problems, size_bytes = runtime.offload_scan(
+            fsck_blobs.examine, self._store.storage, ref, expected, verify_bytes
+        )
         self._report.bytes_read += size_bytes
         return problems
 
 
-def _claim_of_part(part: Part) -> Claim:
-    return claim_of(part.size_bytes, part.etag, part.checksum, part.seal)
+def _expected_part_content(part: Part) -> ExpectedContent:
+    return expected_content(part.size_bytes, part.etag, part.checksum, part.seal)
 
 
 def _name(row: Version) -> str:

@@ -16,8 +16,8 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.core.buckets.crud import BucketWish, create_bucket
 from bleepstore.core.gc import quarantine
-from bleepstore.core.gc.orphans import bare, known_otherwise, members_of, other_names
-from bleepstore.core.objects import read as content
+from bleepstore.core.gc.orphans import backends_of, bare_ref, other_names, refs_under_other_names
+from bleepstore.core.objects import read
 from bleepstore.core.ownership.monitor import Custodian
 from bleepstore.core.store import Store
 from bleepstore.domain.digests import Digests
@@ -57,21 +57,21 @@ def salvage(store: Store, owner_id: str, progress: Progress | None = None) -> Sa
     orphans.
     """
     report = SalvageReport()
-    custodian = store.custody if isinstance(store.custody, Custodian) else None
-    for name, storage in members_of(store.storage).items():
-        if custodian is not None and (other := custodian.in_dispute(name)):
+    monitor = store.custody if isinstance(store.custody, Custodian) else None
+    for name, storage in backends_of(store.storage).items():
+        if monitor is not None and (other := monitor.in_dispute(name)):
             raise ServiceUnavailable(
                 f"{name}: {other}. Stop it, or give it a place of its own; then wait a few minutes"
             )
-        since_ms = 0 if custodian is None else custodian.since_ms()
+        since_ms = 0 if monitor is None else monitor.since_ms()
         for orphans in _orphans(store, name, storage):
             for blob in orphans:
-                _salvage(store, owner_id, storage, blob, since_ms, report)
+                _adopt(store, owner_id, storage, blob, since_ms, report)
             if progress is not None:
                 progress(report)
         quarantine.change(store.metadata, name, lambda _: quarantine.Quarantine())
-        if custodian is not None:
-            custodian.settle(name)
+        if monitor is not None:
+            monitor.resume_deletes(name)
     return report
 
 
@@ -80,12 +80,12 @@ def _orphans(store: Store, name: str, storage: ObjectStorage) -> Iterator[Sequen
     scan = storage.scan(store.now_ms())
     while batch := runtime.offload_scan(_take, scan):
         free = store.metadata.unreferenced([blob.ref for blob in batch])
-        others = {bare(ref) for ref in known_otherwise(store, other_names(store, name), free)}
-        wanted = {ref for ref in free if bare(ref) not in others}
+        others = {bare_ref(ref) for ref in refs_under_other_names(store, other_names(store, name), free)}
+        wanted = {ref for ref in free if bare_ref(ref) not in others}
         yield [blob for blob in batch if blob.ref in wanted]
 
 
-def _salvage(
+def _adopt(
     store: Store, owner_id: str, storage: ObjectStorage, blob: BlobInfo, since_ms: int, report: SalvageReport
 ) -> None:
     is_old = store.now_ms() - blob.modified_ms >= store.limits.orphan_grace_s * 1_000
@@ -94,8 +94,8 @@ def _salvage(
         return
     digests = Digests()
     try:
-        for piece in content.chunks(storage.threads.offload(storage.read, blob.ref)):
-            digests.update(piece)
+        for chunk in read.chunks(storage.threads.offload(storage.read, blob.ref)):
+            digests.update(chunk)
     except BlobMissing:
         return
     report.bucket = report.bucket or _bucket(store, owner_id)

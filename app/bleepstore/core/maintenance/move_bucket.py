@@ -22,7 +22,7 @@ from typing import NamedTuple
 from bleepstore.core.gc.orphans import remember_names
 from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.maintenance.move_copy import WrongBytes, copy_blob
-from bleepstore.core.maintenance.move_rows import Row, Rows, remember
+from bleepstore.core.maintenance.move_rows import Row, Rows, cache_put
 from bleepstore.core.placement import DOCUMENT, document
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
@@ -55,7 +55,7 @@ class MoveReport:
     problems: list[str] = field(default_factory=list)
 
 
-class Done(NamedTuple):
+class Outcome(NamedTuple):
     """The outcome of moving one row's blob. `copy` is the new blob.
 
     `is_fresh` means that the copy was made for this row, and `is_taken` that the row now refers to it.
@@ -96,7 +96,7 @@ class Mover:
         self._copies: OrderedDict[BlobRef, BlobRef] = OrderedDict()
         self._wrong: set[BlobRef] = set()
         self._is_first_pass = True
-        self._progress: Progress = _nothing
+        self._progress: Progress = _ignore
 
     def run(self, progress: Progress | None = None) -> MoveReport:
         """Move all of the bucket's blobs. Raises: NoSuchBucket, and ServiceUnavailable or SlowDown if retries fail."""
@@ -119,11 +119,11 @@ class Mover:
                     break
         return self.report
 
-    # -- in the calling thread --
+    # -- in the calling thread -------------------------------------------------------------------------------------
 
     def _drain(self, pool: ThreadPoolExecutor, rows: Iterator[Row]) -> None:
         """Move the rows' blobs, several at a time. A row whose blob is already being copied waits for that copy."""
-        busy: dict[BlobRef, Future[Done]] = {}
+        busy: dict[BlobRef, Future[Outcome]] = {}
         try:
             for row in rows:
                 if self._store.storage.holder(row.blob) is self._target:
@@ -132,31 +132,31 @@ class Mover:
                 elif row.blob not in self._wrong:
                     self._begin(pool, row, busy)
             while busy:
-                self._settle(busy)
+                self._wait_for_one(busy)
         finally:
             for future in busy.values():
                 future.cancel()
 
-    def _begin(self, pool: ThreadPoolExecutor, row: Row, busy: dict[BlobRef, Future[Done]]) -> None:
+    def _begin(self, pool: ThreadPoolExecutor, row: Row, busy: dict[BlobRef, Future[Outcome]]) -> None:
         while row.blob in busy or len(busy) >= 2 * MOVES_AT_ONCE:
-            self._settle(busy)
+            self._wait_for_one(busy)
         if row.blob in self._wrong:
             return
         copy = self._copies.get(row.blob)
         if self._is_dry:
-            self._count(Done(row, copy or row.blob, copy is None, True))
+            self._count(Outcome(row, copy or row.blob, copy is None, True))
         else:
-            busy[row.blob] = pool.submit(self._patiently, row, copy)
+            busy[row.blob] = pool.submit(self._move_with_retries, row, copy)
 
-    def _settle(self, busy: dict[BlobRef, Future[Done]]) -> None:
+    def _wait_for_one(self, busy: dict[BlobRef, Future[Outcome]]) -> None:
         """Wait until at least one running move has finished, and count it. Raises: the error of a failed move."""
         done, _ = wait(busy.values(), return_when=FIRST_COMPLETED)
         for blob in [blob for blob, future in busy.items() if future in done]:
             self._count(busy.pop(blob).result())
 
-    def _count(self, done: Done) -> None:
+    def _count(self, done: Outcome) -> None:
         report, row = self.report, done.row
-        if done.problems and row.is_still():
+        if done.problems and row.is_unchanged():
             self._wrong.add(row.blob)
             report.wrong += 1
             found = [f"{problem.kind} {row.name} {problem.detail}".rstrip() for problem in done.problems]
@@ -165,19 +165,17 @@ class Mover:
             report.gone += 1
         elif done.is_fresh:
             report.moved += 1
-            report.bytes_moved += row.claim.size_bytes
+            report.bytes_moved += row.expected.size_bytes
         else:
             report.shared += 1
         if done.copy is not None and done.is_taken and self._store.metadata.doubts_copies:
-            remember(self._copies, row.blob, done.copy)
+            cache_put(self._copies, row.blob, done.copy)
         self._progress(report)
 
-    # -- in a worker thread --
+    # -- in a worker thread ----------------------------------------------------------------------------------------
 
-    def _patiently(self, row: Row, copy: BlobRef | None) -> Done:
-        """Call `_move`, and retry if a backend is briefly unavailable or busy, which is likely in a move that takes
-        days.
-        """
+    def _move_with_retries(self, row: Row, copy: BlobRef | None) -> Outcome:
+        """Call `_move`, and retry if a backend is briefly unavailable or busy. A move can take days."""
         for pause_s in PAUSES_S:
             try:
                 return self._move(row, copy)
@@ -187,27 +185,27 @@ class Mover:
                 self._sleep(pause_s)
         return self._move(row, copy)
 
-    def _move(self, row: Row, copy: BlobRef | None) -> Done:
+    def _move(self, row: Row, copy: BlobRef | None) -> Outcome:
         """Point a row at a copy of its blob.
 
         `copy`, if given, was made for another row and is reused if it still exists.
         """
         if copy is not None:
             try:
-                return Done(row, copy, False, row.exchange(copy, self._store.now_ms(), NOT_SURE))
+                return Outcome(row, copy, False, row.exchange(copy, self._store.now_ms(), NOT_SURE))
             except BlobCondemned:
                 pass  # the other rows are gone, and the sweep has deleted the copy, perhaps days ago
         try:
-            copy, sure_until_s = copy_blob(self._store.storage.holder(row.blob), row.blob, row.claim, self._target)
+            copy, sure_until_s = copy_blob(self._store.storage.holder(row.blob), row.blob, row.expected, self._target)
         except WrongBytes as wrong:
-            return Done(row, problems=wrong.problems)
+            return Outcome(row, problems=wrong.problems)
         is_taken = row.exchange(copy, self._store.now_ms(), sure_until_s)
         if not is_taken:
             self._target.delete(copy)  # the commit definitely failed, so no row refers to the copy
-        return Done(row, copy, True, is_taken)
+        return Outcome(row, copy, True, is_taken)
 
 
-def _nothing(report: MoveReport) -> None:
+def _ignore(report: MoveReport) -> None:
     """Ignore a progress report."""
 
 

@@ -6,8 +6,8 @@ import time
 from collections.abc import Sequence
 
 from bleepstore.core.maintenance import fsck_blobs
-from bleepstore.core.maintenance.fsck_blobs import Claim, Problem
-from bleepstore.core.objects import read as content
+from bleepstore.core.maintenance.fsck_blobs import ExpectedContent, Problem
+from bleepstore.core.objects import read
 from bleepstore.domain.errors import BlobMissing, InternalError
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import ObjectStorage
@@ -23,7 +23,9 @@ class WrongBytes(Exception):
         self.problems = problems
 
 
-def copy_blob(source: ObjectStorage, blob: BlobRef, claim: Claim, target: ObjectStorage) -> tuple[BlobRef, float]:
+def copy_blob(
+    source: ObjectStorage, blob: BlobRef, expected: ExpectedContent, target: ObjectStorage
+) -> tuple[BlobRef, float]:
     """Copy a blob. Return the durable copy and the deadline `sure_until_s` for `MetadataStore.move_blob`.
 
     The sweep can delete a copy that no row refers to. Until the deadline (on `time.monotonic`), the metadata is certain
@@ -31,32 +33,32 @@ def copy_blob(source: ObjectStorage, blob: BlobRef, claim: Claim, target: Object
 
     Raises: WrongBytes, and any error from the backends.
     """
-    computed = fsck_blobs.digests_for(claim)
-    pieces = _open(source, blob)
+    computed = fsck_blobs.digests_for(expected)
+    chunks = _open(source, blob)
     try:
-        with target.create(claim.size_bytes) as writer:
-            while piece := _next(pieces, blob):
-                computed.update(piece)
-                writer.write(piece)
-            problems = fsck_blobs.differences(computed, claim)
+        with target.create(expected.size_bytes) as writer:
+            while chunk := _next(chunks, blob):
+                computed.update(chunk)
+                writer.write(chunk)
+            problems = fsck_blobs.differences(computed, expected)
             if problems:
                 raise WrongBytes(problems)
             sure_until_s = time.monotonic() + SURE_S
             return writer.commit(), sure_until_s
     finally:
-        pieces.close()
+        chunks.close()
 
 
-def _open(storage: ObjectStorage, blob: BlobRef) -> content.Chunks:
+def _open(storage: ObjectStorage, blob: BlobRef) -> read.Chunks:
     try:
-        return content.chunks(storage.read(blob))
+        return read.chunks(storage.read(blob))
     except BlobMissing:
         raise WrongBytes([Problem("missing", f"blob {blob} is not there")]) from None
 
 
-def _next(pieces: content.Chunks, blob: BlobRef) -> bytes:
+def _next(chunks: read.Chunks, blob: BlobRef) -> bytes:
     try:
-        return next(pieces, b"")
+        return next(chunks, b"")
     except InternalError as error:
         raise WrongBytes([Problem("unreadable", f"blob {blob}: {error}")]) from None
 

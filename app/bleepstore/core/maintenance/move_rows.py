@@ -7,13 +7,13 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import NamedTuple, Protocol, TypeVar
 
 from bleepstore.core import iterate
-from bleepstore.core.maintenance.fsck_blobs import Claim, claim_of
+from bleepstore.core.maintenance.fsck_blobs import ExpectedContent, expected_content
 from bleepstore.domain.multipart import PART_NUMBER_MAX
 from bleepstore.domain.types import BlobRef, Part, PartRun, Version
 from bleepstore.metadata.base import MetadataStore
 
 PAGE_ROWS = 1_000
-REMEMBERED_MAX = 50_000  # the size of two caches: copied blobs, which several rows can share, and visited uploads
+CACHE_ENTRIES_MAX = 50_000  # the size of two caches: copied blobs, which several rows can share, and visited uploads
 
 K = TypeVar("K")
 V = TypeVar("V")
@@ -29,9 +29,9 @@ class Row(NamedTuple):
 
     name: str
     blob: BlobRef
-    claim: Claim
+    expected: ExpectedContent
     exchange: Exchange
-    is_still: Callable[[], bool]  # whether the row is unchanged; call it in the thread that iterates over the rows
+    is_unchanged: Callable[[], bool]  # whether the row is unchanged; call it in the thread that iterates over the rows
 
 
 class Rows:
@@ -64,14 +64,13 @@ class Rows:
                 yield from self._rows_of_parts(upload.upload_id, [PartRun(1, PART_NUMBER_MAX, 0)])
 
     def _rows_of_parts(self, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
-        """Yield the parts that were not yielded before. After appends, one upload can have several different manifests.
-        """
+        """Yield the parts that were not yielded before. After appends, one upload can have several different manifests."""
         for run in runs:
             seen = self._uploads.get(upload_id, 0)
             unseen = (((1 << run.count) - 1) << run.first_number) & ~seen
             if not unseen:
                 continue
-            remember(self._uploads, upload_id, seen | unseen)
+            cache_put(self._uploads, upload_id, seen | unseen)
             first, last = (unseen & -unseen).bit_length() - 1, unseen.bit_length() - 1
             while first <= last:
                 page = self._metadata.parts(upload_id, first, last, PAGE_ROWS)
@@ -85,7 +84,7 @@ class Rows:
     def _row_of(self, version: Version, blob: BlobRef) -> Row:
         metadata = self._metadata
 
-        def is_still() -> bool:
+        def is_unchanged() -> bool:
             now = metadata.look_up(version.bucket, version.key, version.version_id).version
             return now is not None and (now.sequence, now.content.blob) == (version.sequence, blob)
 
@@ -96,13 +95,13 @@ class Rows:
 
         name = f"{version.bucket}/{version.key} version {version.version_id}"
         seal = None if version.encryption is None else version.encryption.seal
-        claim = claim_of(version.size_bytes, version.etag, version.checksum, seal)
-        return Row(name, blob, claim, exchange, is_still)
+        expected = expected_content(version.size_bytes, version.etag, version.checksum, seal)
+        return Row(name, blob, expected, exchange, is_unchanged)
 
     def _row_of_part(self, upload_id: str, part: Part) -> Row:
         metadata = self._metadata
 
-        def is_still() -> bool:
+        def is_unchanged() -> bool:
             now = metadata.parts(upload_id, part.number, part.number, 1)
             return bool(now) and now[0].blob == part.blob
 
@@ -112,15 +111,15 @@ class Rows:
             return metadata.move_part(upload_id, part, new, now_ms, sure_until_s=sure_until_s)
 
         name = f"upload {upload_id} part {part.number}"
-        claim = claim_of(part.size_bytes, part.etag, part.checksum, part.seal)
-        return Row(name, part.blob, claim, exchange, is_still)
+        expected = expected_content(part.size_bytes, part.etag, part.checksum, part.seal)
+        return Row(name, part.blob, expected, exchange, is_unchanged)
 
 
-def remember(kept: OrderedDict[K, V], key: K, value: V) -> None:
+def cache_put(kept: OrderedDict[K, V], key: K, value: V) -> None:
     """Add an entry to a cache, and evict the oldest entry if the cache exceeds CACHE_ENTRIES_MAX."""
     kept[key] = value
-    if len(kept) > REMEMBERED_MAX:
+    if len(kept) > CACHE_ENTRIES_MAX:
         kept.popitem(last=False)
 
 
-__all__ = ["Row", "Rows", "remember"]
+__all__ = ["Row", "Rows", "cache_put"]

@@ -5,7 +5,7 @@ and prefix, or a container.
 
     location   identity.json: OwnershipMarker           the store that owns the blobs, and its metadata's progress
     metadata   property "store"                         the store's id: 32 hexadecimal digits, created once
-               property "run": ServerSession            the most recent start of a server
+               property "run": ServerRun            the most recent start of a server
                property "place:NAME": OwnershipRecord   where the backend NAME keeps its blobs
                property "ticks"                         the progress counter: see core/clock/ticks.py
 
@@ -21,20 +21,20 @@ from typing import Any, Final, NamedTuple, TypeVar
 FORMAT: Final = 1
 RUN: Final = "run"
 
-T = TypeVar("T", "Mark", "Run", "Record")
+T = TypeVar("T", "OwnershipMarker", "ServerRun", "OwnershipRecord")
 
 
 class UnreadableMark(ValueError):
     """The ownership marker is damaged, or was written by a newer release."""
 
 
-class Mark(NamedTuple):
+class OwnershipMarker(NamedTuple):
     """The ownership marker in a storage location. The field names are the stored format.
 
     * `place`, `store`, `session`: the ids of the location, its owner and the session that wrote the marker.
     * `beats`: how many consecutive heartbeats have found this session's own marker, up to HEARTBEATS_MIN.
     * `metadata`, `seen`: where the store's metadata is and when the marker was written, for operators.
-    * `home`: see `ServerSession`.
+    * `home`: see `ServerRun`.
     * `is_volatile`: the metadata is kept in memory.
     * `is_disputed`: two servers have found each other's markers.
     * `is_unsettled`: deletes are suspended until the operator decides.
@@ -57,7 +57,7 @@ class Mark(NamedTuple):
     ticks: int = 0
 
 
-class Run(NamedTuple):
+class ServerRun(NamedTuple):
     """The most recent start of a server. `home` identifies the server's lock file, within one boot of its machine.
 
     A later server with the same `home` holds the same lock, which proves that the earlier server is dead.
@@ -68,7 +68,7 @@ class Run(NamedTuple):
     since_ms: int
 
 
-class Record(NamedTuple):
+class OwnershipRecord(NamedTuple):
     """The metadata's record of a storage location. The field names are the stored format.
 
     * `place`: the location's id.
@@ -86,7 +86,7 @@ class Record(NamedTuple):
     token: str = ""
 
 
-def dump(document: Mark | Run | Record) -> str:
+def dump(document: OwnershipMarker | ServerRun | OwnershipRecord) -> str:
     return json.dumps(document._asdict(), indent=1, ensure_ascii=False)
 
 
@@ -98,23 +98,33 @@ def load(kind: type[T], text: str | bytes) -> T:
     return kind(**{name: value for name, value in found.items() if name in kind._fields})
 
 
-def read_mark(text: bytes | None) -> Mark | None:
+def parse_marker(text: bytes | None) -> OwnershipMarker | None:
     """Parse an ownership marker, or return None if `text` is None. Raises: UnreadableMark."""
     if text is None:
         return None
     try:
-        mark = load(Mark, text)
+        marker = load(OwnershipMarker, text)
     except (ValueError, TypeError) as error:
         raise UnreadableMark(
             "its identity.json is damaged: restore it, or delete it if the blobs are certainly yours"
         ) from error
-    if mark.format > FORMAT:
+    if marker.format > FORMAT:
         raise UnreadableMark("its identity.json was written by a newer version of BleepStore: run that one")
-    return mark
+    return marker
 
 
-def note_of(backend: str) -> str:
+def record_key(backend: str) -> str:
     return f"place:{backend}"
 
 
-__all__ = ["RUN", "Mark", "Record", "Run", "UnreadableMark", "dump", "load", "note_of", "read_mark"]
+__all__ = [
+    "RUN",
+    "OwnershipMarker",
+    "OwnershipRecord",
+    "ServerRun",
+    "UnreadableMark",
+    "dump",
+    "load",
+    "record_key",
+    "parse_marker",
+]

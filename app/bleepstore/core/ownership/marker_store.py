@@ -9,7 +9,16 @@ from collections.abc import Callable
 from typing import Final
 
 from bleepstore.core.ownership.check import Place
-from bleepstore.core.ownership.marker import RUN, Mark, Record, Run, dump, load, note_of, read_mark
+from bleepstore.core.ownership.marker import (
+    RUN,
+    OwnershipMarker,
+    OwnershipRecord,
+    ServerRun,
+    dump,
+    load,
+    parse_marker,
+    record_key,
+)
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataStore, attempts_at
 from bleepstore.storage.base import MAIN
@@ -20,7 +29,7 @@ BEATS_MIN: Final = 3  # after finding its own marker this many times in a row, a
 class Ledger:
     """Reads and writes ownership markers, ownership records and the current session.
 
-    `home` is called when a session begins, and returns the value for `ServerSession.home`. `seen_as` tells the
+    `home` is called when a session begins, and returns the value for `ServerRun.home`. `seen_as` tells the
     operators of other servers where this metadata is.
     """
 
@@ -43,46 +52,48 @@ class Ledger:
 
     def begin(self) -> None:
         """Begin a new session. Call this when a server starts, or after its metadata was rolled back."""
-        run = dump(Run(secrets.token_hex(8), self._home(), self._now_ms()))
+        run = dump(ServerRun(secrets.token_hex(8), self._home(), self._now_ms()))
         for _ in attempts_at("the store's session"):
             if self._metadata.put_note(RUN, run, self._metadata.note(RUN)):
                 return
 
-    def run(self) -> Run:
+    def run(self) -> ServerRun:
         """Return the most recent session, beginning one if there is none."""
         text = self._metadata.note(RUN)
         if text is None:
             self.begin()
             text = self._metadata.note(RUN) or ""
-        return load(Run, text)
+        return load(ServerRun, text)
 
-    def record(self, backend: str) -> Record | None:
-        text = self._metadata.note(note_of(backend))
-        return None if text is None else load(Record, text)
+    def record(self, backend: str) -> OwnershipRecord | None:
+        text = self._metadata.note(record_key(backend))
+        return None if text is None else load(OwnershipRecord, text)
 
-    def change(self, backend: str, old: Record | None, new: Record) -> Record:
+    def change(self, backend: str, old: OwnershipRecord | None, new: OwnershipRecord) -> OwnershipRecord:
         """Replace the record `old` with `new`, unless another process has changed it. Return the stored record."""
-        name = note_of(backend)
+        name = record_key(backend)
         text = self._metadata.note(name)
-        if (None if text is None else load(Record, text)) == old:
+        if (None if text is None else load(OwnershipRecord, text)) == old:
             self._metadata.put_note(name, dump(new), text)
         return self.record(backend) or new
 
-    def known_as(self, place_id: str) -> str | None:
+    def known_as(self, location_id: str) -> str | None:
         """Return the name of the backend whose location has this id, or None if the id is not on record."""
         for name in (MAIN, *self._metadata.backends()):
             record = self.record(name)
-            if record is not None and record.place == place_id:
+            if record is not None and record.place == location_id:
                 return name
         return None
 
-    def mark(self, place: Place) -> Mark | None:
+    def read_marker(self, location: Place) -> OwnershipMarker | None:
         """Read a location's marker, if it has one. Raises: UnreadableMark, and any error from the backend."""
-        return read_mark(place.storage.read_mark())
+        return parse_marker(location.storage.read_mark())
 
-    def write(self, place: Place, record: Record, *, beats: int, is_disputed: bool = False, ticks: int = 0) -> None:
+    def write(
+        self, location: Place, record: OwnershipRecord, *, beats: int, is_disputed: bool = False, ticks: int = 0
+    ) -> None:
         """Write a marker that names this store as the location's owner and records the metadata's progress."""
-        mark = Mark(
+        marker = OwnershipMarker(
             place=record.place,
             store=self.store_id(),
             session=record.session,
@@ -96,11 +107,11 @@ class Ledger:
             is_unsettled=bool(record.unsettled),
             ticks=ticks,
         )
-        place.storage.write_mark(dump(mark).encode())
+        location.storage.write_mark(dump(marker).encode())
 
 
 def home_in(data_dir: str | None) -> str:
-    """Return `ServerSession.home` for the server that holds a data directory's lock, or "" if it is unknown."""
+    """Return `ServerRun.home` for the server that holds a data directory's lock, or "" if it is unknown."""
     if data_dir is None:
         return ""
     try:
