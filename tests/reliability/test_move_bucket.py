@@ -142,11 +142,13 @@ def test_commands_say_what_a_broken_back_end_keeps_them_from(case: Case) -> None
     assert "error unreadable back end cold" in text
     assert "error unreadable moving/k000 version null" in text
     code, text = case.run("sweep")
-    assert (code, "back end cold: the place is not there" in text, "sweep: incomplete: " in text) == (1, True, True), (
-        text
-    )
+    assert (code, "backend cold: the storage location is missing" in text, "sweep: incomplete: " in text) == (
+        1,
+        True,
+        True,
+    ), text
     code, text = case.run("move-bucket", BUCKET, "main")
-    assert (code, "back end cold) has none of the blobs" in text) == (1, True), text
+    assert (code, "backend cold) has none of the blobs" in text) == (1, True), text
     case.cold.unlink()
     case.cold.with_name("elsewhere").rename(case.cold)
     assert case.run("move-bucket", BUCKET, "main")[0] == 0

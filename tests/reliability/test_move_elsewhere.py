@@ -31,7 +31,7 @@ def test_a_move_to_another_folder_than_the_servers_is_refused(
     command = [sys.executable, "-m", "bleepstore", "move-bucket", *arguments]
     done = subprocess.run(command, cwd=ROOT, env=server.environment(), capture_output=True, text=True, timeout=60)
     assert done.returncode == 1, done.stdout
-    assert "back end cold" in done.stderr
+    assert "backend cold" in done.stderr
     assert not [path for path in (tmp_path / "cold-command").rglob("blobs/*/*/*") if path.is_file()]
     assert client.get_object(Bucket="bucket", Key="k")["Body"].read() == data
     client.put_object(Bucket="bucket", Key="new", Body=data)  # the server's own folder is as good as before

@@ -92,7 +92,7 @@ def test_a_server_in_the_wrong_folder_deletes_nothing(start_server: StartServer,
     first.terminate()
     for engine in ("sqlite", "memory"):
         said = refusal(start_server, *place, *AT_ONCE, "--metadata.engine", engine)
-        assert "holds blobs that these metadata do not know" in said
+        assert "holds blobs that this metadata does not know" in said
         assert str(first.data_dir / "metadata.db") in said
     first.start()
     assert read(first, "a") == LARGE + b"a"

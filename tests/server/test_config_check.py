@@ -119,7 +119,7 @@ MISTAKES = {
     "file is not a folder": file_for_objects,
     "objects/identity.json": unreadable_mark,
     "link is a symbolic link to": dead_link,
-    "The metadata are lost": emptied_database,
+    "If the metadata is lost": emptied_database,
 }
 
 

@@ -100,7 +100,7 @@ def test_a_file_that_an_editor_has_saved_is_taken(exported: bytes, tmp_path: Pat
         pytest.param(lambda text: text.replace(b'"format":1', b'"format":2'), "newer version", marks=pytest.mark.full),
         pytest.param(
             lambda text: text.replace(b'"created_ms":', b'"created_ms":"x'),
-            "line 3: is no JSON",
+            "line 3: is not valid JSON",
             marks=pytest.mark.full,
         ),
         pytest.param(

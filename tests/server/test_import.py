@@ -69,7 +69,7 @@ def test_a_sweep_that_is_running_deletes_nothing_until_the_import_is_finished() 
     world.delete("garbage")
     begin_an_import(world.metadata)
     world.later(4_000)
-    with pytest.raises(ServiceUnavailable, match="an import into these metadata is under way"):
+    with pytest.raises(ServiceUnavailable, match="an import into this metadata store is under way"):
         sweeper.run_once()
     assert world.blobs() == blobs
     load(world.metadata, whole())
@@ -89,10 +89,10 @@ def test_half_an_import_is_not_served_exported_or_backed_up(start_server: StartS
             Importer(CutOff(metadata, 1), file).run()  # type: ignore[arg-type]
     finally:
         metadata.close()
-    with pytest.raises(ServerDied, match="cannot start: .*an import into these metadata"):
+    with pytest.raises(ServerDied, match="cannot start: .*an import into this metadata store"):
         server.start()
     for command in ("export", "backup"):
-        with pytest.raises(AssertionError, match="an import into these metadata"):
+        with pytest.raises(AssertionError, match="an import into this metadata store"):
             run(server, command, str(tmp_path / command))
     assert "given up" in run(server, "import", "--abandon")
     server.start()

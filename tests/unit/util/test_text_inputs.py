@@ -110,7 +110,7 @@ def test_an_export_has_the_same_records(tmp_path: Path, way: str) -> None:
 def test_a_compressed_export_may_be_utf_16_and_its_errors_count_empty_lines(tmp_path: Path) -> None:
     first, _, *rest = EXPORT.splitlines(keepends=True)
     (tmp_path / "input").write_bytes(gzip.compress(ENCODED["powershell"]("".join(["\n", first, '\n{"a" 1}\n', *rest]))))
-    with pytest.raises(ImportRefused, match="line 4: is no JSON at column 6"), checked(str(tmp_path / "input")):
+    with pytest.raises(ImportRefused, match="line 4: is not valid JSON at column 6"), checked(str(tmp_path / "input")):
         pass
 
 

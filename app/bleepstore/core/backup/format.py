@@ -164,7 +164,7 @@ def read_small(repository: Target, name: str) -> bytes:
     for chunk in repository.get(name):
         data += chunk
         if len(data) > SMALL_MAX_BYTES:
-            raise BackupError(f"{name} in {repository.place} is longer than any that BleepStore writes")
+            raise BackupError(f"{name} in {repository.place} is larger than any such file that BleepStore writes")
     return bytes(data)
 
 
@@ -245,7 +245,8 @@ def claim(repository: Target, store: str) -> bool:
         repository.put(OWNER, [text], len(text))
     elif owner != store:
         raise BackupError(
-            f"{repository.place} has the backups of another store ({owner}). Name another folder or prefix for this one."
+            f"{repository.place} has the backups of another store ({owner}). Use a different directory or prefix for "
+            "this store."
         )
     return owner is None
 

@@ -75,7 +75,8 @@ class Presence:
         is_deleting = len(self._names) > 1
         if since_s > LAPSE_S[is_deleting]:
             raise BackupError(
-                f"This process was suspended for {since_s:.0f} s, so other backups may take it for dead. Run it again: it continues where it stopped."
+                f"This process was suspended for {since_s:.0f} s, so other backups may consider it dead. Run it again: "
+                "it continues where it stopped."
             )
         if since_s >= RENEW_EVERY_S[is_deleting]:
             self._put()

@@ -170,13 +170,15 @@ class Restore:
     def _check(self, *, has_objects: bool) -> None:
         manifest, members = self._manifest, self._storage.members()
         if manifest.engine != self._metadata.name:
-            raise BackupError(f"The backup is of the metadata engine {manifest.engine}: set metadata.engine to that.")
+            raise BackupError(
+                f"The backup was made with the metadata engine {manifest.engine}: set metadata.engine to that."
+            )
         if has_objects and not manifest.has_objects:
-            raise BackupError(f"The snapshot {manifest.id} has the metadata alone: restore it with --metadata-only.")
+            raise BackupError(f"The snapshot {manifest.id} contains only metadata: restore it with --metadata-only.")
         unknown = sorted(set(manifest.backends) - {MAIN, *members})
         if has_objects and unknown:
             raise BackupError(
-                f"The backup has objects of storage.backends that are not configured: {', '.join(unknown)}."
+                f"The backup has objects on backends that are not configured in storage.backends: {', '.join(unknown)}."
             )
 
     def _require_empty(self) -> None:
@@ -184,11 +186,11 @@ class Restore:
             try:
                 blob = next(member.scan(1 << 62), None)
             except S3Error as error:
-                raise BackupError(f"The storage back end {name} cannot be used: {error.message}") from error
+                raise BackupError(f"The storage backend {name} cannot be used: {error.message}") from error
             if blob is not None:
                 raise BackupError(
-                    f"The storage back end {name} has objects already. Restore to an empty place; or, if these are the "
-                    "objects of this store, restore the metadata alone with --metadata-only."
+                    f"The storage backend {name} has objects already. Restore to empty storage. If these objects "
+                    "belong to this store, restore only the metadata with --metadata-only."
                 )
 
 
@@ -243,8 +245,8 @@ class RestoreMarker:
             raise BackupError(f"{self._path} cannot be read: {error}") from error
         if found != self._snapshot:
             raise BackupError(
-                f"A restore of the snapshot {found} was interrupted here: go on with --snapshot {found}, or empty the places "
-                f"of the objects and delete {self._path}."
+                f"A restore of the snapshot {found} was interrupted here. Resume it with --snapshot {found}, or empty "
+                f"the storage backends and delete {self._path}."
             )
         return True
 

@@ -58,7 +58,7 @@ class Moment(NamedTuple):
         return min((last_ms, *earlier_ms))
 
     def was_ahead(self) -> bool:
-        """Return whether the wall clock once showed times that are still in the future. Rows may have such timestamps."""
+        """Return whether the wall clock once showed times that are still in the future. Rows may carry those times."""
         reached_ms = (span.wall_ms + end_ms - span.start_ms for span, end_ms in self._ended() if span.is_steady)
         return max(reached_ms, default=0) > self.wall_ms + JUMP_MIN_MS
 

@@ -164,7 +164,7 @@ class Exporter:
     # -- versions ------------------------------------------------------------------------------------------------
 
     def _write_versions(self) -> None:
-        """Write the version lines to one temporary file per bucket, because engines return all buckets' versions mixed."""
+        """Write the version lines to one temporary file per bucket, because the scan interleaves the buckets."""
         total = max(self._metadata.usage(0).versions, 1)
         sequence = 0
         while found := self._metadata.scan_versions(sequence, PAGE, inline=True):

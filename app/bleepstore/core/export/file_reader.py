@@ -149,7 +149,7 @@ class Checked:
             if self.buckets.setdefault(record.name, number) != number:
                 raise ValueError(f"the bucket {bucket} is in the file twice")
         elif bucket is not None and bucket not in self.buckets:
-            raise ValueError(f"no line before it has the bucket {bucket}")
+            raise ValueError(f"no earlier line defines the bucket {bucket}")
         if isinstance(record, VersionLine):
             self.writers.add(record.version.writer or record.version.owner_id)
             manifest = record.version.content.manifest
@@ -183,11 +183,11 @@ def parse(text: bytes) -> Record:
     try:
         line = json.loads(text.decode("utf-8-sig"))
     except json.JSONDecodeError as error:
-        raise ValueError(f"is no JSON at column {error.pos + 1}: {error.msg}") from None
+        raise ValueError(f"is not valid JSON at column {error.pos + 1}: {error.msg}") from None
     except ValueError as error:
-        raise ValueError(f"is no JSON: {error}") from None
+        raise ValueError(f"is not valid JSON: {error}") from None
     if not isinstance(line, dict):
-        raise ValueError("is no JSON object")
+        raise ValueError("is not a JSON object")
     record: Record
     match line.pop("kind"):
         case "version":
@@ -248,4 +248,4 @@ def _require_format(path: str, line: bytes) -> None:
     if not is_ours:
         raise ImportRefused(f"{path} was not written by `bleepstore export`.")
     if first.get("format") != FORMAT:
-        raise ImportRefused(f"{path} was written by a newer version of BleepStore: use that one.")
+        raise ImportRefused(f"{path} was written by a newer version of BleepStore: use that version.")

@@ -55,8 +55,8 @@ def require_blobs(
         for blob in metadata.unreferenced(list(batch)):
             if not has_blob(blob):
                 raise ImportRefused(
-                    f"The storage does not have the bytes of {batch[blob]!r} (blob {blob}): the file is outdated, or of "
-                    "another storage. Nothing was deleted. Export again, or import into an empty store."
+                    f"The storage does not have the bytes of {batch[blob]!r} (blob {blob}): the file is outdated, or "
+                    "belongs to different storage. Nothing was deleted. Export again, or import into an empty store."
                 )
 
 

@@ -14,8 +14,8 @@ from bleepstore.metadata.base import MetadataStore
 
 NOTE: Final = "import"
 UNFINISHED: Final = (
-    "an import into these metadata is under way or was interrupted. Run the same `bleepstore import` again to finish it, "
-    "or give it up with `bleepstore import --abandon`"
+    "an import into this metadata store is under way or was interrupted. Run the same `bleepstore import` again to "
+    "finish it, or abandon it with `bleepstore import --abandon`"
 )
 
 

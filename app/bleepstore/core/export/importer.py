@@ -141,8 +141,8 @@ class Importer:
             ) from error
         except BlobCondemned as error:
             raise ImportRefused(
-                f"The bucket {self._state.bucket} needs bytes that this store has deleted: the file is outdated. Give the "
-                "import up with `bleepstore import --abandon`."
+                f"The bucket {self._state.bucket} needs bytes that this store has deleted: the file is outdated. "
+                "Abandon the import with `bleepstore import --abandon`."
             ) from error
         _end(self._metadata, self._state, self._saved)
         self.report.kept = list(self._state.kept)
@@ -159,7 +159,7 @@ class Importer:
         self._save()
 
     def _begin(self) -> None:
-        """Start a new import, or load an interrupted one's progress. Raises: ImportRefused, before changing anything."""
+        """Start a new import, or load an interrupted one's progress. Raises: ImportRefused, before any change."""
         self._saved = self._metadata.note(NOTE)
         state = _parse_state(self._saved)
         if state.digest:
@@ -200,8 +200,8 @@ class Importer:
             self._digest.update(line)
         if self._digest.hexdigest() != state.digest:
             raise ImportRefused(
-                f"The import of another file has done {state.line} lines and is not complete. Finish it first, or give it up "
-                "with `bleepstore import --abandon`."
+                f"The import of another file has loaded {state.line} lines and is not complete. Finish it first, or "
+                "abandon it with `bleepstore import --abandon`."
             )
         self._state, self._done = state, state.line
 
@@ -279,7 +279,7 @@ class Importer:
     def _flush_identities(self) -> None:
         edits, self._edits = self._edits, []
         if edits and not self._metadata.change_identities(edits):
-            raise ImportRefused("Somebody changes the users of this store. Stop its servers first.")
+            raise ImportRefused("Another process is changing the users of this store. Stop the store's servers first.")
 
     def _remove_identities(self) -> None:
         for kind in Kind:
@@ -295,7 +295,7 @@ class Importer:
     # -- buckets -------------------------------------------------------------------------------------------------
 
     def _bucket(self, new: NewBucket) -> None:
-        """Create a bucket. A versioned bucket starts with versioning enabled, so that all its versions keep their ids."""
+        """Create a bucket. A versioned bucket starts with versioning enabled, so that its versions keep their ids."""
         self._flush_identities()
         if self._has_bucket(new.name):
             if new.name == self._state.bucket:
@@ -373,7 +373,7 @@ class Importer:
         row = self._metadata.look_up(version.bucket, version.key, version.version_id).version
         if row is None:
             raise ImportRefused(
-                f"Somebody has deleted {version.bucket}/{version.key}. Stop this store's servers first."
+                f"Another process has deleted {version.bucket}/{version.key}. Stop this store's servers first."
             )
         for annotation, payload in annotations:
             self._metadata.put_annotation(row, annotation, payload, new_op_id())
@@ -482,7 +482,7 @@ def _parse_state(text: str | None) -> ImportProgress:
 def _save_state(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> str:
     text = json.dumps(to_plain(state))
     if text != saved and not metadata.put_note(NOTE, text, saved):
-        raise ImportRefused("Another import is writing to these metadata.")
+        raise ImportRefused("Another import is writing to this metadata store.")
     return text
 
 

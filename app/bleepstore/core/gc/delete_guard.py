@@ -92,7 +92,7 @@ class Permission:
             if problems:
                 found = "; ".join(problems[:PROBLEMS_MAX])
                 self.reasons[METADATA] = (
-                    f"The metadata are damaged, see `bleepstore fsck`. No orphans are deleted: {found}"
+                    f"The metadata is damaged (see `bleepstore fsck`), so no orphans are deleted: {found}"
                 )
         return self.is_metadata_intact
 
@@ -117,7 +117,7 @@ class Permission:
         if not self.reasons:
             return None
         reasons = [
-            why if name == METADATA else f"Nothing was deleted on the storage back end {name}: {why}"
+            why if name == METADATA else f"Nothing was deleted on the storage backend {name}: {why}"
             for name, why in self.reasons.items()
         ]
         return ServiceUnavailable(" ".join(reasons))

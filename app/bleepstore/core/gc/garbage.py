@@ -98,7 +98,7 @@ class GarbageCollector:
         return all(self._guard.refusal(name) is not None for name in self._refused)
 
     def _collect_some(self, rows: Sequence[Garbage], now: Moment) -> None:
-        """Delete about one batch of garbage. Raises: the first error, unless it affects only one of several backends."""
+        """Delete about one batch of garbage. Raises: the first error, unless it affects one backend of several."""
         self._allowed.clear()
         deadline_s = self._monotonic() + BATCH_MAX_S
         deleted = 0
@@ -152,11 +152,11 @@ class GarbageCollector:
         """Have the engine check a garbage row against the live rows, and keep any blobs that they still need."""
         if self._store.metadata.spare(row):
             self._report.garbage_spared += 1
-            advice = "An object needs bytes that were recorded as garbage. They are kept. Run `bleepstore fsck`"
+            advice = "Blobs recorded as garbage were kept because an object still needs them. Run `bleepstore fsck`"
             _log.error("sweep.garbage_spared", extra={"kind": row.kind.value, "ref": row.ref, "advice": advice})
 
     def _must_wait(self, row: Garbage) -> bool:
-        """Return whether a garbage row may have blobs on a blocked backend. If so, none of its blobs may be condemned."""
+        """Return whether a garbage row may have blobs on a blocked backend. If so, it must not be condemned."""
         if row.kind is GarbageKind.BLOB:
             return self._is_closed(name_in(BlobRef(row.ref)))
         closed = {name for name in self._names if self._is_closed(name)}

@@ -90,8 +90,9 @@ class OrphanHunt:
         if known:
             self.reset()
             raise InternalError(
-                f"Blobs on the storage back end {self._name} are known as those of {name_in(next(iter(known)))}: "
-                "the back end had that name when they were written. Give it that name again in the configuration. Nothing was deleted."
+                f"Blobs on the storage backend {self._name} are on record under the name {name_in(next(iter(known)))}: "
+                "the backend had that name when they were written. Give it that name again in the configuration. "
+                "Nothing was deleted."
             )
         if self._census is not None:
             self._census.add(len(self._batch), orphans)

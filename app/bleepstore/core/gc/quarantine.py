@@ -58,9 +58,10 @@ class Quarantine(NamedTuple):
     def advice(self) -> str:
         """Return a message that explains the suspension and the operator's options."""
         return (
-            f"{self.orphans} blobs have no object, more than killed writes explain: metadata may have been lost or set back. "
-            "No orphan is deleted until you decide. Put the right metadata back, or make objects of the blobs with "
-            "`bleepstore fsck --adopt`. If they may be deleted, run `bleepstore sweep --confirm-orphans`"
+            f"{self.orphans} blobs have no object, which is more than killed writes can explain. Metadata may have "
+            "been lost or rolled back. No orphan is deleted until you decide. Restore the right metadata, or turn the "
+            "blobs into objects with `bleepstore fsck --adopt`. If they may be deleted, run "
+            "`bleepstore sweep --confirm-orphans`"
         )
 
 

@@ -96,7 +96,7 @@ class Sweeper(Background):
         if failure is not None:
             raise failure
         reasons = [
-            f"On the storage back end {name}, {each.advice()}." for name, each in suspensions(self._store).items()
+            f"On the storage backend {name}, {each.advice()}." for name, each in suspensions(self._store).items()
         ]
         if reasons:
             raise ServiceUnavailable(" ".join(reasons))

@@ -68,7 +68,7 @@ class ScanCursors:
         self._used: set[str] = set()
 
     def of(self, bucket_id: int, rules: str) -> dict[str, int | str]:
-        """Return a bucket's cursors by scan name, for the caller to update in place. `rules` is the rules' text."""
+        """Return a bucket's cursors by scan name, for the caller to update in place. `rules` is the stored document."""
         name, digest = str(bucket_id), hashlib.sha256(rules.encode()).hexdigest()[:16]
         self._used.add(name)
         if self._cursors.get(name, {}).get("rules") != digest:

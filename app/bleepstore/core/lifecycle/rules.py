@@ -33,13 +33,13 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration) -> None:
     Raises: InvalidArgument, InvalidRequest, InvalidStorageClass, NoSuchBucket, S3NotImplemented.
     """
     if not store.metadata.ages:
-        raise S3NotImplemented(f"The metadata engine {store.metadata.name} has no lifecycle rules.")
+        raise S3NotImplemented(f"The metadata engine {store.metadata.name} does not support lifecycle rules.")
     lifecycle.check(new)
     for rule in new.rules:
         for move in (*rule.transitions, *rule.noncurrent_transitions):
             if move.storage_class not in store.own_classes:
                 raise InvalidStorageClass(
-                    f"No storage back end has the class {move.storage_class}. The operator can set one in "
+                    f"No storage backend has the class {move.storage_class}. The operator can set one in "
                     "storage.backends.",
                     StorageClassRequested=move.storage_class,
                 )

@@ -128,7 +128,7 @@ class LifecycleRunner(Background):
         """Run the next batch of a round over all buckets that have rules. Return whether more work remains."""
         if now.is_ahead:
             return False
-        if self._batches is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # or the date went back
+        if self._batches is None or now.date_ms < self._date_ms - JUMP_MIN_MS:  # restart if the date went back
             self._batches, self._date_ms = self._round(), now.date_ms
         try:
             next(self._batches)
@@ -141,7 +141,7 @@ class LifecycleRunner(Background):
         return True
 
     def _take_lease(self, now: Moment) -> bool:
-        """Take the lease, unless this machine's clock is ahead and would give markers and garbage future timestamps."""
+        """Take the lease, unless this clock is ahead and would give delete markers and garbage future timestamps."""
         if now.is_ahead:
             self._lost()
             return False

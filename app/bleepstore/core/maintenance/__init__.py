@@ -1,1 +1,1 @@
-"""Maintenance commands that can run alongside a server: fsck, adopting orphans, and moving a bucket between backends."""
+"""Maintenance that can run alongside a server: fsck, adopting orphans, and moving a bucket between backends."""

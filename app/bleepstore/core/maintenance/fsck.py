@@ -42,8 +42,8 @@ class Severity(enum.IntEnum):
 @dataclass(frozen=True, slots=True)
 class Finding:
     severity: Severity
-    # "missing", "length", "digest", "checksum", "unreadable", "manifest", "metadata", "orphan", "place", "name",
-    # "condemned", "suspended"
+    # One of "missing", "length", "digest", "checksum", "unreadable", "manifest", "metadata", "orphan",
+    # "place" (deletes are suspended in a storage location), "name", "condemned", "suspended" (see gc/quarantine.py).
     kind: str
     where: str
     detail: str = ""
@@ -188,7 +188,7 @@ class _Run:
                 yield number, rows.get(number)
 
     def _is_unchanged(self, row: Version) -> bool:
-        """Return whether `row` is still in the store, unchanged. If it is not, its blob may have been deleted normally."""
+        """Return whether `row` is still in the store, unchanged. If not, a missing blob is no error."""
         try:
             now = self._store.metadata.look_up(row.bucket, row.key, row.version_id).version
         except (NoSuchBucket, NoSuchVersion):
@@ -246,7 +246,9 @@ class _Run:
         gate = self._store.custody
         why = gate.why_unsettled(name) if isinstance(gate, Custodian) else ""
         if why:
-            detail = f"{why}. Blobs without an object may belong to newer metadata; fsck --adopt makes objects of them"
+            detail = (
+                f"{why}. Blobs without an object may belong to newer metadata; fsck --adopt turns them into objects"
+            )
             self._report.add(Finding(Severity.WARNING, "place", f"back end {name}", detail))
         kept = quarantine.read(self._store.metadata, name)
         if kept.is_suspended:
@@ -261,7 +263,9 @@ class _Run:
             for blob in batch:
                 self._report.blobs += 1
                 if bare_ref(blob.ref) in others:
-                    detail = f"the metadata know this blob on a back end with another name than {name}: was the back end renamed?"
+                    detail = (
+                        f"the metadata has this blob under a backend name other than {name}: was the backend renamed?"
+                    )
                     self._report.add(Finding(Severity.ERROR, "name", f"blob {blob.ref}", detail))
                 elif blob.ref in free:
                     self._orphan(blob, now_ms, is_kept=kept.has(blob.ref))

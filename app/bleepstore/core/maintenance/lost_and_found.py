@@ -61,7 +61,7 @@ def salvage(store: Store, owner_id: str, progress: Progress | None = None) -> Sa
     for name, storage in backends_of(store.storage).items():
         if monitor is not None and (other := monitor.in_dispute(name)):
             raise ServiceUnavailable(
-                f"{name}: {other}. Stop it, or give it a place of its own; then wait a few minutes"
+                f"{name}: {other}. Stop that server or give it its own storage location, then wait a few minutes"
             )
         since_ms = 0 if monitor is None else monitor.since_ms()
         for orphans in _orphans(store, name, storage):

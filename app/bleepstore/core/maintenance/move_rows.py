@@ -64,7 +64,7 @@ class Rows:
                 yield from self._rows_of_parts(upload.upload_id, [PartRun(1, PART_NUMBER_MAX, 0)])
 
     def _rows_of_parts(self, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
-        """Yield the parts that were not yielded before. After appends, one upload can have several different manifests."""
+        """Yield the parts that were not yielded before. After appends, one upload can have several manifests."""
         for run in runs:
             seen = self._uploads.get(upload_id, 0)
             unseen = (((1 << run.count) - 1) << run.first_number) & ~seen

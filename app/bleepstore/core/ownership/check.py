@@ -40,7 +40,7 @@ class PlaceForeign(PlaceUnavailable):
 
 
 class Place(NamedTuple):
-    """Where a backend keeps its blobs. Log events and stored fields call this a "place".
+    """Where a backend keeps its blobs. Log events and stored fields call this storage location a "place".
 
     `storage` takes references without the backend name. `address` describes the location to operators.
     """
@@ -50,7 +50,7 @@ class Place(NamedTuple):
     address: str
 
     def __str__(self) -> str:
-        return self.address if self.name == MAIN else f"{self.address} (back end {self.name})"
+        return self.address if self.name == MAIN else f"{self.address} (backend {self.name})"
 
 
 class Claim(NamedTuple):
@@ -65,7 +65,7 @@ class Claim(NamedTuple):
 
 
 class OwnershipCheck:
-    """Compares storage locations with the metadata. `store` is the store's id, `adopt` the operator's adoption token."""
+    """Compares storage locations with the metadata. `store` is the store's id, `adopt` the adoption token."""
 
     def __init__(self, metadata: MetadataStore, store: str, adopt: str, known_as: Callable[[str], str | None]) -> None:
         """`known_as` maps a location id to the name of its backend, or to None if the id is unknown."""
@@ -104,7 +104,8 @@ class OwnershipCheck:
             return Claim(self._new_id(location, None))
         if not expected and self._metadata.scan_versions(0, 1):
             return Claim(
-                self._new_id(location, None), "the metadata have objects, and none of the blobs there is theirs"
+                self._new_id(location, None),
+                "the metadata has objects, but refers to none of the blobs in this location",
             )
         return self._adopted(location, token_of(location.address, "unmarked"), self._new_id(location, None), "")
 
@@ -114,14 +115,18 @@ class OwnershipCheck:
             # Either a server was killed between writing the marker and the record, or the metadata predates both.
             is_behind = marker.progress > self._metadata.progress() or self._may_lack_blobs(location, marker)
             return Claim(
-                marker.place, "the metadata are older than the place: were they restored?" if is_behind else ""
+                marker.place,
+                "the metadata is older than the storage location, perhaps because it was restored" if is_behind else "",
             )
         if self._has_only_known_blobs(location):
             return Claim(self._new_id(location, None))
         if marker.is_volatile:
             # These blobs belonged to another process's in-memory metadata. If that process is still running, both
             # servers detect the conflict (see monitor.py).
-            return Claim(marker.place, "its blobs belonged to unknown metadata before" if marker.is_unsettled else "")
+            return Claim(
+                marker.place,
+                "the location's blobs previously belonged to unknown metadata" if marker.is_unsettled else "",
+            )
         return self._shared(location, marker)
 
     # -- locations with an ownership record ------------------------------------------------------------------------
@@ -156,9 +161,10 @@ class OwnershipCheck:
         name = self._known_as(marker.place)
         if name is not None and name != location.name:
             raise PlaceForeign(
-                f"The storage back end {location.name} has the blobs of another one.",
-                f"{location.address} has the blobs of the back end {name}, and is configured as {location.name}. A back end's name "
-                "must not change, because blobs are found by it. Give it its old name in storage.backends.",
+                f"The storage backend {location.name} has the blobs of another backend.",
+                f"{location.address} has the blobs of the backend {name}, but is configured as {location.name}. A "
+                "backend's name must not change, because blob references contain it. Give it its old name in "
+                "storage.backends.",
             )
 
     def _may_lack_blobs(self, location: Place, marker: OwnershipMarker) -> bool:
@@ -173,11 +179,12 @@ class OwnershipCheck:
     def _shared(self, location: Place, marker: OwnershipMarker) -> Claim:
         """Decide on a location that has blobs unknown to this metadata.
 
-        If the metadata knows some of the blobs, it and the other metadata are copies of the same store.
+        If the metadata knows some of the blobs, this metadata and the other are copies of the same store.
         """
         if self._has_any_known_blob(location):
             return Claim(
-                marker.place, f"other metadata have used the place since: {marker.metadata}, seen {marker.seen}"
+                marker.place,
+                f"other metadata has used the location in the meantime: {marker.metadata}, seen {marker.seen}",
             )
         return self._adopted(location, token_of(marker.place, marker.store), marker.place, _last_seen(marker))
 
@@ -185,7 +192,7 @@ class OwnershipCheck:
         """Return a claim if the operator has supplied `token`. Raises: PlaceForeign otherwise."""
         if self._adopt != token:
             raise foreign_error(location, token, last_seen)
-        return Claim(location_id, "it was taken over with blobs that these metadata do not know")
+        return Claim(location_id, "the location was taken over with blobs that this metadata does not know")
 
     def _expected_blobs(self, location: Place) -> Sequence[BlobRef]:
         """Return a sample of the blobs that should be in the location, as references without the backend name."""
@@ -194,7 +201,7 @@ class OwnershipCheck:
         return [BlobRef(blob.rpartition(":")[2]) for blob in self._metadata.some_blobs(location.name, SAMPLE)]
 
     def _has_only_known_blobs(self, location: Place) -> bool:
-        """Return whether the metadata knows every sampled blob, as in an empty location or one restored from a backup."""
+        """Return whether the metadata knows every sampled blob, as in an empty or freshly restored location."""
         found = self._named(location, first_blobs(location.storage, SCANNED))
         return not found or not self._metadata.unreferenced(found)
 
@@ -239,26 +246,27 @@ def token_of(*texts: str) -> str:
 def missing_error(location: Place, token: str) -> PlaceMissing:
     return PlaceMissing(
         f"The storage{_named(location)} is not there: its disk may not be mounted.",
-        f"{location} has none of the blobs that the metadata know: is the disk mounted, the volume attached, the path right? "
-        "Servers that share their metadata need the same storage, not a local disk each. "
-        "Nothing is written there until it is back; the server needs no restart then. If the blobs are lost, or the place is meant to start "
-        f"empty, start the server once with --storage.adopt {token}.",
+        f"{location} has none of the blobs that the metadata refers to: is the disk mounted, the volume attached and "
+        "the path right? Servers that share their metadata need the same storage, not a local disk each. Nothing is "
+        "written there until the storage is back, and the server then recovers without a restart. If the blobs are "
+        f"lost, or the location is meant to start empty, start the server once with --storage.adopt {token}.",
     )
 
 
 def foreign_error(location: Place, token: str, last_seen: str) -> PlaceForeign:
     return PlaceForeign(
         f"The storage{_named(location)} belongs to other metadata.",
-        f"{location} holds blobs that these metadata do not know{last_seen}. Nothing was changed. What to do:\n"
-        "  * Wrong folder or configuration: start with the metadata and the storage that belong together.\n"
-        "  * The metadata are lost: restore them from a backup. Without one, start the server once with "
-        f"--storage.adopt {token}; `bleepstore fsck --adopt` then makes objects of the blobs.\n"
-        f"  * These metadata should take over the place: start the server once with --storage.adopt {token}.",
+        f"{location} holds blobs that this metadata does not know{last_seen}. Nothing was changed. What to do:\n"
+        "  * If the directory or configuration is wrong, start with the metadata and the storage that belong "
+        "together.\n"
+        "  * If the metadata is lost, restore it from a backup. If you have none, start the server once with "
+        f"--storage.adopt {token}; `bleepstore fsck --adopt` then turns the blobs into objects.\n"
+        f"  * If this metadata should take over the location, start the server once with --storage.adopt {token}.",
     )
 
 
 def _named(location: Place) -> str:
-    return "" if location.name == MAIN else f" back end {location.name}"
+    return "" if location.name == MAIN else f" backend {location.name}"
 
 
 def _last_seen(marker: OwnershipMarker) -> str:

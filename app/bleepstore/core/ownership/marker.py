@@ -5,7 +5,7 @@ and prefix, or a container.
 
     location   identity.json: OwnershipMarker           the store that owns the blobs, and its metadata's progress
     metadata   property "store"                         the store's id: 32 hexadecimal digits, created once
-               property "run": ServerRun            the most recent start of a server
+               property "run": ServerRun                the most recent start of a server
                property "place:NAME": OwnershipRecord   where the backend NAME keeps its blobs
                property "ticks"                         the progress counter: see core/clock/ticks.py
 
@@ -109,7 +109,7 @@ def parse_marker(text: bytes | None) -> OwnershipMarker | None:
             "its identity.json is damaged: restore it, or delete it if the blobs are certainly yours"
         ) from error
     if marker.format > FORMAT:
-        raise UnreadableMark("its identity.json was written by a newer version of BleepStore: run that one")
+        raise UnreadableMark("its identity.json was written by a newer version of BleepStore: run that version")
     return marker
 
 

@@ -47,7 +47,7 @@ class Ledger:
             self._metadata.put_note(STORE_NOTE, secrets.token_hex(STORE_ID_BYTES), None)
             found = self._metadata.note(STORE_NOTE)
         if found is None:
-            raise ServiceUnavailable("The metadata do not keep notes.")
+            raise ServiceUnavailable("The metadata engine does not support system properties.")
         return found
 
     def begin(self) -> None:

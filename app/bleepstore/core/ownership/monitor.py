@@ -37,7 +37,7 @@ HEARTBEAT_S: Final = 20.0
 REWRITE_EVERY_S: Final = 600.0  # a marker is rewritten at least this often, even if only its timestamp changes
 HEARTBEAT_REMOTE_S: Final = 300.0
 ALLOWED_TTL_S: Final = 10.0  # how long the result "deletes allowed" is cached
-ALLOWED_REMOTE_TTL_S: Final = 60.0  # the same, for a remote backend
+ALLOWED_REMOTE_TTL_S: Final = 60.0  # how long that result is cached for a remote backend
 BLOCKED_TTL_S: Final = 1.0  # how long the result "deletes blocked" is cached
 FIRST_MEETING_MAX_S: Final = 5.0
 LEASE: Final = "places"
@@ -182,9 +182,9 @@ class Custodian:
             return
         if not self._may_take_over:
             raise PlaceUnavailable(
-                f"The storage back end {name} is not the one that the server uses.",
-                f"no server has used {location.address} as the back end {name} of these metadata. After an import or a change "
-                "of the storage, start the server once. Otherwise use the server's configuration.",
+                f"The storage backend {name} is not the one that the server uses.",
+                f"no server has used {location.address} as the backend {name} with this metadata. After an import or a "
+                "change of storage, start the server once. Otherwise use the server's configuration.",
             )
         self._claim(location, record, claim)
 
@@ -213,7 +213,7 @@ class Custodian:
                 return reason
             reason = location.storage.threads.offload(self._check_deletes, location)
         except (S3Error, OSError, UnreadableMark) as error:
-            reason = f"the place cannot be looked at: {error}"
+            reason = f"the storage location cannot be checked: {error}"
         ttl_s = ALLOWED_TTL_S if location.storage.threads is runtime.DISK else ALLOWED_REMOTE_TTL_S
         self._results[backend] = now_s + (ttl_s if reason is None else BLOCKED_TTL_S), reason
         return reason
@@ -221,21 +221,24 @@ class Custodian:
     def _check_deletes(self, location: Place) -> str | None:
         record, marker = self._ledger.record(location.name), self._ledger.read_marker(location)
         if record is None:
-            return "the metadata have no record of this place yet: start the server with this configuration"
+            return "the metadata has no record of this storage location yet: start the server with this configuration"
         if record.unsettled:
             return f"{record.unsettled}. {advice_for(record)}"
         if marker is None:
-            return "the place is not there"
+            return "the storage location is missing"
         if (marker.place, marker.store) != (record.place, self._ledger.store_id()):
-            return f"the place is used by other metadata: {marker.metadata}"
+            return f"the storage location is used by other metadata: {marker.metadata}"
         if record.session != self._ledger.run().session or marker.session != record.session:
-            return "the server has not recognised the place since its start"
+            return "the server has not verified the storage location since it started"
         if marker.is_disputed:
-            return "another server uses the place"
+            return "another server uses the storage location"
         if self._ticks.is_behind(marker):
-            return "the metadata are older than the place"
+            return "the metadata is older than the storage location"
         if marker.beats < BEATS_MIN:
-            return "the server that used the place before may still be running elsewhere; this will be known in a few minutes"
+            return (
+                "the server that previously used the storage location may still be running elsewhere; this will be "
+                "known in a few minutes"
+            )
         return None
 
     def in_dispute(self, name: str) -> str:
@@ -303,7 +306,7 @@ class Custodian:
         self.is_outdated = True
 
     def _begin_again(self) -> None:
-        """Begin a session that is in no database dump, so that a second restore is detected too, even of a newer dump."""
+        """Begin a session that no database dump contains, so that a second restore, of any dump, is detected too."""
         self._ledger.begin()
         self._due_s.clear()
         self.beat()
@@ -392,10 +395,11 @@ class Custodian:
             return _used_by_another(marker)
         if marker.session not in (record.session, record.previous):
             return (
-                f"the metadata are older than the blobs: the place was last used on {marker.seen} by {marker.metadata}"
+                f"the metadata is older than the blobs: the location was last used on {marker.seen} by "
+                f"{marker.metadata}"
             )
         if self._ticks.is_behind(marker):
-            return f"the metadata have lost changes that they had on {marker.seen}: an older copy was restored"
+            return f"the metadata has lost changes that it had on {marker.seen}: an older copy was restored"
         return ""
 
     def _change(self, location: Place, old: OwnershipRecord | None, new: OwnershipRecord) -> OwnershipRecord:
@@ -415,8 +419,9 @@ class Custodian:
 
 def advice_for(record: OwnershipRecord) -> str:
     return (
-        "Nothing is deleted there until you decide: `bleepstore fsck --adopt` makes objects of the blobs that these metadata do not "
-        f"know. If these blobs may be deleted, start the server once with --storage.adopt {record.token}"
+        "Nothing is deleted there until you decide. `bleepstore fsck --adopt` turns the blobs that this metadata does "
+        "not know into objects. If these blobs may be deleted, start the server once with "
+        f"--storage.adopt {record.token}"
     )
 
 
@@ -426,4 +431,6 @@ def _is_dead(before: OwnershipMarker, run: ServerRun) -> bool:
 
 
 def _used_by_another(marker: OwnershipMarker) -> str:
-    return f"another server uses the place: {marker.metadata or 'its metadata are unknown'}, seen {marker.seen}"
+    return (
+        f"another server uses the storage location: {marker.metadata or 'its metadata is unknown'}, seen {marker.seen}"
+    )

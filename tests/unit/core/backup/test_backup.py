@@ -607,7 +607,7 @@ def test_an_interrupted_restore_goes_on(site: Site, monkeypatch: pytest.MonkeyPa
     assert not (site.root / "restored" / "metadata.db").exists()
     site.world.put("later", b"later")
     site.back_up()
-    with pytest.raises(BackupError, match=f"go on with --snapshot {manifest.id}"):
+    with pytest.raises(BackupError, match=f"Resume it with --snapshot {manifest.id}"):
         site.restore("restored")
     there = {path.name for path in (site.root / "restored").glob("objects/blobs/*/*/*")}
     assert there
@@ -626,7 +626,7 @@ def test_a_back_end_with_objects_is_not_filled(site: Site) -> None:
         writer.write(b"of another store")
         blob = writer.commit()
     storage.close()
-    with pytest.raises(BackupError, match="back end main has objects already"):
+    with pytest.raises(BackupError, match="backend main has objects already"):
         site.restore("restored")
     assert [path.name for path in (site.root / "restored").glob("objects/blobs/*/*/*")] == [blob]
 
@@ -642,7 +642,7 @@ def test_a_back_end_that_is_not_configured_is_named(site: Site, tmp_path: Path) 
         assert several_site.metadata.move_blob(several_site.world.version("k"), BlobRef(blob), 1)
         several_site.back_up()
         several_site.make_storage = local
-        with pytest.raises(BackupError, match="not configured: cold"):
+        with pytest.raises(BackupError, match="not configured in storage.backends: cold"):
             several_site.restore("restored")
     finally:
         several_site.close()

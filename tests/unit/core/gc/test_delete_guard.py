@@ -109,7 +109,7 @@ def asks_nobody_about_orphans(patch: pytest.MonkeyPatch) -> None:
 
     def trusting(self: OrphanHunt, *args: object) -> None:
         init(self, *args)  # type: ignore[arg-type]
-        self._permission = Permission(dataclasses.replace(self._store, custody=Doubts()))
+        self._guard = Permission(dataclasses.replace(self._store, custody=Doubts()))
 
     patch.setattr(OrphanHunt, "__init__", trusting)
 
@@ -182,7 +182,7 @@ def test_temporary_files_stay_where_it_is_refused(tmp_path: Path) -> None:
     (dead / ("e" * 32)).write_bytes(SHORT)
     custody = Doubts(MAIN)
     store = dataclasses.replace(world.store, custody=custody)
-    with pytest.raises(ServiceUnavailable, match=f"back end main: {REASON}"):
+    with pytest.raises(ServiceUnavailable, match=f"backend main: {REASON}"):
         Sweeper(store, "test").run_once()
     assert (dead / ("e" * 32)).exists()
     custody.names.clear()

@@ -154,7 +154,7 @@ def test_a_back_end_that_was_renamed_is_not_taken_for_orphans(town: Town, engine
         "main now": lambda: town.store_over(town.cold),
         "exchanged": lambda: town.store_over(town.cold, hot=town.main),
     }[engine]()
-    with pytest.raises(InternalError, match="known as those of"):
+    with pytest.raises(InternalError, match="on record under the name"):
         sweep(store)
     assert (len(list(town.main.scan(1 << 60))), len(list(town.cold.scan(1 << 60)))) == before
     report = fsck(store)

@@ -110,7 +110,7 @@ def blobs(tmp_path: Path) -> Path:
 
 def test_a_fresh_place_is_taken_and_may_be_swept(databases, blobs: Path) -> None:
     server = Server(databases("a.db"), blobs)
-    assert "no record of this place" in str(server.refusal())
+    assert "no record of this storage location" in str(server.refusal())
     assert server.start() is None
     assert server.refusal() is None
     again = Server(databases("a.db"), blobs)
@@ -144,18 +144,18 @@ def test_a_token_takes_a_place_over_and_another_one_lets_its_blobs_go(databases,
     assert isinstance(Server(second, blobs, adopt="0" * 12).start(), PlaceForeign)
     adopting = Server(second, blobs, adopt=token)
     assert adopting.start() is None
-    assert "do not know" in str(adopting.refusal())
+    assert "does not know" in str(adopting.refusal())
     again = Server(second, blobs, adopt=token)  # it was left in the configuration
     assert again.start() is None
     reason = str(again.refusal())
-    assert "do not know" in reason
+    assert "does not know" in reason
     settling = Server(second, blobs, adopt=reason.rpartition(" ")[2])
     assert (settling.start(), settling.refusal()) == (None, None)
     settling.put()
     # Who comes back finds out, and does no harm.
     former = Server(databases("a.db"), blobs)
     assert former.start() is None
-    assert "other metadata have used the place" in str(former.refusal())
+    assert "other metadata has used the location" in str(former.refusal())
 
 
 def test_a_place_of_an_older_version_is_ours_where_its_blobs_are_known(databases, blobs: Path) -> None:
@@ -180,7 +180,7 @@ def test_a_store_of_small_objects_only_is_served_and_not_swept(databases, blobs:
     server.put(is_known=False)
     metadata.publish(NewVersion("bucket", "k", "v", OWNER, 0, 1, "", Content(inline=b"x")), None, "op")
     assert server.start() is None
-    assert "none of the blobs there is theirs" in str(server.refusal())
+    assert "refers to none of the blobs" in str(server.refusal())
 
 
 def test_a_missing_place_is_not_an_empty_one(databases, blobs: Path, tmp_path: Path) -> None:
@@ -291,7 +291,7 @@ def test_metadata_from_before_the_first_mark_delete_nothing(databases, blobs: Pa
     server.put()
     again = Server(databases("before.db"), blobs)
     assert again.start() is None
-    assert "other metadata have used the place" in str(again.refusal())
+    assert "other metadata has used the location" in str(again.refusal())
 
 
 # -- two servers -------------------------------------------------------------------------------------------------------
