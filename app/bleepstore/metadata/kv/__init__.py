@@ -1,1 +1,4 @@
-"""`MetadataStore` implemented over an ordered key-value store (`keyspace`). `layout` describes the rows."""
+"""`MetadataStore` implemented on an ordered key-value store.
+
+`keyspace` defines the interface that an engine provides, and `layout` describes the rows.
+"""

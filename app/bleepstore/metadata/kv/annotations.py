@@ -1,7 +1,7 @@
-"""Annotations in a keyspace: rows of their version's bucket (layout.py: j, n, y).
+"""Object annotations in a key-value store. They are rows in the scope of the version's bucket (layout.py: j, n, y).
 
-No commit could delete all annotations of a version together with it. So what begins with a sequence that is no longer in
-the bucket is dropped later, after a while in which a copy may still be reading it.
+A version can have more annotations than one commit can delete, so they outlive the version. `drop_annotations` deletes
+them later, after a grace period during which a copy may still be reading them.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from bleepstore.metadata.kv.rows import dump, load, load_version
 
 
 class KeyedAnnotations(Feed, Annotations):
-    """Annotations of the key-value engines."""
+    """The `Annotations` feature for the key-value engines."""
 
     annotates = True
 
@@ -47,7 +47,7 @@ class KeyedAnnotations(Feed, Annotations):
                 self._drop_payload(tx, old)
             elif count >= COUNT_MAX:
                 raise AnnotationLimitExceeded
-            # The count is written each time, so that two changes of one version's annotations conflict.
+            # Write the count even if it is unchanged, so that concurrent changes to a version's annotations conflict.
             tx.put(ANNOTATED + layout.number(version.sequence), dump([count + (old is None), staged_ms]))
             number = self._sequence(row.bucket)
             pieces = range(0, len(payload), self._keyspace.value_max_bytes)
@@ -73,7 +73,7 @@ class KeyedAnnotations(Feed, Annotations):
                 return _annotation(value), b"".join(found)
             if value == missing:
                 raise InternalError("The text of the annotation is lost.")
-            missing = value  # the annotation was replaced since its row was read, so the next one has another payload
+            missing = value  # the annotation was probably replaced after its row was read, so read it again
         return None
 
     def annotations(self, version: Version, prefix: str, after: str, limit: int) -> Sequence[Annotation]:
@@ -108,7 +108,10 @@ class KeyedAnnotations(Feed, Annotations):
         self._retried(attempt)
 
     def publish_annotated(self, new: NewVersion, condition: Condition | None, op_id: str, source: Version) -> Published:
-        """See `Annotations`. The annotations follow the version one by one, because they do not fit into one commit."""
+        """Publish a version, then copy the annotations of `source` to it.
+
+        The annotations are copied one at a time, because they do not fit into one commit.
+        """
         scope, sequence = self._scope_of(source), layout.number(source.sequence)
         if self._value(scope, layout.BY_SEQUENCE + sequence) is None:
             value = self._value(scope, ANNOTATED + sequence)
@@ -122,7 +125,10 @@ class KeyedAnnotations(Feed, Annotations):
         return published
 
     def _copy_annotations(self, source: Version, copy: Version) -> None:
-        """`copy` is published already. If it has been replaced since, it needs none. Raises: OutcomeUnknown."""
+        """Copy the annotations of `source` to `copy`, which is already published.
+
+        Stops without an error if `copy` has been replaced in the meantime. Raises: OutcomeUnknown.
+        """
         with after_commit(), suppress(NoSuchVersion):
             for each in self.annotations(source, "", "", COUNT_MAX):
                 found = self.annotation(source, each.name)
@@ -135,7 +141,7 @@ class KeyedAnnotations(Feed, Annotations):
             self._put_annotation(staged, new, payload, "", staged_ms=now_ms)
         return staged
 
-    # -- what deleted versions have left -------------------------------------------------------------------------
+    # -- annotations of deleted versions -------------------------------------------------------------------------
 
     def drop_annotations(self, now_ms: int) -> bool:
         for bucket_id in self._scope_ids():

@@ -1,4 +1,4 @@
-"""Appends in a key-value store: one commit in the bucket's scope."""
+"""Appending to an object in a key-value store. Each append is one commit in the bucket's scope."""
 
 from __future__ import annotations
 
@@ -56,14 +56,14 @@ class Appends(Renames):
         return Published(version.version_id, version.sequence, version.modified_ms, row.bucket.versioning)
 
     def _add_part(self, tx: Transaction, append: Append) -> None:
-        """Add the part. Raises: ConditionalRequestConflict."""
+        """Add the appended part to the object's upload. Raises: ConditionalRequestConflict."""
         upload_id, number = append.manifest.upload_id, append.part.number
         place = layout.UPLOAD + upload_id.encode()
         value = tx.get(place)
         row = load_upload(value, append.bucket) if value else None
         if row is None or row.is_aborted or row.upload.completed is not None:
             raise ConditionalRequestConflict
-        # The commit checks the upload's row, which every append writes, so no other part can come in between.
+        # Every append writes the upload's row and this commit checks it, so no part can be added after this scan.
         if tx.scan(*layout.parts_between(upload_id, number, layout.PART_NUMBER_MAX), 1):
             raise ConditionalRequestConflict
         upload = row.upload

@@ -1,4 +1,4 @@
-"""What all parts of the key-value store share: retries, reading a bucket, sequences, holds and the outbox."""
+"""Shared code of the key-value store: retries, bucket lookup, sequence numbers, reference counts and the outbox."""
 
 from __future__ import annotations
 
@@ -30,10 +30,12 @@ from bleepstore.metadata.kv.rows import (
     load_hold,
 )
 
-ATTEMPTS_MAX = 100  # for one change, before the client is told to slow down
-PAUSE_MIN_S, PAUSE_MAX_S = 0.0005, 0.5  # between two attempts; the first grows with each
+ATTEMPTS_MAX = 100  # attempts at one change before the client gets SlowDown
+PAUSE_MIN_S, PAUSE_MAX_S = 0.0005, 0.5  # Bounds of the pause between two attempts. The pause grows with each attempt.
 SEQUENCE_BLOCK = 256
-SEQUENCES_S = 0.5  # how long a process uses a block that others may overtake: less than any day of lifecycle rules
+# How long a process may use a reserved block of sequence numbers when other processes share the data. It must be
+# shorter than a lifecycle day, even in tests.
+SEQUENCES_S = 0.5
 SCAN_PAGE = 1_000
 KNOWN_IDS_MAX = 10_000
 
@@ -41,9 +43,10 @@ T = TypeVar("T")
 
 
 class _Block(NamedTuple):
-    """The sequences [first, end) that this process has reserved and not used yet, and until when it uses them.
+    """A block of unused sequence numbers, [first, end), that this process has reserved and may use until `until_s`.
 
-    `owner` is the bucket's name and time of creation, because metadata that were set back give ids out again.
+    `owner` is the bucket's name and creation time. The bucket id alone is not enough, because ids are reused after the
+    metadata is rolled back.
     """
 
     first: int
@@ -53,7 +56,7 @@ class _Block(NamedTuple):
 
 
 class Plumbing:
-    """`clock_ms` gives the times of changes in the feed; nothing else in this class reads a clock."""
+    """Base class of the mixins that make up `KeyValueStore`. `clock_ms` supplies the timestamps of the change feed."""
 
     def __init__(
         self,
@@ -71,14 +74,14 @@ class Plumbing:
         self._sleep = sleep
         self._blocks: dict[int, _Block] = {}  # by bucket id
         self._blocks_lock = threading.Lock()
-        self._known_ids: dict[str, int] = {}  # of buckets, by name
+        self._known_ids: dict[str, int] = {}  # cache of bucket ids, by name
         self._identities_generation = 0
         self._counting_identities = threading.Lock()
 
-    # -- attempts ------------------------------------------------------------------------------------------------
+    # -- retries -------------------------------------------------------------------------------------------------
 
     def _retried(self, attempt: Callable[[], T]) -> T:
-        """Repeat `attempt` until it meets no conflict, and return its result.
+        """Call `attempt` until it does not raise Conflict, and return its result.
 
         Raises: SlowDown after ATTEMPTS_MAX attempts.
         """
@@ -87,7 +90,7 @@ class Plumbing:
             try:
                 return attempt()
             except Conflict:
-                # Writers that race need as many times an attempt's length as there are of them to get out of each other's way.
+                # For n competing writers to take turns, each must back off for about n times the length of an attempt.
                 took_s = time.monotonic() - began_s
                 self._sleep(min(PAUSE_MAX_S, max(PAUSE_MIN_S, took_s) * count) * random())
         raise SlowDown
@@ -121,9 +124,10 @@ class Plumbing:
         return id_
 
     def _bucket_ids(self, name: str) -> Iterator[int]:
-        """Yield the id that this process remembers, and then the one that the name has now. Raises: NoSuchBucket.
+        """Yield the cached id of the bucket `name`, if any, and then its current id. Raises: NoSuchBucket.
 
-        Callers must compare the name of the bucket that they find: metadata that were set back give ids out again.
+        Callers must check the name of the bucket that they find, because ids are reused after the metadata is rolled
+        back.
         """
         known = self._known_ids.get(name)
         if known is not None:
@@ -136,7 +140,7 @@ class Plumbing:
         yield id_
 
     def _read_bucket(self, name: str) -> tuple[BucketRow, Entry]:
-        """Raises: NoSuchBucket."""
+        """Return a bucket's record and the entry that stores it. Raises: NoSuchBucket."""
         for id_ in self._bucket_ids(name):
             entry = self._keyspace.get(layout.bucket_scope(id_), layout.BUCKET)
             row = load_bucket(entry.value) if entry else None
@@ -145,10 +149,10 @@ class Plumbing:
         raise NoSuchBucket(BucketName=name)
 
     def _change_in(self, name: str, ahead: Sequence[bytes] = ()) -> tuple[Transaction, BucketRow]:
-        """Begin a change in a bucket's scope, which will probably need the keys `ahead`.
+        """Begin a transaction in a bucket's scope, and return it with the bucket's record. Prefetch the keys `ahead`.
 
-        Its commit fails if the bucket's record has changed since it was read here. If a deletion has fenced the bucket
-        to check whether it is empty, this change lifts the fence. Raises: NoSuchBucket.
+        The commit fails if the bucket's record changes in the meantime. If DeleteBucket has fenced the bucket to check
+        whether it is empty, the transaction lifts the fence. Raises: NoSuchBucket.
         """
         for id_ in self._bucket_ids(name):
             tx = self._in(layout.bucket_scope(id_))
@@ -164,9 +168,9 @@ class Plumbing:
         raise NoSuchBucket(BucketName=name)
 
     def _scope_ids(self) -> list[int]:
-        """Return the ids of all buckets whose scope holds something, ascending.
+        """Return the ids of all buckets whose scope may contain rows, in ascending order.
 
-        They include deleted buckets with garbage.
+        The list includes deleted buckets that still have garbage.
         """
         rows = self._under(layout.CATALOGUE, layout.SCOPE)
         return [int.from_bytes(key[len(layout.SCOPE) :], "big") for key, _ in rows]
@@ -174,19 +178,19 @@ class Plumbing:
     # -- sequences -----------------------------------------------------------------------------------------------
 
     def _sequence(self, bucket: Bucket, above: int = 0) -> int:
-        """Return a number greater than `above` that was never given out before. Ids of garbage are such numbers too.
+        """Return a new sequence number greater than `above`. Garbage ids come from the same series.
 
-        Where processes share the data, their blocks interleave. A block is given up SEQUENCES_S after its reservation has
-        returned, so a smaller number is younger than a greater one by at most that and the length of its commits.
-        Lifecycle rules rely on it (lifecycle.py). Raises: SlowDown.
+        When processes share the data, their blocks of numbers interleave. A process discards a block SEQUENCES_S after
+        reserving it. A smaller number can therefore be issued after a greater one, but by at most SEQUENCES_S plus the
+        duration of the commits. Lifecycle rules rely on this bound (lifecycle.py). Raises: SlowDown.
         """
-        # A thread that loses the race for a block takes a number from the winner's, if that is of this process.
+        # If another thread of this process wins the race to reserve a block, the retry takes a number from that block.
         return self._take(bucket, above) or self._retried(
             lambda: self._take(bucket, above) or self._reserve(bucket, above)
         )
 
     def _take(self, bucket: Bucket, above: int) -> int | None:
-        """Return the next number of this process's block, or None if it has no usable one."""
+        """Return the next sequence number from this process's block, or None if there is no usable block."""
         now_s = time.monotonic() if self.shared else 0.0
         owner = bucket.name, bucket.created_ms
         with self._blocks_lock:
@@ -197,7 +201,7 @@ class Plumbing:
         return None
 
     def _reserve(self, bucket: Bucket, above: int) -> int:
-        """Reserve a block and return its first number, however long that took. Raises: Conflict."""
+        """Reserve a block of sequence numbers and return the first, even if reserving was slow. Raises: Conflict."""
         tx = self._in(layout.bucket_scope(bucket.id))
         value = tx.get(layout.NEXT_SEQUENCE)
         first: int = max(load(value) if value else (bucket.id << layout.SEQUENCE_BITS) + 1, above + 1)
@@ -205,23 +209,25 @@ class Plumbing:
         tx.commit()
         until_s = time.monotonic() + SEQUENCES_S
         block = _Block(first + 1, first + SEQUENCE_BLOCK, until_s, (bucket.name, bucket.created_ms))
-        with self._blocks_lock:  # if two threads have reserved, only the higher block is used
+        with self._blocks_lock:  # if two threads have each reserved a block, keep the higher one
             self._blocks[bucket.id] = max(block, self._blocks.get(bucket.id, block))
         return first
 
-    # -- contents ------------------------------------------------------------------------------------------------
+    # -- reference counts and garbage ----------------------------------------------------------------------------
 
     def _register(self, content: bytes, bucket_id: int, *, home: int | None = None) -> None:
-        """Add a bucket to a content's record, before a row of the bucket refers to the content.
+        """Add a bucket to the holders in a content's record.
 
-        `home` is given for a new upload only (see ContentRow). Raises: BlobCondemned.
+        Call this before a row of the bucket refers to the content.
+
+        Pass `home` only for a new upload (see ContentRow). Raises: BlobCondemned.
         """
 
         def attempt() -> None:
             tx = self._in(layout.content_scope(content))
             value = tx.get(content)
             if value is None and content.startswith(layout.UPLOAD) and home is None:
-                raise BlobCondemned  # swept so long ago that even its record is gone
+                raise BlobCondemned  # the upload was swept so long ago that even its record has expired
             row = load_content(value) if value else ContentRow(home=home)
             if row.condemned_ms is not None:
                 raise BlobCondemned
@@ -232,10 +238,9 @@ class Plumbing:
         self._retried(attempt)
 
     def _count(self, tx: Transaction, bucket: Bucket, deltas: Mapping[bytes, int], given_up_ms: int) -> None:
-        """Add `deltas` to the numbers of this bucket's rows that refer to contents.
+        """Add `deltas` to the bucket's reference counts. A content whose count drops to zero becomes garbage.
 
-        When the last reference to a content goes, the content becomes garbage. Raises: BlobCondemned if a content that
-        gains a reference is fenced; Conflict.
+        Raises: BlobCondemned if a fenced content would gain a reference; Conflict.
         """
         for content, delta in deltas.items():
             hold = load_hold(tx.get(layout.HOLD + content))
@@ -279,7 +284,7 @@ class Plumbing:
             return
         value = tx.get(layout.OUTBOX_HEAD)
         head, last_ms = load(value) if value else (0, 0)
-        # Never earlier than the bucket's last change, even if the clock was set back: the log sorts changes by time.
+        # The log is sorted by time, so a bucket's timestamps must not decrease, even if the clock is set back.
         now_ms = max(self._clock_ms(), last_ms)
         tx.put(layout.OUTBOX_HEAD, dump([head + 1, now_ms]))
         tx.put(layout.OUTBOX + layout.number(head + 1), dump([op_id, kind, row.bucket.name, key, version_id, now_ms]))

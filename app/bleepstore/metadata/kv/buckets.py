@@ -1,4 +1,4 @@
-"""Buckets in a key-value store."""
+"""Creating, listing, configuring and deleting buckets in a key-value store."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ class Buckets(Feed):
 
     def _create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
         if load_feed(self._value(layout.CATALOGUE, layout.FEED)).consumers:
-            self._collect()  # so that changes to a deleted bucket of this name come before this one in the log
+            self._collect()  # changes to an earlier, deleted bucket of this name must enter the log first
         tx = self._in(layout.CATALOGUE)
         self._check_name_is_free(tx, new)
-        # The id is reserved first and the scope written second; only the name makes the bucket visible.
+        # Reserve the id first, then write the scope. The bucket becomes visible last, when its name is written.
         value = tx.get(layout.NEXT_ID)
         id_: int = load(value) if value else 1
         feeds = bool(load_feed(tx.get(layout.FEED)).consumers)
@@ -52,7 +52,8 @@ class Buckets(Feed):
             if feeds:
                 self._append(tx, feed, [[op_id, "create_bucket", new.name, "", "", self._clock_ms()]])
             tx.commit()
-        except (Conflict, BucketAlreadyExists, BucketAlreadyOwnedByYou):  # certain refusals, unlike OutcomeUnknown
+        # Unlike OutcomeUnknown, these errors prove that the name was not written.
+        except (Conflict, BucketAlreadyExists, BucketAlreadyOwnedByYou):
             self._abandon(bucket.id)
             raise
         return bucket
@@ -70,7 +71,7 @@ class Buckets(Feed):
         raise BucketAlreadyExists(BucketName=new.name)
 
     def _abandon(self, bucket_id: int) -> None:
-        """Delete the scope of a bucket that could not get its name."""
+        """Delete the scope of a new bucket whose name could not be registered."""
         scope = self._in(layout.bucket_scope(bucket_id))
         scope.delete(layout.BUCKET)
         scope.commit()
@@ -92,7 +93,7 @@ class Buckets(Feed):
         fence, row = self._change_in(name)
         fence.put(layout.BUCKET, dump_bucket(dataclasses.replace(row, is_fenced=True)))
         fence.commit()
-        # If another request changes the bucket from here on, it lifts the fence, and the commit below conflicts.
+        # From here on, any other change to the bucket lifts the fence, which makes the commit below conflict.
         tx = self._in(fence.scope)
         value = tx.get(layout.BUCKET)
         if value is None or not (row := load_bucket(value)).is_fenced:

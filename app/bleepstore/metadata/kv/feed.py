@@ -1,6 +1,7 @@
 """The change feed of a key-value store.
 
-Changes move from the buckets' outboxes to one log; see layout.py for why and how.
+Each commit records its change in the bucket's outbox. Reading the feed moves the changes from all outboxes to a single
+log. layout.py describes the protocol.
 """
 
 from __future__ import annotations
@@ -18,8 +19,8 @@ from bleepstore.metadata.kv.base import Plumbing
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Transaction
 from bleepstore.metadata.kv.rows import FeedRow, dump, dump_bucket, dump_feed, load, load_bucket, load_feed
 
-MOVE_MAX = 40  # changes moved, or trimmed, in one commit
-ROUNDS_MAX = 1_000  # of moving or trimming in one call
+MOVE_MAX = 40  # changes that one commit moves or trims
+ROUNDS_MAX = 1_000  # rounds of moving or trimming in one call
 
 
 class Feed(Plumbing):
@@ -73,9 +74,9 @@ class Feed(Plumbing):
         self._trim()
 
     def _tell_buckets(self) -> None:
-        """Set in every bucket's record whether changes are kept.
+        """Set `feeds` in every bucket's record to whether the change feed has consumers.
 
-        Commits that have already read the record conflict and retry.
+        Transactions that have already read the record will conflict and retry.
         """
 
         def attempt(bucket_id: int) -> None:
@@ -121,7 +122,7 @@ class Feed(Plumbing):
             if bucket_id not in moved:
                 value = tx.get(layout.CURSOR + layout.number(bucket_id))
                 moved[bucket_id] = load(value) if value else 0
-            if number > moved[bucket_id]:  # else an earlier call moved it, but did not get to deleting it
+            if number > moved[bucket_id]:  # otherwise an earlier call moved this change but did not delete it
                 moved[bucket_id] = number
                 news.append(change)
         if news and feed.consumers:
@@ -172,7 +173,7 @@ class Feed(Plumbing):
         for tag in (layout.UPLOAD, layout.GARBAGE, layout.SLICE, layout.OUTBOX, layout.ANNOTATED):
             if tx.scan(tag, layout.behind(tag), 1):
                 return
-        # Reminders, tokens and claims of a deleted bucket are of no use. There may be more than one commit can delete.
+        # Delete the bucket's scheduled rechecks, idempotency tokens and quota claims. This may take several commits.
         for tag in (layout.REMINDER, layout.TOKEN, layout.CLAIM):
             while useless := tx.scan(tag, layout.behind(tag), BATCH_MAX):
                 rest = self._in(tx.scope)

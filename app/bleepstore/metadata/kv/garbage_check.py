@@ -1,9 +1,11 @@
-"""Compares garbage with the live rows of a key-value store, before the sweep condemns it.
+"""A safety check that compares garbage with the live rows of a key-value store before the sweep condemns it.
 
-Condemning trusts the holds, which count the rows that refer to a content. No index leads from a content to these rows,
-so they have to be read in order. A *sample* is up to SAMPLE_ROWS_MAX versions and as many parts of one bucket. It is
-used for all garbage of the next SAMPLE_S seconds. It has all rows of a small bucket; in a larger one, each sample
-continues where the last one ended. A sample only says where to look: the rows are read again before a hold is changed.
+The sweep trusts the reference counts, so a count that is too low would lose data. No index leads from a blob to the
+rows that refer to it, so this check has to scan for them. It reads a *sample* of a bucket: up to SAMPLE_ROWS_MAX
+versions and as many parts. The sample is reused for all garbage during the next SAMPLE_S seconds.
+
+A sample covers the whole of a small bucket. In a larger bucket, each sample continues where the previous one ended. A
+sample only identifies suspect rows, which are read again before a reference count is changed.
 """
 
 from __future__ import annotations
@@ -23,12 +25,15 @@ from bleepstore.metadata.kv.shared_blobs import Contents
 
 SAMPLE_ROWS_MAX = 1_000
 SAMPLE_S = 30.0
-SAMPLED_ROWS_MAX = 10_000  # no further sample is taken while those in use have read this many rows
-MANIFESTS_MAX = 100  # versions of an upload's key that are compared with its unlisted parts
+SAMPLED_ROWS_MAX = 10_000  # no new sample is taken while the cached samples total this many rows
+MANIFESTS_MAX = 100  # how many versions of an upload's key are checked for references to its unlisted parts
 
 
 class Sample(NamedTuple):
-    """`rows` are the keys of the rows that refer to each content. `read` includes rows that refer to none."""
+    """A cached scan of some of a bucket's rows.
+
+    `rows` maps each content to the keys of the rows that refer to it. `read` counts all rows that were scanned.
+    """
 
     until_s: float
     read: int
@@ -36,19 +41,19 @@ class Sample(NamedTuple):
 
 
 class Sparing(Contents):
-    # Several threads may sweep. They replace these mappings instead of changing them; a lost update costs one sample.
+    # Several threads may sweep, so these mappings are replaced and never modified. A lost update costs one sample.
     _samples: dict[int, Sample] = {}
     _positions: dict[tuple[int, bytes], bytes] = {}
 
     def _spare_content(self, content: bytes, bucket_id: int) -> bool:
-        """Correct the holds that count too few rows for a content or its parts. Return whether there were any.
+        """Correct any reference count of a content or its parts that is too low. Return whether one was corrected.
 
-        `bucket_id` is the bucket of the garbage. The other buckets that may refer to the content are looked at too.
+        `bucket_id` is the bucket of the garbage. Other buckets that may refer to the content are checked too.
         """
         samples = {holder: self._sample(holder) for holder in {bucket_id, *self._content(content).holders}}
         suspects = [(holder, content) for holder, rows in samples.items() if content in rows]
         if content.startswith(layout.UPLOAD):
-            # A part's blob is in danger if another row shares it.
+            # A part's blob is at risk if another row also refers to it.
             parts = layout.PART + layout.ended(content[1:].decode())
             suspects += [
                 (holder, blob)
@@ -60,9 +65,12 @@ class Sparing(Contents):
         return any(corrected)
 
     def _correct_hold(self, bucket_id: int, content: bytes, keys: Sequence[bytes]) -> bool:
-        """Raise a hold to the number of these rows that still refer to its content. Return whether it was lower.
+        """Increase a reference count to the number of `keys` whose rows refer to the content.
 
-        Every commit that adds or removes a reference writes the hold, so this one conflicts with it.
+        Return whether it changed.
+
+        Every commit that adds or removes a reference writes the count, so this transaction conflicts with such a
+        commit.
         """
         tx = self._in(layout.bucket_scope(bucket_id))
         hold = load_hold(tx.get(layout.HOLD + content))
@@ -71,7 +79,8 @@ class Sparing(Contents):
         count = sum(_content_in(key, self._value(tx.scope, key)) == content for key in keys)
         if hold.count >= count:
             return False
-        with suppress(BlobCondemned):  # by a sweep that did not finish; the corrected hold still keeps the bytes
+        # An interrupted sweep may have condemned the content. The corrected count still protects the bytes.
+        with suppress(BlobCondemned):
             self._register(content, bucket_id)
         if hold.garbage is not None:
             self._drop_garbage(tx, hold.garbage)
@@ -80,9 +89,10 @@ class Sparing(Contents):
         return True
 
     def _uses_unlisted(self, upload_id: str, home: int, listed: frozenset[int]) -> bool:
-        """Return whether a version has a part of an upload that is not `listed`.
+        """Return whether any version uses a part of the upload that is not in `listed`.
 
-        Appends add versions under the upload's key, so its newest versions are read however large the bucket is.
+        Appends add versions under the upload's key. The newest versions of that key are therefore always checked, even
+        if the sample does not include them.
         """
         scope, content = layout.bucket_scope(home), layout.upload_content(upload_id)
         values = [
@@ -105,7 +115,7 @@ class Sparing(Contents):
         )
 
     def _sample(self, bucket_id: int) -> dict[bytes, list[bytes]]:
-        """Return the rows of a bucket's sample, or none if too many rows were read lately."""
+        """Return `Sample.rows` for a bucket. The result is empty if too many rows have been sampled recently."""
         now_s = time.monotonic()
         sample = self._samples.get(bucket_id)
         if sample is None or sample.until_s <= now_s:
@@ -132,7 +142,7 @@ class Sparing(Contents):
 
 
 def _content_in(key: bytes, value: bytes | None) -> bytes | None:
-    """Return the content to which the row of a version or part refers, or None if it has none or is gone."""
+    """Return the content that a version or part row refers to, or None if it refers to none or does not exist."""
     if value is None:
         return None
     if key.startswith(layout.PART):

@@ -1,4 +1,7 @@
-"""The records of users and what belongs to them, in a key-value engine: one scope, so that a commit can change several."""
+"""Identity records (users, groups, roles, policies and access keys) in a key-value store.
+
+All records are in one scope, so that one commit can change several of them.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ class KeyedIdentities(Plumbing, MetadataStore):
 
     def __init__(self, *args: Any, **named: Any) -> None:
         super().__init__(*args, **named)
-        # Other processes may change identities too. Then the keyspace counts the changes, and each process watches that.
+        # If other processes can change identities, the keyspace stores a change counter that each process watches.
         self._watched = Watched(self._changes) if self.shared else None
 
     def identity(self, kind: str, name: str) -> str | None:
@@ -64,7 +67,7 @@ class KeyedIdentities(Plumbing, MetadataStore):
         return int(load(value)) if value else 0
 
     def _count_change(self, *, ends: bool) -> None:
-        """Make the generation odd before a change, and even after it. Several threads may change identities at once."""
+        """Make the generation counter odd before a change and even after it. Thread-safe."""
         with self._counting_identities:
             self._identities_generation = (self._identities_generation | 1) + ends
 

@@ -1,4 +1,4 @@
-"""Keys as texts for engines whose names are no bytes. The texts are in the order of the bytes (I6)."""
+"""An order-preserving text encoding of binary keys (I6), for databases that accept only strings as keys."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _FROM_ORDERED: Final = bytes.maketrans(_ORDERED, _BASE64)
 
 
 def to_text(key: bytes) -> str:
-    """Return the key in base64, with 64 characters that are in the order of their codes."""
+    """Return the key in base64, using an alphabet in ASCII order so that the strings sort like the bytes."""
     return base64.b64encode(key).rstrip(b"=").translate(_TO_ORDERED).decode()
 
 

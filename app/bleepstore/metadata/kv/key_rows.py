@@ -1,4 +1,4 @@
-"""All rows of one object key within a transaction (layout.py: c, m, v, i, q, d)."""
+"""Reading and changing the versions of one object key within a transaction (layout.py: c, m, v, i, q, d)."""
 
 from __future__ import annotations
 
@@ -10,20 +10,21 @@ from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import BucketRow, dump, dump_version, load, load_version
 from bleepstore.metadata.kv.usage_delta import Tally
 
-NEWER_CHECKED_MAX = 50  # of the rows that `has_newer` counts, so that the commit stays within BATCH_MAX
+NEWER_CHECKED_MAX = 50  # rows that `has_newer` adds to the commit's checks, to stay within BATCH_MAX
 
 
 def heads(key: str) -> tuple[bytes, bytes, bytes]:
-    """Return the places where the newest row of a key may be, and the one that says which row is its "null" version."""
+    """Return the row keys of an object's current version, its current delete marker and its "null" version's index."""
     end = layout.ended(key)
     return layout.CURRENT + end, layout.MARKER + end, layout.BY_ID + end + NULL_VERSION.encode()
 
 
 class History:
-    """The rows of one key. `head` is the newest one, which may be a delete marker.
+    """The versions of one object key, as a transaction sees them.
 
-    The commit checks the head, like everything else that was read. Every change of which row is newest also writes the
-    head, so two such changes of one key always conflict. `tally` counts the changes for quotas.
+    `head` is the newest version, which may be a delete marker. The commit checks the head like every other row that was
+    read. Any change of the newest version also writes the head, so two such changes to one key always conflict. `tally`
+    accumulates the usage changes for quotas.
     """
 
     def __init__(self, tx: Transaction, row: BucketRow, key: str) -> None:
@@ -51,16 +52,16 @@ class History:
         return load_version(value, self.row.bucket.name, is_current=False) if value else None
 
     def same(self, version_id: str) -> Version | None:
-        """Return the row that an earlier attempt of the same request added.
+        """Return the version that an earlier attempt of the same request added, or None.
 
-        `next_id` may have put a later time into its id.
+        Its id may differ from `version_id`, because `next_id` can advance the timestamp in an id.
         """
         if self.head and is_same_version_id(self.head.version_id, version_id):
             return self.head
         return self.named(version_id)
 
     def next_id(self, version_id: str) -> str:
-        """Return the id for a new newest row. The ids of a key sort in the same order as its rows, except "null"."""
+        """Return the id for a new version, chosen so that a key's ids (except "null") sort in version order."""
         newest = self.head
         if newest and newest.version_id == NULL_VERSION:
             newest = self._next(newest.sequence)
@@ -70,10 +71,10 @@ class History:
         return self.tx.get(self._by_sequence(sequence)) is not None
 
     def has_newer(self, sequence: int, count: int) -> bool:
-        """Return whether the key has at least `count` rows that are newer than this one.
+        """Return whether the key has at least `count` versions newer than `sequence`.
 
-        The commit checks only NEWER_CHECKED_MAX of them. If another one is deleted meanwhile, the result is the same as
-        if that had happened just after the commit.
+        The commit checks only NEWER_CHECKED_MAX of them. If an unchecked one is deleted concurrently, the result is the
+        same as if it had been deleted just after the commit.
         """
         rows = self.tx.scan(layout.VERSION + self._end, self._by_sequence(sequence), count)
         return len(rows) == count and all(self.tx.get(place) is not None for place, _ in rows[:NEWER_CHECKED_MAX])
@@ -82,7 +83,7 @@ class History:
         return self._next(sequence) is not None
 
     def add(self, version: Version, inline: bytes | None) -> None:
-        """Add a row, which becomes the newest one."""
+        """Add a version and make it the newest."""
         sequence = layout.number(version.sequence)
         self.tx.put(self._by_sequence(version.sequence), dump_version(version))
         self.tx.put(self._by_id(version.version_id), dump(version.sequence))
@@ -93,18 +94,18 @@ class History:
         self._set_head(version)
 
     def put(self, version: Version) -> None:
-        """Change a row in place."""
+        """Update an existing version in place."""
         self.tx.put(self._by_sequence(version.sequence), dump_version(version))
         if version.is_current:
             self._set_head(version)
 
     def take_over(self, other: History, version: Version) -> None:
-        """Take the only row of another key. It keeps its sequence, to which its inline bytes belong."""
+        """Move the only version of another key to this key. It keeps its sequence, and with that its inline bytes."""
         other.drop(version, keeps_bytes=True)
         self.add(version._replace(key=self.key), None)
 
     def drop(self, version: Version, *, keeps_bytes: bool = False) -> None:
-        """Delete a row. If it was the newest, the next older one becomes current."""
+        """Delete a version. If it was the newest, the next older version becomes current."""
         sequence = layout.number(version.sequence)
         self.tx.delete(self._by_sequence(version.sequence))
         self.tx.delete(self._by_id(version.version_id))
@@ -116,9 +117,10 @@ class History:
             self._set_head(self._next(version.sequence))
 
     def _next(self, sequence: int) -> Version | None:
-        """Return the next older row. No row can come in between while the head is unchanged.
+        """Return the next version older than `sequence`, or None.
 
-        The commit checks that the returned row is unchanged.
+        The commit checks that the returned version is unchanged. No version can be inserted between the two while the
+        head is unchanged.
         """
         start = self._by_sequence(sequence) + b"\x00"
         rows = self.tx.scan(start, layout.behind(layout.VERSION + self._end), 1)
@@ -150,16 +152,16 @@ class History:
 
 
 def content_of(content: Content) -> bytes | None:
-    """Return the shared content to which a version refers, or None for inline bytes and delete markers."""
+    """Return the content id of a version's blob or upload, or None for inline bytes and delete markers."""
     if content.blob is not None:
         return layout.blob_content(content.blob)
     return layout.upload_content(content.manifest.upload_id) if content.manifest else None
 
 
 def check_condition(condition: Condition | None, head: Version | None) -> None:
-    """Check a request's condition against the key's newest row.
+    """Check a request's condition against the key's newest version.
 
-    Raises: PreconditionFailed, NoSuchKey (the condition needs an object, and there is no current one).
+    Raises: PreconditionFailed; NoSuchKey if the condition requires an object and the key has no current one.
     """
     if condition is None:
         return
@@ -173,7 +175,8 @@ def check_condition(condition: Condition | None, head: Version | None) -> None:
 def check_condition_on_named(condition: Condition | None, version: Version | None) -> None:
     """Check a request's condition against the version that the request names.
 
-    Raises: NoSuchVersion; PreconditionFailed, also for a delete marker, which has nothing to compare with.
+    Raises: NoSuchVersion; PreconditionFailed, also if the condition requires an object and the version is a delete
+    marker.
     """
     if condition is None:
         return
@@ -185,7 +188,7 @@ def check_condition_on_named(condition: Condition | None, version: Version | Non
 
 
 def check_premise(removal: Removal, history: History, row: Version | None) -> None:
-    """Check `Removal.premise` against the row that the removal is about. Raises: PreconditionFailed."""
+    """Check that `Removal.premise` still holds for the version `row`. Raises: PreconditionFailed."""
     premise = removal.premise
     if premise is None:
         return

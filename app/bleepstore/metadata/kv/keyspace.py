@@ -1,17 +1,17 @@
-"""What a key-value engine must provide: reads, scans and atomic commits of ordered keys in scopes.
+"""The interface that a key-value engine implements: reads, scans and atomic commits of ordered keys.
 
-A commit is atomic within one scope; no batch ever spans two. So an engine can map a scope to whatever it can change
-atomically on one machine: a DynamoDB or Cosmos DB partition, a Redis hash slot, the children of a Firestore document, a
-key range of RocksDB. app/bleepstore/metadata/kv/layout.py says which rows share a scope, and how changes across several
-scopes stay safe.
+Keys are grouped into *scopes*. A commit is atomic within one scope and never spans two. An engine can therefore map a
+scope to whatever unit its database changes atomically: a DynamoDB or Cosmos DB partition, a Redis hash slot, the
+children of a Firestore document, or a RocksDB key range. layout.py describes which rows share a scope and how changes
+across scopes stay safe.
 
-If the answer to a commit can get lost, the engine writes a mark of its own with each batch: a random id that expires.
-When no answer comes, it looks for the mark. If the mark is there, the commit happened. If not, the engine writes the
-mark's key itself, so that the batch can no longer be applied; then the commit did not happen. Only if the engine can
-establish neither does it raise OutcomeUnknown.
+If the reply to a commit can be lost, the engine writes a *commit token* with each batch: a random id that expires. When
+no reply arrives, the engine looks up the commit token. If it exists, the batch was applied. If not, the engine writes
+the token's key itself, which prevents the batch from being applied later. The engine raises OutcomeUnknown only if it
+cannot establish either outcome.
 
-An error counts as a refusal only if it is on the engine's list of errors that prove that nothing was written, and if no
-earlier attempt is in doubt, the driver's own retries included. Any other error is treated as a lost answer (I9).
+A commit counts as rejected only if the error is on the engine's list of errors that prove that nothing was written, and
+no earlier attempt is in doubt. That includes the driver's own retries. Any other error is treated as a lost reply (I9).
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ BATCH_MAX = 100  # keys that one commit may check or write: the limit of DynamoD
 
 
 class Conflict(Exception):
-    """A check of the batch failed and nothing was written. The caller should read again and retry."""
+    """A check in the batch failed and nothing was written. The caller should read again and retry."""
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """`token` changes whenever the key is written. No two writes of a key have the same token."""
+    """A stored value with its `token`, which identifies the write. No two writes of a key have the same token."""
 
     value: bytes
     token: int | str
@@ -39,9 +39,10 @@ class Entry:
 
 @dataclass(slots=True)
 class Batch:
-    """`checks` are the tokens that keys must still have; None means that the key must not exist.
+    """The checks and writes of one atomic commit.
 
-    `writes` are the new values; None deletes the key.
+    `checks` maps each key to the token that it must still have, or to None if it must not exist. `writes` maps each key
+    to its new value, or to None to delete it.
     """
 
     checks: dict[bytes, int | str | None] = field(default_factory=dict)
@@ -49,11 +50,14 @@ class Batch:
 
 
 class Keyspace(ABC):
-    """The operations of a key-value engine. Thread-safe.
+    """The operations of a key-value engine. Implementations must be thread-safe.
 
-    Every read sees all commits that were acknowledged before it began. `shared`: several processes may use the same
-    data. `value_max_bytes`: the size of the largest value. `is_remote`: as in `MetadataStore`. `reads_many`: the engine
-    has `get_many`, which saves round trips.
+    Every read sees all commits that were acknowledged before the read began.
+
+        shared            several processes may use the same data
+        value_max_bytes   the maximum size of a value
+        is_remote         the data is on a database server, as in `MetadataStore`
+        reads_many        the engine implements `get_many`, which saves round trips
     """
 
     name: str
@@ -63,7 +67,10 @@ class Keyspace(ABC):
     reads_many = False
 
     def prepare(self) -> None:  # noqa: B027 - most engines have nothing to do
-        """Create what all processes need, and check the server. Called once at each start, before `open`."""
+        """Check the database server and create any tables or other shared resources.
+
+        Called once per server start, before `open`.
+        """
 
     @abstractmethod
     def open(self) -> None:
@@ -77,29 +84,29 @@ class Keyspace(ABC):
     def get(self, scope: bytes, key: bytes) -> Entry | None: ...
 
     def get_many(self, scope: bytes, keys: Sequence[bytes]) -> Sequence[Entry | None]:
-        """Return the entries of several keys, as of one moment."""
+        """Return the entries of several keys from one consistent snapshot."""
         raise NotImplementedError
 
     @abstractmethod
     def scan(self, scope: bytes, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
-        """Return at most `limit` entries with start <= key < end, ascending by bytes (I6)."""
+        """Return at most `limit` entries with start <= key < end, in ascending byte order (I6)."""
 
     @abstractmethod
     def commit(self, scope: bytes, batch: Batch) -> None:
-        """Apply all writes if all checks hold, else none. The writes are durable on return (I9).
+        """Apply all writes if all checks pass, and none otherwise. The writes are durable on return (I9).
 
-        The checks hold at the moment of the commit, also those of keys that it does not write. Snapshot isolation alone
-        does not ensure that. A batch has at most BATCH_MAX keys.
+        The checks must hold at the moment of the commit, including those on keys that the batch does not write.
+        Snapshot isolation alone does not guarantee this. A batch has at most BATCH_MAX keys.
 
-        Raises: Conflict; OutcomeUnknown (app/bleepstore/metadata/base.py); MetadataTooLarge, where a service has a limit.
+        Raises: Conflict; OutcomeUnknown (metadata/base.py); MetadataTooLarge if the database has a size limit.
         """
 
     def check(self) -> Health:
-        """Return whether a commit would be accepted now. Answers within a few seconds, also if its server hangs."""
+        """Return whether a commit would be accepted now. Returns within a few seconds, even if the database hangs."""
         return Health(ok=True)
 
     def trouble(self) -> str:
-        """Return why commits fail at present; empty if they do not. Never waits."""
+        """Return the reason why commits are currently failing, or an empty string. Never blocks."""
         return ""
 
     def file_bytes(self) -> Mapping[str, int]:
@@ -108,7 +115,7 @@ class Keyspace(ABC):
 
 
 class Transaction:
-    """Reads and writes of one scope. The commit fails if anything that `get` has read was changed meanwhile.
+    """An optimistic transaction in one scope. The commit fails if any key that `get` has read has changed since.
 
     `get` sees the transaction's own writes.
     """
@@ -121,9 +128,10 @@ class Transaction:
         self._ahead: dict[bytes, Entry | None] = {}
 
     def read_ahead(self, *keys: bytes) -> bool:
-        """Read keys that `get` will probably ask for in one call, if that is cheaper.
+        """Prefetch keys in one round trip, if the engine supports it.
 
-        Return whether they are all of one moment. The commit checks only those that `get` has asked for.
+        Return whether the keys were read from one snapshot. The commit checks only the keys that are later passed to
+        `get`.
         """
         if self._keyspace.reads_many:
             self._ahead.update(zip(keys, self._keyspace.get_many(self.scope, keys), strict=True))
@@ -145,13 +153,13 @@ class Transaction:
         self._batch.writes[key] = None
 
     def discard_writes(self) -> None:
-        """Forget what was written. A commit still checks all that was read."""
+        """Discard the pending writes. A later commit still checks every key that was read."""
         self._batch.writes.clear()
 
     def scan(self, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
-        """Return entries without checking them at the commit.
+        """Return the entries in a range. The commit does not check them, and they exclude this transaction's writes.
 
-        A decision that depends on a range needs a fence (layout.py). Does not see the transaction's own writes.
+        A decision that depends on a range needs a fence (layout.py).
         """
         return self._keyspace.scan(self.scope, start, end, limit)
 
@@ -160,19 +168,20 @@ class Transaction:
         return self._read
 
     def still_has(self, key: bytes) -> bool:
-        """Return whether a key that was read has not been written since."""
+        """Return whether a key that this transaction has read is still unchanged."""
         entry = self._keyspace.get(self.scope, key)
         return (entry.token if entry else None) == self._batch.checks[key]
 
     def confirm(self) -> None:
-        """Check now what the commit will check. Raises: Conflict.
+        """Check that every key read so far is still unchanged. Raises: Conflict.
 
-        Reads are no snapshot. If another commit came between two of them, what they say together may be impossible.
+        A transaction's reads are not a snapshot. If another commit happens between two reads, their results may be
+        inconsistent with each other.
         """
         if not all(map(self.still_has, self._batch.checks)):
             raise Conflict
 
     def commit(self) -> None:
-        """Raises: Conflict."""
+        """Commit the writes, if there are any. Raises: Conflict."""
         if self._batch.writes:
             self._keyspace.commit(self.scope, self._batch)

@@ -1,22 +1,24 @@
-"""The rows of a key-value engine: scopes, keys, and the protocols between scopes.
+"""The row layout of the key-value engines, and the protocols for changes that involve several scopes.
 
-In this table, `key` is an object key, escaped. Numbers are 8 bytes, big-endian; `~n` is 2^64 - 1 - n. Most values are
-JSON (rows.py). Inline bytes, notes, and the keys and ids in indexes are stored as they are; some values are empty.
+In this table, `key` is an escaped object key. Numbers are 8 bytes, big-endian, and `~n` is 2^64 - 1 - n. Most values
+are JSON (rows.py). Inline bytes, system properties, and the keys and ids in indexes are stored unencoded. Some values
+are empty.
 
     "catalogue"                         one scope
-      n <name>                          a bucket's name -> its id, owner, region, creation
+      n <name>                          bucket name -> id, owner, region, creation time
       i                                 the next bucket id
-      s <id>                            this bucket's scope may hold something
-      f                                 consumers of the change feed with their marks; the log's first and last number
-      k <id>                            the number of the last change from this bucket's outbox that is in the log
-      l <number>                        the log: one change
+      s <id>                            present while this bucket's scope may contain rows
+      f                                 change feed consumers and their positions; the log's first and last number
+      k <id>                            the number of the last change moved from this bucket's outbox to the log
+      l <number>                        one change in the log
       e <name>                          a lease
-      y                                 names of back ends that references begin with
-      o <name>                          a note: a text that the store keeps about itself
+      y                                 the backend names that blob references may begin with
+      o <name>                          a system property (`MetadataStore.note`)
+
     "b" <bucket id>                     one scope per bucket; outlives the bucket until its garbage is gone
-      B                                 the bucket with its documents, and its flags (BucketRow)
-      B <number>                        a guard, which commits check in place of B; DynamoDB only (metadata/engines/dynamodb_guards.py)
-      N                                 the next sequence that is not reserved
+      B                                 the bucket's record: its configuration and flags (BucketRow)
+      B <number>                        a guard that commits check instead of B (engines/dynamodb_guards.py only)
+      N                                 the next unreserved sequence number
       c <key>                           the current version, if it is an object; listings read these
       m <key>                           the current version, if it is a delete marker
       v <key> <~sequence>               every version, newest first within a key
@@ -24,62 +26,67 @@ JSON (rows.py). Inline bytes, notes, and the keys and ids in indexes are stored 
       q <sequence>                      the version's key
       d <sequence>                      the version's inline bytes
       u <upload id>                     an upload
-      w <key> <created> <upload id>     open uploads in the order of listings
+      w <key> <created> <upload id>     open uploads in listing order
       t <created> <upload id>           open uploads by age
       p <upload id> <number>            a part
-      h <content>                       a hold: how many rows of this bucket refer to a content; its garbage; its fence
-      g <garbage id>                    a piece of garbage
+      h <content>                       this bucket's reference count for a content, with garbage and fence (RefCount)
+      g <garbage id>                    a garbage item
       a <created> <garbage id>          garbage by age
-      x <garbage id> <blob>             a blob of the slice that is being deleted, for garbage with more than one blob
-      r <due> <key>                     a reminder for lifecycle rules
-      j <sequence>                      how many annotations a version has, and since when the version is gone
+      x <garbage id> <blob>             for garbage with several blobs: a blob in the slice (group) being deleted
+      r <due> <key>                     a scheduled recheck for lifecycle rules
+      j <sequence>                      a version's annotation count, and when the version was found to be gone
       n <sequence> <name>               an annotation, with the number of its payload
-      y <payload number> <piece>        the payload of an annotation, in pieces that fit into values
-      k <hour> <token>                  a client's token for a rename, with what was answered
-      U <user id> <shard>               the bytes, objects and versions that a user has here; without an id, the bucket's
-      C <user id>                       the most that a user with a quota may have here (quotas.py)
+      y <payload number> <chunk>        an annotation's payload, in chunks that each fit into a value
+      k <hour> <token>                  a client's idempotency token for a rename, with the result
+      U <user id> <shard>               a user's bytes, objects and versions here; with an empty id, the bucket's
+      C <user id>                       a quota claim: the most that this user may store here (quotas.py)
       L                                 the number and time of the last change in the outbox
-      o <number>                        the outbox: one change
+      o <number>                        one change in the outbox
+
     "identities"                        one scope
       <kind> : <name>                   a user, a group, a role, a policy or an access key
-      #                                 how many changes there were, where several processes share the keyspace
+      #                                 a change counter, if several processes share the keyspace
+
     "quotas"                            one scope
-      l <user id>                       the limits of a user
-      w <user id> <bucket id>           the user may have written to this bucket
-    "c" <shard>                         contents, spread over SHARDS scopes
-      b <blob> | u <upload id>          the buckets that may hold a content, and whether it is condemned
+      l <user id>                       a user's limits
+      w <user id> <bucket id>           present if the user may have written to this bucket
+
+    "c" <shard>                         content records, spread over SHARDS scopes
+      b <blob> | u <upload id>          the buckets that may refer to a content, and whether it is condemned
       z <condemned> <content>           condemned contents by age
 
-A *content* is a blob, or the parts of an upload. Copies share contents, also between buckets. So rows in many scopes
-may refer to one content, and no commit can see them all. Therefore:
+A *content* is a blob, or the set of an upload's parts. Copied objects share a content, even across buckets. Rows in
+many scopes may therefore refer to one content, and no single commit can see them all. This protocol makes deletion
+safe:
 
-* Before a bucket refers to a content, it **registers**: it adds its id to the content's record. This is refused if the
-  content is condemned. Then comes the commit in the bucket's scope, which increases the hold. A bucket that registered
-  but never committed does no harm, because it has no hold.
-* When the last row of a bucket that refers to a content is deleted, the same commit leaves a hold of 0 and garbage.
-* To **condemn** a content, the sweep reads its record (with token T) and the hold of every bucket named there. If a row
-  refers to the content, or younger garbage waits for it, the sweep drops its own piece of garbage. Otherwise it
-  *fences* each hold: from then on the bucket refuses the content. Finally it marks the record as condemned, provided
-  that the record still has token T, which means that no further bucket has registered. A sweep that dies half-way
-  leaves its fences and its garbage, and the next one continues. If a row turns up after all, the sweep rewrites the
-  record before it lifts the fences, so that no other sweep can still use its T.
-* The fences and the record stay after the blob is deleted, until `expire_condemned`.
+* Before a bucket refers to a content, it **registers** by adding its id to the content's record. Registration fails if
+  the content is condemned. The commit in the bucket's scope follows, and increments the reference count. A bucket
+  that registers but never commits does no harm, because it has no reference count.
+* The commit that deletes a bucket's last reference to a content leaves a count of 0 and a garbage item.
+* To **condemn** a content, the sweep reads its record (with token T) and the reference count in every bucket listed
+  there. If a row refers to the content, or a newer garbage item exists for it, the sweep drops its own item.
+  Otherwise it *fences* each reference count, after which that bucket rejects new references. Finally it marks the
+  record as condemned, provided that the record still has token T, which proves that no other bucket has registered.
+* An interrupted sweep leaves its fences and its garbage item, and the next sweep continues from there. If the content
+  turns out to be in use, the sweep rewrites the record before it lifts the fences. That invalidates T for any other
+  sweep.
+* The fences and the record remain after the blob is deleted, until `expire_condemned` removes them.
 
-Other decisions that depend on a range of keys, or on several scopes:
+Other decisions that depend on a range of keys or on several scopes:
 
-* *Is the bucket empty?* A deletion fences the bucket's record, whose token every commit in the scope checks. Then it
-  looks for a version, and deletes the bucket only if the fence is still there. A writer that finds the fence lifts it
-  in its own commit, and so the deletion's commit conflicts.
-* *Who has the name?* The bucket's own scope is written first and the name last. The name of a deleted bucket is free.
-* *Are the parts final?* Each new part increases the upload's revision, and Complete checks the token of the upload's
-  row.
-* *Sequences* are reserved in blocks. A new version takes a number above that of the key's newest version, and its
-  commit checks that this one is still the newest. So the versions of a key are in the order of their commits, although
-  the blocks of several processes interleave.
+* *Is the bucket empty?* DeleteBucket fences the bucket's record, whose token every commit in the scope checks. It then
+  scans for a version, and deletes the bucket only if the fence is still in place. A writer that finds the fence lifts
+  it in its own commit, which makes the deletion conflict.
+* *Who owns a bucket name?* The bucket's scope is written first and its name last. A deleted bucket's name is free.
+* *Are the parts final?* Each new part increments the upload's revision, and CompleteMultipartUpload checks the token
+  of the upload's row.
+* *Sequence numbers* are reserved in blocks. A new version takes a number above that of the key's newest version, and
+  its commit checks that no newer version has appeared. The versions of a key are therefore in commit order, even
+  though the blocks of different processes interleave.
 * *The change feed.* While there are consumers, `feeds` is set in every bucket's record, and each commit adds a change
   to its bucket's outbox. This serialises the commits of a bucket. Reading the feed moves changes from the outboxes to
-  the log; the same commit notes how far each outbox was moved. The order is exact within a bucket. Across buckets,
-  changes that are moved together are ordered by clock.
+  the log, and the same commit records the position reached in each outbox. The order is exact within a bucket. Across
+  buckets, changes that are moved together are ordered by timestamp.
 """
 
 from __future__ import annotations
@@ -109,24 +116,24 @@ TOKEN = b"k"
 ANNOTATED, ANNOTATION, PAYLOAD = b"j", b"n", b"y"
 CONDEMNED = b"z"
 
-# Inside a longer key, an object key or upload id is escaped: 00 becomes 00 FF, and 00 01 marks the end. So escaped
-# texts sort as their bytes do. One text is a prefix of another exactly when its escaped form, without the end mark, is
-# a prefix of the other's.
+# Within a row key, an object key or upload id is escaped: 00 becomes 00 FF, and 00 01 terminates the string. Escaping
+# preserves the sort order. It also preserves prefixes, as long as the terminator is left off.
 _END = b"\x00\x01"
 
 
 def text(value: str) -> bytes:
-    """Return the escaped text without its end mark: a prefix of every escaped text that begins with `value`."""
+    """Return `value` escaped but not terminated, as a prefix that matches every string beginning with `value`."""
     return value.encode().replace(b"\x00", b"\x00\xff")
 
 
 def ended(value: str) -> bytes:
+    """Return `value` escaped and terminated, for use inside a row key."""
     return text(value) + _END
 
 
 def split_text(data: bytes) -> tuple[str, bytes]:
-    """Undo `ended`. Return the text and the bytes after it."""
-    end = data.index(_END)  # inside a text a 00 is always followed by FF
+    """Decode the escaped, terminated string at the start of `data`. Return it and the remaining bytes."""
+    end = data.index(_END)  # within a string, 00 is always followed by FF
     return data[:end].replace(b"\x00\xff", b"\x00").decode(), data[end + len(_END) :]
 
 
@@ -139,7 +146,7 @@ def newest_first(sequence: int) -> bytes:
 
 
 def behind(start: bytes) -> bytes:
-    """Return the first key after all that begin with `start`. There always is one, because keys begin with a letter."""
+    """Return the smallest key above all keys that begin with `start`. It always exists, as keys begin with a letter."""
     end = start.rstrip(b"\xff")
     return end[:-1] + bytes([end[-1] + 1])
 
@@ -180,7 +187,7 @@ def part(upload_id: str, part_number: int) -> bytes:
 
 
 def parts_between(upload_id: str, first: int, last: int) -> tuple[bytes, bytes]:
-    """Return the keys between which the parts numbered `first` to `last` are; the second one is exclusive."""
+    """Return the key range [start, end) of the parts numbered `first` to `last`, inclusive."""
     return part(upload_id, max(first, 0)), part(upload_id, max(last, -1) + 1)
 
 

@@ -1,8 +1,8 @@
-"""Versions by age, and reminders, in a key-value store (metadata/features/lifecycle.py).
+"""Lifecycle support in a key-value store: versions by age, and scheduled rechecks (metadata/features/lifecycle.py).
 
-Versions are read in the order of their sequences. Where several processes share the data, that order differs from the
-order of writing by up to SEQUENCES_S (base.py) and the length of two commits. Rules look only at versions that are
-at least one day old, so they miss none. In tests a day may have one second.
+Versions are read in sequence order. When several processes share the data, that order can differ from the write order
+by up to SEQUENCES_S (base.py) plus the duration of two commits. Lifecycle rules only consider versions that are at
+least one day old, so they miss none. Tests may shorten a day to one second.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class Aging(Plumbing, AgingBase):
             body = self._value(scope, layout.INLINE + place[1:]) if inline and version.content.is_inline else None
             yield load_version(row, bucket.bucket.name, is_current=is_current, inline=body)
 
-    # -- reminders -----------------------------------------------------------------------------------------------
+    # -- scheduled rechecks --------------------------------------------------------------------------------------
 
     def remind(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
         def change(tx: Transaction, place: bytes, reminder: Reminder) -> None:
@@ -82,7 +82,7 @@ class Aging(Plumbing, AgingBase):
         reminders: Sequence[Reminder],
         change: Callable[[Transaction, bytes, Reminder], None],
     ) -> None:
-        step = BATCH_MAX - 1  # one key is the bucket's record
+        step = BATCH_MAX - 1  # the commit also checks the bucket's record
 
         def attempt(some: Sequence[Reminder]) -> None:
             tx = self._in(layout.bucket_scope(bucket.id))
@@ -104,6 +104,6 @@ class Aging(Plumbing, AgingBase):
 
 
 def remind_of(tx: Transaction, row: BucketRow, key: str) -> None:
-    """Add a reminder that is due at once, if the bucket has lifecycle rules."""
+    """Schedule an immediate lifecycle recheck of the key, if the bucket has lifecycle rules."""
     if DOCUMENT in row.bucket.documents:
         tx.put(layout.reminder(0, key), key.encode())

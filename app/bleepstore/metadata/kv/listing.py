@@ -1,4 +1,7 @@
-"""Listings of a key-value store: read keys in order, group them, and jump over whole common prefixes."""
+"""Listing objects, versions and uploads in a key-value store.
+
+A listing reads keys in order and groups them by delimiter. It skips each common prefix with a single seek.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,8 @@ from bleepstore.metadata.kv.base import Plumbing
 from bleepstore.metadata.kv.keyspace import Keyspace
 from bleepstore.metadata.kv.rows import UploadRow, load, load_listed, load_upload, load_version
 
-# Entries in the first read of a listing with a delimiter. Each further read doubles it, until a common prefix is found.
+# The size of the first read of a listing with a delimiter. The size doubles with each read until a common prefix is
+# found.
 CHUNK_FIRST = 8
 CHUNK_MAX = 1_000
 
@@ -68,7 +72,7 @@ class Listings(Plumbing):
                 start = rows_of_key + layout.newest_first(sequence) + b"\x00"
 
         def load_row(key: bytes, value: bytes) -> tuple[Any, str]:
-            # The first row of a key is its newest, unless the page began inside the key.
+            # The first row of an object key is its current version, unless the page starts in the middle of that key.
             nonlocal previous
             is_current, previous = key[:-8] != previous, key[:-8]
             version: Version | ListedVersion = (
@@ -81,11 +85,11 @@ class Listings(Plumbing):
         return Walk(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
 
     def _place_of(self, scope: bytes, key: str, version_id: str) -> int | None:
-        """Return the sequence after which the next page begins, or None to begin with the key's newest version.
+        """Return the sequence after which the next page starts, or None to start with the key's newest version.
 
-        If the version `version_id` has been deleted, the page continues after the oldest of the newer versions that
-        still exist. The times in version ids tell which ones are newer. If the deleted id has no time, the page repeats
-        versions rather than omit any.
+        If `version_id` has been deleted, the page continues after the oldest remaining version that is newer, judged by
+        the timestamps in the version ids. If the deleted id has no timestamp, the page repeats versions rather than
+        omit any.
         """
         ids = layout.BY_ID + layout.ended(key)
         value = self._value(scope, ids + version_id.encode())
@@ -122,12 +126,12 @@ class Listings(Plumbing):
         return Walk(self._keyspace, scope, layout.OPEN_BY_KEY, query).page(start, load_row)
 
     def _start(self, tag: bytes, after: str) -> bytes:
-        """Return where a listing of keys > `after` begins: after all rows of `after`."""
+        """Return the row key at which a listing of the object keys greater than `after` starts."""
         return layout.behind(tag + layout.ended(after)) if after else tag
 
 
 class Walk:
-    """Reads one page of the keys under a tag."""
+    """Reads one page of a listing from the rows whose keys begin with `tag`."""
 
     def __init__(self, keyspace: Keyspace, scope: bytes, tag: bytes, query: Query) -> None:
         self._keyspace = keyspace
@@ -138,9 +142,9 @@ class Walk:
         self._end = layout.behind(self._prefix)
 
     def page(self, start: bytes, load_row: Callable[[bytes, bytes], tuple[T, str | None] | None]) -> Page[T]:
-        """Return the page that begins at `start`.
+        """Return the page that starts at the row key `start`.
 
-        `load_row` returns an entry with its id, or None for a row to leave out.
+        `load_row` returns an entry and its id, or None to skip the row.
         """
         query = self._query
         entries: list[T] = []
@@ -168,16 +172,16 @@ class Walk:
         return end(is_truncated=False)
 
     def _first(self, start: bytes) -> bytes:
-        """Return `start`, or the first key after a common prefix if `after` is one."""
+        """Return the row key to start at. If the query's `after` is a common prefix, skip all keys under it."""
         after = self._query.after
         if after.startswith(self._query.prefix) and self._common(after) == after:
             return layout.behind(self._tag + layout.text(after))
         return start
 
     def _rows(self, start: bytes) -> Iterator[tuple[bytes, bytes, str | None]]:
-        """Yield the rows from `start` on as key, value and common prefix, which is None if the key has none.
+        """Yield (row key, value, common prefix or None) for the rows from `start` onwards.
 
-        Only the first of the rows with the same common prefix is included.
+        Only the first row of each common prefix is yielded.
         """
         size = CHUNK_FIRST if self._query.delimiter else min(self._query.limit + 1, CHUNK_MAX)
         while start < self._end:

@@ -1,4 +1,4 @@
-"""Replace a row's blob by a copy of it on another back end, in a key-value store."""
+"""Moving blobs between backends: points a version or part in a key-value store at a copy of its blob."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ class Moving(Plumbing):
         if value is None:
             return False
         row = load_bucket(value)
-        # The scope of a deleted bucket stays while it holds parts, because versions in other buckets may use them.
+        # A deleted bucket's scope remains while it contains parts, because versions in other buckets may use them.
         if not self._has_parts(tx, upload_id, is_deleted=row.is_deleted):
             return False
         place = layout.part(upload_id, part.number)
@@ -112,7 +112,10 @@ class Moving(Plumbing):
     def _exchange(
         self, tx: Transaction, old: BlobRef, new: BlobRef, bucket_id: int, sure_until_s: float
     ) -> Counter[bytes]:
-        """Register the bucket with the new blob, and return the changes for `_count`. Raises: BlobCondemned."""
+        """Register the bucket as a holder of the new blob, and return the reference count deltas.
+
+        Raises: BlobCondemned.
+        """
         content = layout.blob_content(new)
         if time.monotonic() >= sure_until_s and not load_hold(tx.get(layout.HOLD + content)).count:
             raise BlobCondemned

@@ -1,4 +1,4 @@
-"""Versions in a key-value store: look-up, publish, change, remove."""
+"""Looking up, publishing, updating and removing object versions in a key-value store."""
 
 from __future__ import annotations
 
@@ -46,13 +46,13 @@ from bleepstore.metadata.kv.quotas import KeyedQuotas
 from bleepstore.metadata.kv.rows import UploadRow, dump_upload, load_upload
 from bleepstore.metadata.kv.usage import counters_of
 
-READS_MAX = 100  # of one look-up, while writers keep changing what it reads
+READS_MAX = 100  # attempts at one lookup while concurrent writers keep changing its rows
 
 
 class Objects(KeyedQuotas):
     def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:
         for _ in range(READS_MAX):
-            # Reads only: nothing is committed, so nothing is checked.
+            # This transaction is never committed, so the code below checks that its reads are consistent.
             tx, row = self._change_in(bucket, heads(key))
             history = History(tx, row, key)
             version = history.head if version_id is None else history.named(version_id)
@@ -62,7 +62,7 @@ class Objects(KeyedQuotas):
                     continue  # replaced since its row was read
                 version = version._replace(content=Content(is_inline=True, inline=body))
             if (version_id is None and self._keyspace.reads_many) or tx.still_has(layout.BUCKET):
-                # There was a moment when both the bucket and the version were as read here.
+                # The bucket and the version, as read here, both existed at one moment.
                 return Lookup(row.bucket, version)
         raise SlowDown
 
@@ -79,7 +79,7 @@ class Objects(KeyedQuotas):
         upload = self._fenced_upload(tx, new, new.completes) if new.completes else None
         old = history.same(new.version_id) if is_enabled else history.named(NULL_VERSION)
         if old is not None and is_enabled:
-            # Every request has a new id, so this is a retry of the same request.
+            # Each request generates its own version id, so this must be a retry of the same request.
             return Published(old.version_id, old.sequence, old.modified_ms, versioning)
         check_condition(condition, history.head)
         if old is not None and old.lock is not None and old.lock.protects(new.created_ms):
@@ -110,7 +110,10 @@ class Objects(KeyedQuotas):
         )  # fmt: skip
 
     def _refer(self, content: Content, bucket_id: int, counts: Counter[bytes]) -> None:
-        """Count a reference to a content, after registering the bucket with it (layout.py). Raises: BlobCondemned."""
+        """Register the bucket as a holder of the content (layout.py), and add a reference to `counts`.
+
+        Raises: BlobCondemned.
+        """
         id_ = content_of(content)
         if id_ is not None:
             self._register(id_, bucket_id)
@@ -125,7 +128,7 @@ class Objects(KeyedQuotas):
             counts[id_] -= 1
 
     def _fenced_upload(self, tx: Transaction, new: NewVersion, completion: Completion) -> UploadRow:
-        """Return the upload to complete. The commit checks its row.
+        """Return the upload that is being completed. The commit will check that its row is unchanged.
 
         Raises: NoSuchUpload, ConditionalRequestConflict.
         """
@@ -150,9 +153,9 @@ class Objects(KeyedQuotas):
             tx.delete(key)
 
     def _has_unlisted(self, tx: Transaction, new: NewVersion) -> bool:
-        """Return whether there may be parts outside the manifest.
+        """Return whether the upload may have parts that its manifest does not list.
 
-        The part list cannot change meanwhile, because the commit checks the upload's row.
+        The commit checks the upload's row, so it fails if the parts change after this scan.
         """
         manifest = new.content.manifest
         if manifest is None:
@@ -241,7 +244,7 @@ class Objects(KeyedQuotas):
         return Removed(versioning, old.version_id, old.is_delete_marker)
 
     def _check_newest(self, removal: Removal, history: History) -> None:
-        """Raises: PreconditionFailed if the key has changed as `Removal.newest` forbids."""
+        """Raise PreconditionFailed if the key's newest version does not satisfy `Removal.newest`."""
         if removal.newest is None:
             return
         newest = history.head.sequence if history.head else 0

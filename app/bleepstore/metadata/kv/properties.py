@@ -1,4 +1,4 @@
-"""Notes that the store keeps about itself, in a key-value engine."""
+"""System properties (`MetadataStore.note`) and blob sampling in a key-value store."""
 
 from __future__ import annotations
 
@@ -40,7 +40,10 @@ class Notes(Plumbing, MetadataStore):
         return list(islice(wanted, limit))
 
     def _blobs(self) -> Iterator[BlobRef]:
-        """Yield them from the holds. Most stores have many more versions, whose bytes are inline."""
+        """Yield the blobs that are in use.
+
+        This scans reference counts rather than versions, because most stores have many more versions with inline bytes.
+        """
         held = layout.HOLD + layout.blob_content("")
         for bucket_id in self._scope_ids():
             for key, entry in self._under(layout.bucket_scope(bucket_id), held, _PAGE):

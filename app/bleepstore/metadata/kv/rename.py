@@ -1,4 +1,4 @@
-"""Renames in a key-value store: one commit in the bucket's scope."""
+"""Renaming an object in a key-value store. Each rename is one commit in the bucket's scope."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.objects import Objects
 from bleepstore.metadata.kv.rows import dump, load
 
-FORGOTTEN_MAX = 20  # old tokens that one rename deletes
+FORGOTTEN_MAX = 20  # expired idempotency tokens that one rename deletes
 
 
 class Renames(Objects, KeyedAnnotations):
-    renames_max = 1  # an engine may take no more than BATCH_MAX keys in one commit
+    renames_max = 1  # a commit is limited to BATCH_MAX keys
 
     def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
         (rename,) = renames
@@ -63,7 +63,10 @@ class Renames(Objects, KeyedAnnotations):
         return published
 
     def _checked(self, rename: Rename, source: History, target: History) -> Version:
-        """Return the object to rename. Raises: ConditionalRequestConflict, NoSuchKey, PreconditionFailed."""
+        """Check the rename's conditions, and return the version to rename.
+
+        Raises: ConditionalRequestConflict, NoSuchKey, PreconditionFailed.
+        """
         version = source.object
         if rename.seen is not None and rename.seen != (version.sequence if version else 0):
             raise ConditionalRequestConflict
@@ -74,7 +77,7 @@ class Renames(Objects, KeyedAnnotations):
         return version
 
     def _add_copy(self, rename: Rename, target: History, old: Version) -> Version:
-        """Add a version with the same content and everything else that the source has."""
+        """Add a version under the new key, with the content and metadata of the source version `old`."""
         new = NewVersion(
             rename.bucket, rename.key, rename.version_id, old.owner_id, rename.created_ms, old.size_bytes, old.etag,
             old.content, old.attributes, old.tags, old.acl, old.checksum, None,
@@ -100,7 +103,7 @@ class Renames(Objects, KeyedAnnotations):
 
 
 def _places(rename: Rename) -> list[bytes]:
-    """Return where the rename's token is, if it is known: in this hour or in the one before."""
+    """Return the row keys that may store the rename's idempotency token: this hour's and the previous hour's."""
     if rename.token is None:
         return []
     hour = rename.created_ms // TOKEN_WINDOW_MS
@@ -108,7 +111,10 @@ def _places(rename: Rename) -> list[bytes]:
 
 
 def _known(tx: Transaction, rename: Rename) -> Published | None:
-    """Return the result of a rename that was done before. Raises: IdempotencyParameterMismatch."""
+    """Return the result of an earlier rename with the same idempotency token, or None.
+
+    Raises: IdempotencyParameterMismatch.
+    """
     for place in _places(rename):
         value = tx.get(place)
         if value is not None and rename.token is not None:

@@ -1,4 +1,4 @@
-"""Rows as JSON. Field names are short because a listing reads a thousand rows."""
+"""JSON encoding of the rows of a key-value store. Field names are short because a listing reads a thousand rows."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from bleepstore.domain.types import (
     Versioning,
 )
 
-Fields = dict[str, Any]  # a JSON object; only this file uses it, to convert rows
+Fields = dict[str, Any]  # a JSON object; used only for the conversions in this file
 
 
 def dump(value: object) -> bytes:
@@ -36,7 +36,7 @@ def dump(value: object) -> bytes:
 
 
 def load(value: bytes) -> Any:
-    return json.loads(value.decode())  # json takes longer to guess that bytes are UTF-8
+    return json.loads(value.decode())  # faster than letting `json` detect the encoding
 
 
 # -- buckets -----------------------------------------------------------------------------------------------------
@@ -44,7 +44,11 @@ def load(value: bytes) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class BucketRow:
-    """`is_fenced`: a deletion is checking whether the bucket is empty. `feeds`: every commit also writes the outbox."""
+    """A bucket's record.
+
+    `is_fenced` means that DeleteBucket is checking whether the bucket is empty. `feeds` means that every commit must
+    also write to the change feed's outbox.
+    """
 
     bucket: Bucket
     is_fenced: bool = False
@@ -72,9 +76,9 @@ def load_bucket(value: bytes) -> BucketRow:
 
 
 def dump_version(row: Version) -> bytes:
-    """Return a version's row, without what is stored elsewhere: inline bytes, the bucket's name and `is_current`.
+    """Encode a version, without the fields that are stored elsewhere: inline bytes, the bucket name and `is_current`.
 
-    Whether a version is current follows from the key under which its row is stored.
+    The key under which the row is stored determines whether the version is current.
     """
     content = row.content
     fields: Fields = {
@@ -97,7 +101,7 @@ def load_version(value: bytes, bucket: str, *, is_current: bool, inline: bytes |
 
 
 class ListedRow(NamedTuple):
-    """What a listing shows of a version."""
+    """The fields of a version that a listing returns."""
 
     key: str
     version_id: str
@@ -173,21 +177,21 @@ def dump_part(part: Part) -> bytes:
 
 def load_part(value: bytes) -> Part:
     number, size_bytes, etag, modified_ms, blob, checksum, *more = load(value)
-    seal = Seal(*more[0]) if more else None  # only parts of encrypted uploads have one
+    seal = Seal(*more[0]) if more else None  # only parts of encrypted uploads have a seal
     return Part(number, size_bytes, etag, modified_ms, BlobRef(blob), _load_checksum(checksum), seal)
 
 
 # -- contents ----------------------------------------------------------------------------------------------------
 
-Age = tuple[int, int]  # (created, id) of a piece of garbage; the younger of two is the greater
+Age = tuple[int, int]  # (creation time, id) of a garbage item; newer items compare greater
 
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """How one bucket holds one content. `count` is the number of its rows that refer to the content.
+    """The number of rows in one bucket that refer to a content (a blob, or an upload's parts).
 
-    `garbage` is the piece of garbage that waits for the sweep; there is one only while `count` is 0. While `is_fenced`,
-    no further row may refer to the content.
+    `garbage` identifies the garbage item that is waiting for the sweep, and is set only while `count` is 0. While
+    `is_fenced` is set, no new row may refer to the content.
     """
 
     count: int = 0
@@ -212,9 +216,10 @@ def load_hold(value: bytes | None) -> Hold:
 
 @dataclass(frozen=True, slots=True)
 class ContentRow:
-    """`holders` are the buckets that may refer to the content.
+    """The record of a content (a blob, or an upload's parts).
 
-    `home` is the bucket whose scope holds an upload's parts. `epoch` grows when fences are lifted.
+    `holders` are the ids of the buckets that may refer to the content. For an upload, `home` is the bucket whose scope
+    contains the parts. `epoch` is incremented whenever fences are lifted.
     """
 
     holders: tuple[int, ...] = ()
@@ -250,7 +255,7 @@ def load_feed(value: bytes | None) -> FeedRow:
     return FeedRow(*load(value)) if value else FeedRow()
 
 
-# -- pieces ------------------------------------------------------------------------------------------------------
+# -- fields --------------------------------------------------------------------------------------------------
 
 
 def _given(fields: Fields) -> Fields:

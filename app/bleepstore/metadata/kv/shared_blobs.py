@@ -1,4 +1,4 @@
-"""Condemning one content, which many buckets may hold, without a commit that spans them (layout.py)."""
+"""Condemning a blob or upload that several buckets may share, although no commit can span buckets (see layout.py)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.metadata.kv.rows import Age, ContentRow, Hold, dump_content, loa
 
 class Verdict(enum.Enum):
     CONDEMNED = enum.auto()
-    IN_USE = enum.auto()  # a row refers to it, or younger garbage waits for it
+    IN_USE = enum.auto()  # a row refers to the content, or a newer garbage item exists for it
 
 
 class Contents(Feed):
@@ -23,9 +23,9 @@ class Contents(Feed):
         return load_content(value) if value else ContentRow()
 
     def _condemn_content(self, content: bytes, age: Age | None, now_ms: int) -> Verdict:
-        """Condemn a content, unless it is in use or comes into use meanwhile. Safe to repeat after an interruption.
+        """Condemn a content, unless it is in use or gains a reference meanwhile. Safe to repeat after an interruption.
 
-        `age` is that of the piece of garbage about this content, or None for an orphan.
+        `age` identifies the garbage item that is being swept, and is None for an orphan.
         """
         return self._retried(lambda: self._try_condemn(content, age, now_ms))
 
@@ -62,7 +62,7 @@ class Contents(Feed):
             tx.commit()
 
     def _lift_fences(self, content: bytes, row: ContentRow) -> None:
-        """Lift the fences of an earlier attempt that died, or that found the content in use after all."""
+        """Lift the fences of an earlier attempt to condemn that was interrupted or found the content in use."""
         fenced = [holder for holder in row.holders if self._hold(holder, content).is_fenced]
         if not fenced:
             return
@@ -70,7 +70,7 @@ class Contents(Feed):
         value = tx.get(content)
         if value is None or load_content(value) != row:
             raise Conflict
-        # Another attempt that relies on these fences has read the record before this write, so its own commit fails.
+        # Rewrite the record first. Any attempt that relies on these fences has read the old record, and will conflict.
         tx.put(content, dump_content(dataclasses.replace(row, epoch=row.epoch + 1)))
         tx.commit()
         for holder in fenced:
@@ -87,9 +87,9 @@ class Contents(Feed):
 
 
 def _is_used(hold: Hold, age: Age | None) -> bool:
-    """Return whether rows refer to the content, or garbage waits for it.
+    """Return whether rows refer to the content, or a garbage item newer than `age` exists for it.
 
-    For an orphan any garbage counts, for a piece of garbage only younger ones.
+    If `age` is None (an orphan), any garbage item counts.
     """
     if hold.count or hold.garbage is None:
         return bool(hold.count)

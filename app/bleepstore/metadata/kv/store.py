@@ -1,4 +1,4 @@
-"""The metadata store over any keyspace. See layout.py for the rows, and for how changes across scopes stay safe."""
+"""`MetadataStore` on top of any `Keyspace`. See layout.py for the rows and for how changes across scopes stay safe."""
 
 from __future__ import annotations
 
@@ -37,9 +37,10 @@ class KeyValueStore(
     KeyedIdentities,
     MetadataStore,
 ):
-    """Commits are optimistic, and each changes one scope. After a conflict they are retried.
+    """A complete metadata engine built on a `Keyspace`.
 
-    After ATTEMPTS_MAX attempts, SlowDown is raised.
+    Each commit is optimistic and changes one scope. It is retried after a conflict, and SlowDown is raised after
+    ATTEMPTS_MAX attempts.
     """
 
     locks = True
@@ -55,7 +56,8 @@ class KeyValueStore(
         except (ServiceUnavailable, SlowDown):
             if not self.is_remote:
                 raise
-            # A worker may start while the server is away or busy. Recovery has opened the store before, so the note exists.
+            # A worker may start while the database is unavailable or busy. The store id already exists, because startup
+            # recovery has opened the store before.
 
     def close(self) -> None:
         if self._watched is not None:
@@ -94,7 +96,7 @@ class KeyValueStore(
             tx = self._in(layout.CATALOGUE)
             value = tx.get(layout.LEASE + name.encode())
             other, until_ms = load(value) if value else (holder, 0)
-            is_wrong = ttl_ms > 0 and until_ms > now_ms + 2 * ttl_ms  # written when the clock was wrong
+            is_wrong = ttl_ms > 0 and until_ms > now_ms + 2 * ttl_ms  # the lease was written while a clock was wrong
             if other != holder and now_ms < until_ms and not is_wrong:
                 return False
             tx.put(layout.LEASE + name.encode(), dump([holder, now_ms + ttl_ms]))
@@ -105,7 +107,7 @@ class KeyValueStore(
 
 
 class ServerStore(KeyValueStore):
-    """A store on a server, which is checked at each start."""
+    """A key-value store on a database server. `migrate` checks and prepares the database at each start."""
 
     def open_existing(self) -> None:
         self._keyspace.open()

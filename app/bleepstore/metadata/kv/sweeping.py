@@ -1,4 +1,7 @@
-"""Garbage and orphans in a key-value store. See layout.py for how a content is condemned across scopes."""
+"""Collecting garbage and orphans in a key-value store. See layout.py for how a content is condemned across scopes.
+
+A garbage item with many parts is processed in *slices*: groups of blobs that are small enough for one commit.
+"""
 
 from __future__ import annotations
 
@@ -24,12 +27,13 @@ from bleepstore.metadata.kv.rows import (
 )
 from bleepstore.metadata.kv.shared_blobs import Verdict
 
-PARTS_SLICE = min(25, GARBAGE_SLICE_MAX)  # for each, one commit writes a part row, a hold and a slice row (BATCH_MAX)
+# Parts per slice. For each part, the commit writes a part row, a reference count and a slice row, all within BATCH_MAX.
+PARTS_SLICE = min(25, GARBAGE_SLICE_MAX)
 
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """A piece of garbage. If it is about an upload's parts, `home` is the bucket whose scope holds them."""
+    """A garbage item. If it covers an upload's parts, `home` is the bucket whose scope contains them."""
 
     kind: GarbageKind
     ref: str
@@ -68,7 +72,7 @@ class Sweeping(Sparing):
             home = self._content(layout.upload_content(ref)).home or bucket_id
         return Piece(GarbageKind(kind), ref, (created_ms, garbage_id), home)
 
-    # -- one piece of garbage ------------------------------------------------------------------------------------
+    # -- one garbage item ----------------------------------------------------------------------------------------
 
     def spare(self, piece: Garbage) -> bool:
         bucket_id = layout.bucket_of(piece.id)
@@ -79,7 +83,7 @@ class Sweeping(Sparing):
         found = self._piece(piece.id) if piece.kind is GarbageKind.UNLISTED else None
         if found is None or not self._uses_unlisted(found.ref, found.home, self._listed(found)):
             return False
-        self._done(found)  # parts that are really unlisted go with the upload's last version
+        self._done(found)  # any parts that really are unlisted are deleted with the upload's last version
         return True
 
     def condemn(self, garbage_id: int, now_ms: int) -> Sequence[BlobRef]:
@@ -102,7 +106,7 @@ class Sweeping(Sparing):
         return []
 
     def _condemn_parts(self, piece: Piece, now_ms: int) -> list[BlobRef]:
-        """Return the blobs of the present slice, or else of the next one, which is cut from the remaining parts."""
+        """Condemn and return the next blobs to delete: the current slice, or a new slice of the remaining parts."""
         while True:
             blobs = self._slice(piece, now_ms)
             if blobs:
@@ -125,7 +129,7 @@ class Sweeping(Sparing):
         return blobs
 
     def _next_upload(self, piece: Piece, now_ms: int) -> str | None:
-        """Return the upload whose parts come next, or None if no parts are left."""
+        """Return the id of the upload whose parts should be deleted next, or None if no parts are left."""
         if piece.kind is not GarbageKind.BUCKET:
             return piece.ref if self._parts_left(piece, piece.ref, 1) else None
         scope = layout.bucket_scope(piece.home)
@@ -138,7 +142,7 @@ class Sweeping(Sparing):
         return None
 
     def _parts_left(self, piece: Piece, upload_id: str, limit: int) -> list[tuple[bytes, bytes]]:
-        """Return up to `limit` parts that this piece of garbage still has, as key and value."""
+        """Return up to `limit` of the garbage item's remaining parts, as (row key, value)."""
         scope = layout.bucket_scope(piece.home)
         rows: Iterator[tuple[bytes, bytes]] = (
             (key, entry.value)
@@ -156,9 +160,9 @@ class Sweeping(Sparing):
         return frozenset(n for run in runs for n in range(run.first_number, run.first_number + run.count))
 
     def _cut(self, piece: Piece, upload_id: str) -> None:
-        """Turn the next parts into a slice: delete their rows and note their blobs.
+        """Start a new slice: delete the rows of the next parts, and record their blobs in slice rows.
 
-        The blobs are then condemned one by one.
+        The caller then condemns the blobs one at a time.
         """
         tx = self._in(layout.bucket_scope(piece.home))
         for key, value in self._parts_left(piece, upload_id, PARTS_SLICE):
@@ -188,7 +192,7 @@ class Sweeping(Sparing):
             self._let_go(piece, blob)
 
     def _let_go(self, piece: Piece, ref: str) -> None:
-        """Remove a blob from its slice, because it has been deleted or is in use after all."""
+        """Remove a blob from its slice, because it has been deleted or has turned out to be in use."""
 
         def attempt() -> None:
             tx = self._in(layout.bucket_scope(piece.home))
@@ -199,7 +203,7 @@ class Sweeping(Sparing):
         self._retried(attempt)
 
     def _done(self, piece: Piece) -> None:
-        """Drop a finished piece of garbage. Drop its upload too, if nothing uses the upload's parts any more."""
+        """Delete a finished garbage item. Also delete its upload if nothing uses the upload's parts any more."""
 
         def attempt() -> None:
             tx = self._in(layout.bucket_scope(layout.bucket_of(piece.id)))
@@ -222,7 +226,7 @@ class Sweeping(Sparing):
         self._retried(lambda: self._retire(bucket_id))
 
     def _leave_hold(self, tx: Transaction, content: bytes, age: Age) -> None:
-        """Remove this piece of garbage from the content's hold. A newer piece stays there."""
+        """Clear `garbage` in the content's reference count if it equals `age`. A newer garbage item is kept."""
         hold = load_hold(tx.get(layout.HOLD + content))
         if hold.garbage == age:
             self._put_hold(tx, content, dataclasses.replace(hold, garbage=None))

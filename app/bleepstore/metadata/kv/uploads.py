@@ -31,7 +31,7 @@ class Uploads(Plumbing):
             tx, row = self._change_in(upload.bucket)
             key = layout.UPLOAD + upload.upload_id.encode()
             if tx.get(key) is not None:
-                return  # every request has a new id, so this is a retry of the same request
+                return  # each request generates its own upload id, so this must be a retry
             self._register(layout.upload_content(upload.upload_id), row.bucket.id, home=row.bucket.id)
             tx.put(key, dump_upload(UploadRow(upload)))
             for index in layout.open_upload(upload.key, upload.created_ms, upload.upload_id):
@@ -52,7 +52,7 @@ class Uploads(Plumbing):
         return found.upload
 
     def _is_held(self, content: bytes) -> bool:
-        """Return whether a row of any bucket refers to the content now."""
+        """Return whether a row in any bucket currently refers to the content."""
         value = self._value(layout.content_scope(content), content)
         holders = load_content(value).holders if value else ()
         return any(
@@ -101,7 +101,8 @@ class Uploads(Plumbing):
             tx.put(layout.UPLOAD + upload_id.encode(), dump_upload(UploadRow(upload, is_aborted=True)))
             for index in layout.open_upload(upload.key, upload.created_ms, upload_id):
                 tx.delete(index)
-            # The same as when the last object that uses these parts is deleted: a hold of 0 with garbage.
+            # Leave a reference count of 0 with a garbage item, as if the last object using these parts had been
+            # deleted.
             content = layout.upload_content(upload_id)
             hold = load_hold(tx.get(layout.HOLD + content))
             garbage = self._add_garbage(tx, row.bucket, "manifest", upload_id, now_ms)
@@ -142,7 +143,7 @@ class Uploads(Plumbing):
         for content, entry in merge(*shards, key=lambda row: row[0]):
             upload_id, home = content[1:].decode(), load_content(entry.value).home
             if home is None:
-                raise Conflict  # an upload's record is created with its home
+                raise Conflict  # an upload's record is always created with `home` set
             first = after[1] + 1 if upload_id == after[0] else 0
             between = layout.parts_between(upload_id, first, layout.PART_NUMBER_MAX)
             for _, row in self._walk(layout.bucket_scope(home), *between):

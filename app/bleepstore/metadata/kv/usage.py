@@ -1,7 +1,7 @@
 """The usage counters of a key-value store (layout.py: U, and w in the scope "quotas").
 
-Every commit counts what it changes, in the bucket's scope: for the bucket, and for the user who has written a version.
-Each of these numbers is spread over SHARDS rows by object key, so that writers of different keys seldom conflict.
+Every commit updates counters in the bucket's scope: one for the bucket, and one for the user who wrote the version.
+Each counter is spread over SHARDS rows by object key, so that writers of different keys seldom conflict.
 """
 
 from __future__ import annotations
@@ -18,17 +18,18 @@ from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rows import dump, load, load_bucket, load_version
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, SHARDS, Tally, Used, total
 
-WRITERS_MAX: Final = 10_000  # whom a process remembers
-COUNTED_NOTE: Final = "usage"  # set once the versions of earlier releases are counted
+WRITERS_MAX: Final = 10_000  # (user, bucket) pairs that a process caches
+COUNTED_NOTE: Final = "usage"  # the system property that is set once versions stored by earlier releases are counted
 
 
 class Counters(Plumbing, MetadataStore):
     def __init__(self, *args: Any, **named: Any) -> None:
         super().__init__(*args, **named)
-        self._writers: set[tuple[str, int]] = set()  # users who are noted as writers of a bucket, which stays so
+        # Cache of the (user id, bucket id) pairs that are registered. A registration lasts as long as the bucket.
+        self._writers: set[tuple[str, int]] = set()
 
     def usage(self, largest: int) -> Usage:
-        """Read the counters of one bucket after the other. So the totals are not all of one moment."""
+        """Return the store's usage. Buckets are read one at a time, so the totals are not a consistent snapshot."""
         found = [each for bucket_id in self._scope_ids() if (each := self._usage_of(bucket_id)) is not None]
         buckets = sorted((each for each, _ in found), key=lambda each: (-each.size_bytes, each.bucket))
         return Usage(
@@ -41,7 +42,7 @@ class Counters(Plumbing, MetadataStore):
         )
 
     def migrate(self) -> None:
-        """Count the versions that an earlier release has stored."""
+        """Initialise the usage counters from the versions that an earlier release stored."""
         self._keyspace.open()
         try:
             if self.note(COUNTED_NOTE) is None:
@@ -70,7 +71,7 @@ class Counters(Plumbing, MetadataStore):
     # -- the buckets of a user -----------------------------------------------------------------------------------
 
     def _register_writer(self, user_id: str, bucket_id: int) -> None:
-        """Note that a user may have something in a bucket. This comes before the first write."""
+        """Record that a user may own data in a bucket. Call this before the user's first write there."""
         if (user_id, bucket_id) in self._writers:
             return
 
@@ -92,7 +93,10 @@ class Counters(Plumbing, MetadataStore):
         return [int.from_bytes(key[-8:], "big") for key, _ in rows]
 
     def _used_by(self, user_id: str, bucket_id: int) -> Used:
-        """Return what a user has in one of these buckets. Forget the bucket if it was deleted: ids never come back."""
+        """Return a user's usage in a bucket.
+
+        If the bucket has been deleted, also remove it from the user's buckets. That is safe because ids are not reused.
+        """
         used = self._used(bucket_id, user_id)
         if used == NOTHING and self._value(layout.bucket_scope(bucket_id), layout.BUCKET) is None:
             tx = self._in(layout.QUOTAS)
@@ -112,7 +116,7 @@ class Counters(Plumbing, MetadataStore):
             self._register_writer(user_id, bucket_id)
 
     def _counted(self, bucket_id: int) -> dict[bytes, Used]:
-        """Return the numbers that a bucket's counters should have, by counting versions."""
+        """Count a bucket's versions, and return the values that its usage counters should have."""
         found: dict[bytes, Used] = {}
         previous = None
         for _, entry in self._under(layout.bucket_scope(bucket_id), layout.VERSION):
@@ -128,7 +132,7 @@ class Counters(Plumbing, MetadataStore):
         return found
 
     def _miscounted(self, bucket_id: int) -> Iterator[str]:
-        """Yield a sentence for each number that is wrong. For `verify`."""
+        """Yield a message for each usage counter that is wrong. Used by `verify`."""
         counted = self._counted(bucket_id)
         there = {key: _load(entry.value) for key, entry in self._under(layout.bucket_scope(bucket_id), layout.USED)}
         for place in sorted(counted.keys() | there.keys()):
@@ -138,13 +142,13 @@ class Counters(Plumbing, MetadataStore):
 
 
 def counters_of(new: NewVersion) -> list[bytes]:
-    """Return the places of the counters that a new version changes."""
+    """Return the row keys of the usage counters that a new version changes."""
     users = (EVERYBODY, quotas.counted(new.writer, new.owner_id))
     return [_place(user_id, Tally(new.key).shard) for user_id in users if user_id is not None]
 
 
 def read_counters(tx: Transaction, user_id: str) -> Used:
-    """Return what a user has in the transaction's bucket. The commit checks that it has not changed."""
+    """Return a user's usage in the transaction's bucket. The commit checks that it has not changed."""
     places = [_place(user_id, shard) for shard in range(SHARDS)]
     tx.read_ahead(*places)
     return total(*(_load(tx.get(place)) for place in places))

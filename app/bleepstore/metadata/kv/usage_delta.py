@@ -1,4 +1,4 @@
-"""Counts what a commit changes of a bucket's and its users' usage."""
+"""Accumulates the changes that a commit makes to the usage of a bucket and its users."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from zlib import crc32
 from bleepstore.domain import quotas
 from bleepstore.domain.types import Version
 
-SHARDS: Final = 8  # rows over which each number is spread
-EVERYBODY: Final = ""  # whose numbers are the bucket's
+SHARDS: Final = 8  # rows over which each counter is spread
+EVERYBODY: Final = ""  # the user id under which the bucket's totals are stored
 
 
 class Used(NamedTuple):
-    """The bytes of all versions, the current objects, and the versions. Delete markers do not count."""
+    """Usage: the bytes in all versions, and the numbers of current objects and of versions. Excludes delete markers."""
 
     size_bytes: int = 0
     objects: int = 0
@@ -29,7 +29,7 @@ NOTHING: Final = Used()
 
 
 class Tally:
-    """The changes of usage that a commit makes to one key, by user. A `sign` of 1 adds, and -1 takes away."""
+    """The usage changes that a commit makes to one object key, by user. A `sign` of 1 adds and -1 subtracts."""
 
     def __init__(self, key: str) -> None:
         self.shard = crc32(key.encode()) % SHARDS

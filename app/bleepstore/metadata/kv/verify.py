@@ -1,6 +1,6 @@
-"""Checks that a bucket's rows in a key-value store are consistent.
+"""Consistency checks for a bucket's rows in a key-value store.
 
-They read outside any transaction, so a row that is changed meanwhile may be reported. Use them while nobody writes.
+The checks read outside any transaction, so a concurrent write can cause a false report. Run them on an idle store.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from bleepstore.metadata.kv.keyspace import Entry, Keyspace
 from bleepstore.metadata.kv.rows import load, load_content, load_hold, load_part, load_version
 
 PAGE = 1_000
-PROBLEMS_MAX = 1_000  # of one bucket
+PROBLEMS_MAX = 1_000  # per bucket
 
 
 def verify_bucket(keyspace: Keyspace, bucket_id: int) -> list[str]:
-    """Return the problems found, one sentence each, at most PROBLEMS_MAX."""
+    """Return a message for each inconsistency in a bucket's rows, up to PROBLEMS_MAX."""
     verification = _Verification(keyspace, bucket_id)
     problems: list[str] = []
     for problem in verification.problems():
