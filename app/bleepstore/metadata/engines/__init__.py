@@ -1,4 +1,4 @@
-"""The engines other than embedded SQLite.
+"""The metadata engines other than embedded SQLite.
 
-Each is a keyspace for `metadata.kv`, except rqlite, which runs `metadata.sql`.
+Each implements a `Keyspace` for `metadata.kv`, except rqlite, which runs the statements of `metadata.sql`.
 """

@@ -1,19 +1,19 @@
-"""The Cosmos DB engine, for its API for NoSQL.
+"""The metadata engine for Azure Cosmos DB, using its API for NoSQL. Each entry is a document with these fields:
 
-    s       the partition key: the scope
+    s       the scope, which is the partition key
     id      a digest of the key, because ids are too short for long keys
-    k       the key as a text in the order of its bytes (I6)
-    v, t    the value, and the token: a random text for each write
+    k       the key, encoded as a string that sorts like its bytes (I6)
+    v, t    the value, and its token: a random string for each write
 
-A commit is one call of a stored procedure (cosmos.js). The account's default consistency has to be Strong: with any other,
-a server may read what another one has already replaced.
+A commit is one call of a stored procedure (cosmos.js). The account's default consistency must be Strong. With any other
+level, one server may read data that another has already replaced.
 
-A procedure reads a snapshot, and conflicts only with those that write the same documents. So a commit writes every key that
-it checks, unchanged if need be. Source: "Stored procedures, triggers, and UDFs" and "Transactions and optimistic concurrency
-control", Azure Cosmos DB documentation.
+A procedure reads from a snapshot, and conflicts only with procedures that write the same documents. A commit therefore
+writes every key that it checks, even if the value is unchanged. Source: "Stored procedures, triggers, and UDFs" and
+"Transactions and optimistic concurrency control", Azure Cosmos DB documentation.
 
-After a conflict the store reads again and retries. A throttled request is repeated after the pause that the service asks for.
-Source: "Designing resilient applications with Azure Cosmos DB SDKs".
+After a conflict, the store reads again and retries. A throttled request is retried after the delay that the service
+specifies. Source: "Designing resilient applications with Azure Cosmos DB SDKs".
 """
 
 from __future__ import annotations
@@ -47,34 +47,36 @@ if TYPE_CHECKING:
 
     from bleepstore.config import Config
 
-INLINE_MAX_BYTES: Final = 65_536  # a document has at most 2 MB, and a call as well
+INLINE_MAX_BYTES: Final = 65_536  # documents and requests are both limited to 2 MB
 ANSWER_MAX_S: Final = 10
 CHECK_MAX_S: Final = 0.8
-UNKNOWN_MAX_S: Final = 10.0  # for finding out what became of a commit whose answer was lost
-PROCEDURE: Final = "bleepstore-commit-1"  # a changed one gets another number, for older servers still call theirs
-THROTTLED_MAX: Final = 9  # pauses of one call
-THROTTLED_MAX_S: Final = 5.0  # for all of them. Then the client is told to slow down
-PAUSE_S: Final = 0.1  # where the service does not say how long to wait
-NO_TIME: Final = "there was no time for all of the commit"  # cosmos.js throws it when the service throttles it
+UNKNOWN_MAX_S: Final = 10.0  # time allowed to determine the outcome of a commit whose response was lost
+# Increment the number when the procedure changes, because older servers still call the old one.
+PROCEDURE: Final = "bleepstore-commit-1"
+THROTTLED_MAX: Final = 9  # retries of one throttled call
+THROTTLED_MAX_S: Final = 5.0  # total time for those retries, after which the client gets SlowDown
+PAUSE_S: Final = 0.1  # the retry delay if the service does not specify one
+NO_TIME: Final = "there was no time for all of the commit"  # thrown by cosmos.js when the service throttles it
 TOO_LARGE: Final = 413
 TOO_MANY: Final = 429
 THROWN: Final = 400  # the procedure threw an error and was rolled back; the substatus is that error's status
 RETRY_WITH: Final = 449
 CONFLICTS: Final = (409, 412, RETRY_WITH)  # another procedure has written the same document
-REFUSALS: Final = (THROWN, 401, 403, 404, TOO_LARGE, TOO_MANY, RETRY_WITH)  # the attempt has changed nothing
+# These statuses prove that the request changed nothing.
+REFUSALS: Final = (THROWN, 401, 403, 404, TOO_LARGE, TOO_MANY, RETRY_WITH)
 
 _SCAN: Final = "SELECT TOP {limit} c.k, c.v, c.t FROM c WHERE c.k >= @start AND c.k < @end ORDER BY c.k"
-# Only keys are looked up in order. An index of the values would cost as much as the rest.
+# Index only the keys, which scans need. Indexing the values would cost as much again as everything else.
 _INDEXES: Final = {"indexingMode": "consistent", "includedPaths": [{"path": "/k/?"}], "excludedPaths": [{"path": "/*"}]}
 
 T = TypeVar("T")
 
 
 class _Attempts:
-    """Counts the requests of one call, which the SDK repeats on its own after some errors, such as 503."""
+    """Counts the HTTP requests of one call, because the SDK retries by itself after some errors, such as 503."""
 
     def __init__(self) -> None:
-        self.unrefused = 0  # requests that were sent and not refused
+        self.unrefused = 0  # requests that were sent and not rejected
 
     def options(self) -> dict[str, Any]:
         # The retries that `retry_connect` allows would bypass the hooks.
@@ -94,17 +96,20 @@ class CosmosKeyspace(Keyspace):
     value_max_bytes = 1_000_000
 
     def __init__(self, database: str, container: str, endpoint: str = "", connection_string: str = "") -> None:
-        """Without a connection string the machine's identity is used."""
+        """Use `connection_string` if it is given, and otherwise the Azure identity of the machine or pod."""
         self._database = database
         self._container = container
         self._endpoint = endpoint
         self._connection_string = connection_string
-        # Clients that no thread uses. A query asks the client for the mark of its next page, which another thread's
-        # request may have replaced: so each client has one user at a time.
+        # Idle clients. Each is used by one thread at a time, because a query reads its continuation token from the
+        # client, where another thread's request could overwrite it.
         self._free: list[CosmosClient] = []
 
     def prepare(self) -> None:
-        """Create what is missing. Raises: MetadataUnavailable, also if the consistency is too weak."""
+        """Create the database, the container and the stored procedure if they are missing.
+
+        Raises: MetadataUnavailable, also if the account's consistency level is too weak.
+        """
         try:
             with self._client() as client:
                 self._prepare(client)
@@ -112,7 +117,7 @@ class CosmosKeyspace(Keyspace):
             raise _unavailable(error) from error
 
     def open(self) -> None:
-        """Do nothing: connections are made when they are needed."""
+        """Do nothing, because connections are opened on demand."""
 
     def close(self) -> None:
         while self._free:
@@ -123,7 +128,8 @@ class CosmosKeyspace(Keyspace):
             try:
                 return _entry(items.read_item(_id(key), scope.hex()))
             except CosmosResourceNotFoundError as error:
-                # A missing container shows in a substatus, or in the request with which the client first asks for it.
+                # The 404 may mean that the container is missing. In that case it has a substatus, or it belongs to the
+                # client's initial request for the container.
                 response: Any = error.response
                 if error.sub_status or _id(key) not in response.request.url:
                     raise
@@ -159,7 +165,7 @@ class CosmosKeyspace(Keyspace):
                 raise _refusal(error) from error
             outcome = self._outcome(scope, mark, error)
         else:
-            if outcome != "done" and attempts.unrefused > 1:  # an earlier attempt may still be on its way
+            if outcome != "done" and attempts.unrefused > 1:  # an earlier attempt may still be in flight
                 outcome = self._outcome(scope, mark, None)
         if outcome != "done":
             raise Conflict
@@ -172,7 +178,7 @@ class CosmosKeyspace(Keyspace):
             return Health(False, _unavailable(error).advice)
         return Health(ok=True)
 
-    # -- parts ---------------------------------------------------------------------------------------------------
+    # -- helpers -------------------------------------------------------------------------------------------------
 
     def _prepare(self, client: CosmosClient) -> None:
         consistency = client.get_database_account().ConsistencyPolicy
@@ -186,7 +192,7 @@ class CosmosKeyspace(Keyspace):
         container = database.create_container_if_not_exists(
             self._container, PartitionKey("/s"), indexing_policy=_INDEXES, default_ttl=-1
         )
-        # An identity may call stored procedures, but neither read nor create them. So a call shows whether it is there.
+        # An Azure identity may call stored procedures but not read or create them, so call it to see if it exists.
         try:
             self._call(b"any", _new_mark(), True, [], [])
         except CosmosResourceNotFoundError:
@@ -195,9 +201,9 @@ class CosmosKeyspace(Keyspace):
                 container.scripts.create_stored_procedure({"id": PROCEDURE, "body": code})
 
     def _rewrites(self, scope: bytes, batch: Batch) -> Iterator[dict[str, Any]]:
-        """Yield writes that change nothing, for the checked keys that the batch itself does not change.
+        """Yield no-op writes for the keys that the batch only checks, so that concurrent writes to them conflict.
 
-        They are made here and not in the procedure, because a machine's identity cannot install a new one.
+        The stored procedure does not do this itself, because an Azure identity cannot install a new version of it.
         Raises: Conflict.
         """
         for key, token in batch.checks.items():
@@ -220,7 +226,7 @@ class CosmosKeyspace(Keyspace):
         return outcome
 
     def _outcome(self, scope: bytes, mark: str, error: Exception | None) -> str:
-        """Find out whether a commit has happened whose answer was lost. If not, it cannot happen any more.
+        """Return the outcome of a commit whose response was lost. If it was not applied, ensure that it never will be.
 
         Raises: OutcomeUnknown.
         """
@@ -233,16 +239,16 @@ class CosmosKeyspace(Keyspace):
         raise OutcomeUnknown from error
 
     def _read(self, call: Callable[[ContainerProxy], T]) -> T:
-        """Raises: SlowDown, MetadataUnavailable."""
+        """Run a read, retrying while it is throttled. Raises: SlowDown, MetadataUnavailable."""
         try:
             return self._patiently(call)
         except AzureError as error:
             raise (SlowDown() if _is_throttled(error) else _unavailable(error)) from error
 
     def _patiently(self, call: Callable[[ContainerProxy], T]) -> T:
-        """Make a call, and repeat it while it is throttled. Raises: AzureError.
+        """Run `call`, retrying while the service throttles it. Raises: AzureError.
 
-        The SDK repeats a request only twice, and does not know of throttling inside a procedure.
+        The SDK retries a request only twice, and does not recognise throttling inside a stored procedure.
         """
         until_s = time.monotonic() + THROTTLED_MAX_S
         with self._client() as client:
@@ -261,7 +267,7 @@ class CosmosKeyspace(Keyspace):
 
     @contextmanager
     def _client(self) -> Iterator[CosmosClient]:
-        """Lend a client. Raises: AzureError."""
+        """Borrow a client from the pool, creating one if none is idle. Raises: AzureError."""
         try:
             client = self._free.pop()
         except IndexError:
@@ -272,7 +278,7 @@ class CosmosKeyspace(Keyspace):
             self._free.append(client)
 
     def _made(self) -> CosmosClient:
-        """Return a new client, which has asked the account where it is. Raises: AzureError."""
+        """Return a new client. Creating it fetches the account's endpoints from the service. Raises: AzureError."""
         limits: dict[str, Any] = {"connection_timeout": ANSWER_MAX_S, "read_timeout": ANSWER_MAX_S, "retry_total": 2}
         if self._connection_string:
             return CosmosClient.from_connection_string(self._connection_string, **limits)
@@ -280,7 +286,7 @@ class CosmosKeyspace(Keyspace):
 
     @cached_property
     def _identity(self) -> DefaultAzureCredential:
-        """The machine's or pod's, which keeps its tokens for all clients."""
+        """The Azure credential of the machine or pod. All clients share it, and so its cached access tokens."""
         from azure.identity import DefaultAzureCredential
 
         return DefaultAzureCredential()
@@ -306,7 +312,7 @@ def _entry(document: dict[str, Any]) -> Entry:
 
 
 def _status(error: CosmosHttpResponseError) -> int | None:
-    """Return the status of a request, or that of the operation at which its procedure has failed."""
+    """Return the status of a failed request or, if the stored procedure threw, of the operation that failed in it."""
     return error.sub_status if error.status_code == THROWN else error.status_code
 
 

@@ -1,13 +1,13 @@
-"""The DynamoDB engine.
+"""The metadata engine for Amazon DynamoDB. Each entry is an item with these attributes:
 
     partition key  s    the scope
-    sort key       k    the key; binary sort keys are in the order of their unsigned bytes (I6)
+    sort key       k    the key; binary sort keys are ordered by their unsigned bytes (I6)
                    v    the value
-                   t    the token: a random text for each write
+                   t    the token: a random string for each write
 
-All reads are strongly consistent, and listings are queries by sort key. A commit is one TransactWriteItems, whose client
-token makes a repeated one harmless. dynamodb_guards.py keeps the commits of a bucket from cancelling each other.
-Source: "TransactWriteItems" and "Query", Amazon DynamoDB API reference.
+All reads are strongly consistent, and scans are queries by sort key. A commit is one TransactWriteItems call, whose
+client request token makes it safe to resend. dynamodb_guards.py stops concurrent commits in a bucket from cancelling
+each other. Source: "TransactWriteItems" and "Query", Amazon DynamoDB API reference.
 """
 
 from __future__ import annotations
@@ -48,9 +48,9 @@ TRANSACTION_MAX_BYTES: Final = 4 << 20
 SORT_KEY_MAX_BYTES: Final = 1_024
 ANSWER_MAX_S: Final = 5
 CHECK_MAX_S: Final = 0.8
-UNKNOWN_MAX_S: Final = 20.0  # for repeating a commit whose answer was lost
-CREATION_MAX_S: Final = 30.0  # for a new table to become usable
-# Errors that prove that a transaction was not applied, besides _BUSY. TransactionInProgressException is not one of them.
+UNKNOWN_MAX_S: Final = 20.0  # time allowed for resending a commit whose response was lost
+CREATION_MAX_S: Final = 30.0  # time allowed for a new table to become usable
+# These errors and those in _BUSY prove that a transaction was not applied. TransactionInProgressException does not.
 _REFUSALS: Final = {
     "TransactionCanceledException",
     "ValidationException",
@@ -70,14 +70,17 @@ _BUSY: Final = {
     "ProvisionedThroughputExceeded",
     "ThrottlingError",
 }
-_USABLE: Final = ("ACTIVE", "UPDATING")  # states of a table
+_USABLE: Final = ("ACTIVE", "UPDATING")  # table statuses
 _NOT_SENT: Final = (ConnectTimeoutError, EndpointConnectionError, NoCredentialsError)
 
 T = TypeVar("T")
 
 
 class _Cancelled(Conflict):
-    """`busy` are the keys that were part of another transaction, and `changed` those whose check has failed."""
+    """DynamoDB cancelled a transaction.
+
+    `busy` are the keys that another transaction was using, and `changed` are the keys whose check failed.
+    """
 
     def __init__(self, keys: Sequence[bytes], error: ClientError) -> None:
         reasons = list(zip(keys, error.response.get("CancellationReasons", ()), strict=False))
@@ -106,7 +109,7 @@ class DynamoKeyspace(Keyspace):
         try:
             session = boto3.session.Session(region_name=region or None)
             self._client = client(ANSWER_MAX_S, 3)
-            self._committer = client(ANSWER_MAX_S, 1)  # botocore's retries would hide that an answer was lost
+            self._committer = client(ANSWER_MAX_S, 1)  # botocore's retries would hide a lost response
             self._prober = client(CHECK_MAX_S, 1)
         except (BotoCoreError, ValueError) as error:
             raise ConfigError(f"metadata.dynamodb: {error}") from None
@@ -124,7 +127,7 @@ class DynamoKeyspace(Keyspace):
             )
 
     def open(self) -> None:
-        """Do nothing: connections are made when they are needed."""
+        """Do nothing, because connections are opened on demand."""
 
     def close(self) -> None:
         for client in (self._client, self._committer, self._prober):
@@ -141,7 +144,8 @@ class DynamoKeyspace(Keyspace):
         found: list[tuple[bytes, Entry]] = []
         if limit < 1 or end <= start:
             return found
-        # BETWEEN includes its second value, and both may have SORT_KEY_MAX_BYTES. What is too much is left out below.
+        # BETWEEN includes its upper bound, and both bounds are truncated to SORT_KEY_MAX_BYTES. The query may therefore
+        # return extra items, which are filtered out below.
         query: dict[str, Any] = {
             "TableName": self._table,
             "KeyConditionExpression": "s = :s AND k BETWEEN :start AND :end",
@@ -184,10 +188,10 @@ class DynamoKeyspace(Keyspace):
             return Health(False, _unavailable(error).advice)
         return Health(ok=True)
 
-    # -- parts ---------------------------------------------------------------------------------------------------
+    # -- helpers -------------------------------------------------------------------------------------------------
 
     def _status(self) -> str | None:
-        """Return the table's state, or None if it is missing, as a new one may be for a moment."""
+        """Return the table's status, or None if it is not found. A new table may briefly be reported as not found."""
         try:
             status: str = self._client.describe_table(TableName=self._table)["Table"]["TableStatus"]
         except (ClientError, BotoCoreError) as error:
@@ -212,7 +216,7 @@ class DynamoKeyspace(Keyspace):
             raise _unavailable(error) from error
 
     def _rewrite_bucket(self, scope: bytes, seen: int | str | None, token: str) -> None:
-        """Give the bucket's record another token if it still has `seen`. A failure costs only speed."""
+        """Rewrite the bucket's record with `token`, if its token is still `seen`. A failure only costs speed."""
         with suppress(Conflict, S3Error):
             record = self.get(scope, BUCKET)
             if record is not None and record.token == seen:
@@ -220,7 +224,10 @@ class DynamoKeyspace(Keyspace):
                 self._transact(scope, guards.with_guards(batch) if guards.is_guarded(token) else batch, token)
 
     def _transact(self, scope: bytes, batch: Batch, token: str) -> None:
-        """Raises: Conflict, MetadataTooLarge, MetadataUnavailable, OutcomeUnknown, SlowDown."""
+        """Send a batch as one transaction, and give every item that it writes this `token`.
+
+        Raises: Conflict, MetadataTooLarge, MetadataUnavailable, OutcomeUnknown, SlowDown.
+        """
         keys = list(batch.checks.keys() | batch.writes.keys())
         _require_fit(scope, batch, token)
         items = [self._item(scope, key, batch, token) for key in keys]
@@ -240,7 +247,7 @@ class DynamoKeyspace(Keyspace):
             _repeat(send, expected, error)
 
     def _item(self, scope: bytes, key: bytes, batch: Batch, token: str) -> dict[str, Any]:
-        """Return the check of a key, its write, or both as one action: a transaction may name an item only once."""
+        """Return one action that checks a key, writes it, or both. A transaction may name each item only once."""
         action: dict[str, Any] = {"TableName": self._table}
         if key in batch.checks:
             expected = batch.checks[key]
@@ -258,8 +265,11 @@ class DynamoKeyspace(Keyspace):
 
 
 def _require_fit(scope: bytes, batch: Batch, token: str) -> None:
-    """Raises: MetadataTooLarge. DynamoDB's own refusal would look like a fault of the service, which clients repeat."""
-    shared_bytes = len("skvt") + len(scope) + len(token)  # the names of attributes count too
+    """Raise MetadataTooLarge if the batch exceeds DynamoDB's limits.
+
+    DynamoDB's own error would be reported as a service fault, which clients retry.
+    """
+    shared_bytes = len("skvt") + len(scope) + len(token)  # attribute names count towards the size
     sizes = [shared_bytes + len(key) + len(value) for key, value in batch.writes.items() if value is not None]
     if max(sizes, default=0) > ITEM_MAX_BYTES:
         raise MetadataTooLarge(
@@ -271,10 +281,12 @@ def _require_fit(scope: bytes, batch: Batch, token: str) -> None:
 
 
 def _repeat(send: Callable[[], object], expected: Sequence[int | str | None], lost: Exception) -> None:
-    """Send a commit again whose answer was lost. With the same client token it happens once.
+    """Resend a commit whose response was lost. The client request token ensures that it is applied at most once.
 
-    `expected` has the token that each item checks. The first attempt may still be on its way, so only a changed token
-    proves that it will never happen: tokens do not come back, but a key that must not exist may be deleted again.
+    `expected` lists the entry token that each item checks. The first attempt may still be in flight, so only a failed
+    token check proves that the commit will never be applied, since tokens are never reused. A failed "must not exist"
+    check proves nothing, because the key may be deleted again.
+
     Raises: Conflict, OutcomeUnknown.
     """
     until_s = time.monotonic() + UNKNOWN_MAX_S
@@ -308,7 +320,7 @@ def _bytes(attribute: dict[str, Any]) -> bytes:
 
 
 def _codes(error: ClientError) -> set[str]:
-    """Return the code of an error, and for a cancelled transaction those of its items."""
+    """Return the error's code and, for a cancelled transaction, the codes of its items."""
     return {each.get("Code", "") for each in (error.response["Error"], *error.response.get("CancellationReasons", ()))}
 
 
@@ -317,7 +329,7 @@ def _refusal(error: ClientError) -> Exception:
 
 
 def _read(call: Callable[[], T]) -> T:
-    """Raises: SlowDown, MetadataUnavailable."""
+    """Run a read and translate its errors. Raises: SlowDown, MetadataUnavailable."""
     try:
         return call()
     except ClientError as error:

@@ -1,19 +1,20 @@
-"""Lets the commits of one bucket run side by side in DynamoDB (metadata/kv/layout.py: B <number>).
+"""Guard items, which let commits in one bucket run concurrently in DynamoDB (metadata/kv/layout.py: B <number>).
 
-DynamoDB cancels a transaction if one of its items is part of another running one, even if both only check it. Nearly every
-commit checks the bucket's record. So the record has GUARDS *guards*: empty items that are written and deleted together with
-it, and have its token. A commit that only checks the record checks one guard in its place.
+DynamoDB cancels a transaction if another running transaction uses one of its items, even if both only check that item.
+Nearly every commit checks the bucket's record. The record therefore has several *guards* (GUARDS): empty items that are
+written and deleted together with it and carry the same token. A commit that only needs to check the record checks one
+guard instead.
 
-The record's token says whether that is allowed:
+The form of the record's token shows whether the guards may be used:
 
-    <hex>+          guarded
-    <hex>-<time>    paused. In a busy bucket some guard is always in use, so a commit that writes the record would never get
-                    them all. It pauses the guards, and then competes with the others for the record alone. Its success
-                    ends the pause; if it has given up, any commit does after <time>
-    <hex>           written by a release without guards. The first commit that meets another one there adds them
+    <hex>+          Guarded.
+    <hex>-<time>    Paused. In a busy bucket some guard is always in use, so a commit that writes the record could never
+                    get them all. That commit pauses the guards, and then competes with the others for the record alone.
+                    Its success ends the pause. If it gives up, any commit can end the pause after <time>.
+    <hex>           Written by a release without guards. The first commit that collides on the record adds them.
 
-A server of such a release changes the record and leaves the guards as they are. So a commit that has relied on a guard reads
-the record afterwards, and is not acknowledged if that has happened.
+A server running such a release changes the record without updating the guards. A commit that relied on a guard
+therefore reads the record afterwards, and is not acknowledged if an older server has changed it.
 
 Source: "Transaction conflict handling in DynamoDB", Amazon DynamoDB developer guide.
 """
@@ -49,25 +50,30 @@ def is_of_earlier_release(token: int | str) -> bool:
 
 
 def with_guards(batch: Batch) -> Batch:
-    """Return a batch that has the guards where this one has the bucket's record."""
+    """Return the batch adapted for guards.
+
+    A write of the bucket's record also writes all guards. A check of a guarded record becomes a check of one guard.
+    """
     if BUCKET in batch.writes:
         return Batch(batch.checks, batch.writes | dict.fromkeys(GUARDS, None if batch.writes[BUCKET] is None else b""))
     if not is_guarded(batch.checks.get(BUCKET)):
         return batch
-    # The least key that a commit writes is usually a usage counter. Each of its shards leads to another guard, so
+    # The smallest key that a commit writes is usually a usage counter. Each counter shard maps to a different guard, so
     # commits that share a guard would have conflicted anyway.
     guard = GUARDS[sum(min(batch.writes, default=b"")) % len(GUARDS)]
     return Batch({guard if key == BUCKET else key: token for key, token in batch.checks.items()}, batch.writes)
 
 
 def next_token(batch: Batch, busy: set[bytes], changed: set[bytes]) -> str | None:
-    """Return the token that the record should get because a batch was cancelled, or None to leave it alone.
+    """Return the token to give the bucket's record after a batch was cancelled, or None to leave the record alone.
 
-    `busy` are the keys that were part of another transaction, and `changed` those whose check has failed.
+    `busy` are the keys that another transaction was using, and `changed` are the keys whose check failed.
     """
     if BUCKET in batch.writes:
         return paused_token() if BUCKET not in busy | changed and not busy.isdisjoint(GUARDS) else None
     if not changed.isdisjoint(GUARDS):
-        return guarded_token()  # matters only if the record is unchanged: a backup has torn it from its guards
+        # This takes effect only if the record itself is unchanged, which means that a restored backup has left the
+        # record and its guards inconsistent.
+        return guarded_token()
     _, is_paused, until_s = str(batch.checks.get(BUCKET)).partition("-")
     return guarded_token() if BUCKET in busy and not (is_paused and time.time() < int(until_s)) else None

@@ -1,11 +1,13 @@
-"""The Firestore engine, for databases in native mode, by the REST API.
+"""The metadata engine for Firestore in native mode, using the REST API.
 
-    <collection>/<scope>/k/<key>       v: the value; t: a random text, without which writing the same value anew would
-                                       change nothing, the time of the update included, which is the token
-    <collection>-marks/<mark>          outcome: of one commit, "done" or "never"; expires: for a TTL policy
+    <collection>/<scope>/k/<key>         an entry. v: the value; t: a random string
+    <collection>-marks/<commit token>    outcome: "done" or "never"; expires: a timestamp for a TTL policy
 
-A commit checks the keys that it writes by preconditions. Those that it only checks are read in a transaction: many
-commits may do that at the same time. Source: "Method: projects.databases.documents.commit", Firestore REST reference.
+An entry's token is the document's update time. Firestore does not advance that time when a write changes nothing, so
+every write also sets `t`.
+
+A commit uses preconditions to check the keys that it writes. Keys that it only checks are read in a transaction, which
+many commits can do concurrently. Source: "Method: projects.databases.documents.commit", Firestore REST reference.
 """
 
 from __future__ import annotations
@@ -40,15 +42,15 @@ if TYPE_CHECKING:
 ENDPOINT: Final = "https://firestore.googleapis.com"
 SCOPE: Final = "https://www.googleapis.com/auth/datastore"
 INLINE_MAX_BYTES: Final = 65_536
-KEY_MAX_BYTES: Final = 1_120  # a document's name has up to 1,500 bytes
+KEY_MAX_BYTES: Final = 1_120  # a document name is limited to 1,500 bytes
 ANSWER_MAX_S: Final = 10
 CHECK_MAX_S: Final = 0.8
-UNKNOWN_MAX_S: Final = 10.0  # for finding out what became of a commit whose answer was lost
+UNKNOWN_MAX_S: Final = 10.0  # time allowed to determine the outcome of a commit whose response was lost
 MARK_LIFETIME: Final = timedelta(days=1)
 
 
 class Refused(Exception):
-    """The service answered with an error. `status` is its name for it, such as ABORTED."""
+    """Firestore returned an error. `status` is Firestore's name for it, such as ABORTED."""
 
     def __init__(self, code: int, status: str, message: str) -> None:
         super().__init__(f"{status or code}: {message}")
@@ -67,7 +69,7 @@ class FirestoreKeyspace(Keyspace):
     value_max_bytes = 900_000
 
     def __init__(self, collection: str, project: str = "", credentials_file: str = "", endpoint_url: str = "") -> None:
-        """`endpoint_url` is that of an emulator, which takes no credentials."""
+        """Set `endpoint_url` to use an emulator, which needs no credentials."""
         self._collection = collection
         self._project = project
         self._credentials_file = credentials_file
@@ -77,11 +79,11 @@ class FirestoreKeyspace(Keyspace):
         self._opening = Lock()
 
     def prepare(self) -> None:
-        """Raises: MetadataUnavailable if the database cannot be reached or is not in native mode."""
+        """Raise MetadataUnavailable if the database cannot be reached or is not in native mode."""
         self.get(b"any", b"any")
 
     def open(self) -> None:
-        """Do nothing: connections are made when they are needed."""
+        """Do nothing, because connections are opened on demand."""
 
     def close(self) -> None:
         if self._opened is not None:
@@ -150,13 +152,16 @@ class FirestoreKeyspace(Keyspace):
     # -- commits -------------------------------------------------------------------------------------------------
 
     def _checked(self, expected: dict[str, int | str | None]) -> str:
-        """Begin a transaction that reads these documents. Return its id. Raises: Conflict."""
+        """Begin a transaction, check that the documents have the `expected` tokens, and return the transaction's id.
+
+        Raises: Conflict.
+        """
         answer = self._read("batchGet", {"documents": list(expected), "newTransaction": {"readWrite": {}}})
         transaction = next(each["transaction"] for each in answer if each.get("transaction"))
         found = {name: None if entry is None else entry.token for name, entry in _documents(answer)}
         if found != expected:
             try:
-                self._call("rollback", {"transaction": transaction})  # others would wait for its locks
+                self._call("rollback", {"transaction": transaction})  # release its locks, which would block others
             except _FAILURES:
                 pass
             raise Conflict
@@ -174,9 +179,9 @@ class FirestoreKeyspace(Keyspace):
         return write
 
     def _resolve(self, mark: str, error: Exception) -> None:
-        """Return if a commit has happened whose answer was lost. If not, it cannot happen any more.
+        """Determine the outcome of a commit whose response was lost, and return normally if it was applied.
 
-        Raises: Conflict (it has not), OutcomeUnknown.
+        Raises: Conflict if it was not applied and never will be; OutcomeUnknown.
         """
         until_s = time.monotonic() + UNKNOWN_MAX_S
         while time.monotonic() < until_s:
@@ -199,14 +204,17 @@ class FirestoreKeyspace(Keyspace):
 
     @property
     def _root(self) -> str:
-        self._session()  # which may know the project
+        self._session()  # loading the credentials may set `_project`
         return f"projects/{self._project}/databases/(default)/documents"
 
     def _name(self, scope: bytes, key: bytes) -> str:
         return f"{self._root}/{self._collection}/{_text(scope)}/k/{_text(key)}"
 
     def _read(self, method: str, body: dict[str, Any], parent: str = "") -> Any:
-        """Call a method that changes nothing, once more if there was no answer. Raises: MetadataUnavailable, SlowDown."""
+        """Call a read-only API method, retrying once after a network or server error.
+
+        Raises: MetadataUnavailable, SlowDown.
+        """
         for is_last in (False, True):
             try:
                 return self._call(method, body, parent)
@@ -214,7 +222,7 @@ class FirestoreKeyspace(Keyspace):
                 if error.status == "RESOURCE_EXHAUSTED":
                     raise SlowDown from None
                 if error.status == "ABORTED" and "newTransaction" in body:
-                    raise Conflict from None  # another transaction has won the locks
+                    raise Conflict from None  # another transaction got the locks first
                 if is_last or error.code < 500:
                     raise _unavailable(error) from error
             except requests.RequestException as error:
@@ -223,14 +231,17 @@ class FirestoreKeyspace(Keyspace):
         raise AssertionError("the last attempt returns or raises")
 
     def _call(self, method: str, body: dict[str, Any], parent: str = "", wait_max_s: float = ANSWER_MAX_S) -> Any:
-        """Raises: Refused; requests.RequestException; MetadataUnavailable if there are no credentials for it."""
+        """Call a Firestore API method, and return the parsed response.
+
+        Raises: FirestoreError; requests.RequestException; MetadataUnavailable if no credentials can be obtained.
+        """
         place = f"{self._root}/{parent}" if parent else self._root
         try:
             answer = self._session().post(f"{self._endpoint}/v1/{place}:{method}", json=body, timeout=wait_max_s)
         except GoogleAuthError as error:
             raise _unavailable(error) from error
         said = answer.json() if answer.content else {}
-        # Reads are answered as a stream. If one fails after its first result, the status is 200 and the error comes last.
+        # Read results are streamed. If a read fails after its first result, the status is 200 and the error comes last.
         refusal = (said[-1] if said and isinstance(said, list) else said or {}).get("error", {})
         if answer.status_code == 200 and not refusal:
             return said
@@ -238,7 +249,7 @@ class FirestoreKeyspace(Keyspace):
         raise Refused(code, refusal.get("status", ""), refusal.get("message", answer.reason))
 
     def _session(self) -> requests.Session:
-        """Return the session, with credentials. Raises: ConfigError, MetadataUnavailable."""
+        """Return the authenticated HTTP session, creating it on first use. Raises: ConfigError, MetadataUnavailable."""
         if self._opened is None:
             with self._opening:
                 if self._opened is None:
@@ -251,7 +262,7 @@ class FirestoreKeyspace(Keyspace):
     def _made(self) -> requests.Session:
         if self._is_emulator:
             session = requests.Session()
-            session.headers["Authorization"] = "Bearer owner"  # an emulator's administrator
+            session.headers["Authorization"] = "Bearer owner"  # the emulator's administrator
         else:
             if self._credentials_file:
                 credentials = credentials_in(self._credentials_file, SCOPE, "metadata.firestore.credentials_file")
@@ -266,7 +277,7 @@ class FirestoreKeyspace(Keyspace):
 
 
 def _documents(answer: Any) -> Iterator[tuple[str, Entry | None]]:
-    """Yield the documents of an answer by name; None for those that do not exist."""
+    """Yield (name, entry) for each document in a response. The entry is None if the document does not exist."""
     for each in answer:
         document = each.get("found") or each.get("document")
         if document is not None:
@@ -288,7 +299,7 @@ def _marked(mark: str, outcome: str) -> dict[str, Any]:
 
 
 def _text(key: bytes) -> str:
-    """Return a key as the name of a document. Names such as __x__ are reserved, hence the first letter."""
+    """Return a key as a document id. The leading "k" avoids reserved ids of the form __x__."""
     return f"k{to_text(key)}"
 
 

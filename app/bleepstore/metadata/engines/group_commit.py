@@ -1,4 +1,7 @@
-"""Keyspaces in files of this machine, which one process uses. A thread commits what has come together by one sync."""
+"""Group commit for keyspaces in local files that a single process uses.
+
+A writer thread collects concurrent commits and makes them durable with one sync.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ Place = tuple[bytes, bytes]  # scope and key
 
 
 class Commit(NamedTuple):
-    """`number` is the token of all that it writes. None deletes a key."""
+    """One commit. `number` becomes the token of every key that it writes. A value of None deletes the key."""
 
     number: int
     scope: bytes
@@ -35,7 +38,7 @@ class _Work(NamedTuple):
 
 
 class GroupedKeyspace(Keyspace):
-    """A subclass says what is there and writes whole groups; this class decides which commits hold."""
+    """A keyspace with group commit. This class checks for conflicts; subclasses read entries and write whole groups."""
 
     shared = False
 
@@ -43,11 +46,11 @@ class GroupedKeyspace(Keyspace):
         self._folder = folder
         self._newest = 0  # the number of the last commit
         self._trouble = ""  # why the last write failed
-        self._broken = ""  # why nothing can be written any more
+        self._broken = ""  # why all writes fail until a restart
         self._thread: runtime.SerialThread[_Work, None] | None = None
 
     def start(self, newest: int) -> None:
-        """Begin to take commits, behind the one with this number."""
+        """Start the writer thread. `newest` is the number of the last stored commit."""
         self._newest = newest
         self._trouble = self._broken = ""
         self._thread = runtime.SerialThread(f"metadata-{self.name}", self._perform)
@@ -66,7 +69,7 @@ class GroupedKeyspace(Keyspace):
         return self._broken or self._trouble
 
     def check(self) -> Health:
-        """Return whether there is room. After a write has failed, try one."""
+        """Check that the disk has free space. If the last write failed, also try a write."""
         if self._broken or self._thread is None:
             return Health(False, self._broken or "not open")
         try:
@@ -82,12 +85,12 @@ class GroupedKeyspace(Keyspace):
     def write(self, commits: Sequence[Commit]) -> None:
         """Make all commits durable, and then visible to readers.
 
-        Raises: SlowDown, MetadataUnavailable if none of them has happened and others may follow; any other error if that
-        is unknown.
+        Raises: SlowDown or MetadataUnavailable if no commit was applied and later writes may succeed. Any other error
+        means that the outcome is unknown.
         """
 
     def _perform(self, tickets: list[runtime.Ticket[_Work, None]]) -> None:
-        """Check the commits in their order, write those that hold, and answer all. Runs in the thread."""
+        """Check a group's commits in order, write those that pass, and fail the others. Runs in the writer thread."""
         commits: list[Commit] = []
         written: dict[Place, int | None] = {}  # the tokens that this group changes
         held: list[runtime.Ticket[_Work, None]] = []
@@ -115,7 +118,7 @@ class GroupedKeyspace(Keyspace):
             _refuse(tickets, OutcomeUnknown("The metadata could not be written. The outcome is unknown."))
 
     def _now(self, written: Mapping[Place, int | None], scope: bytes, key: bytes) -> int | None:
-        """Return the number of the commit that wrote a key, in this group or before. None if there is no such key."""
+        """Return a key's token after the earlier commits of this group, or None if the key does not exist."""
         if (scope, key) in written:
             return written[scope, key]
         found = self.get(scope, key)
@@ -125,16 +128,16 @@ class GroupedKeyspace(Keyspace):
 def _refuse(tickets: Sequence[runtime.Ticket[_Work, None]], error: Exception) -> None:
     for ticket in tickets:
         if ticket.error is None:
-            ticket.error = copy(error)  # one exception that is raised in many places would mix up the tracebacks
+            ticket.error = copy(error)  # raising one exception object in several callers would mix up the tracebacks
 
 
 class FileStore(KeyValueStore):
-    """A store in files of this machine."""
+    """A key-value store in local files."""
 
     backup_advice = "Stop the server and copy the folder of the metadata, or use a snapshot of the file system."
 
     def migrate(self) -> None:
-        """Do nothing: no earlier release had these engines. So a start reads the files only once more."""
+        """Do nothing, because no earlier release had these engines. This saves reading the files an extra time."""
 
 
 __all__ = ["Commit", "FileStore", "GroupedKeyspace"]

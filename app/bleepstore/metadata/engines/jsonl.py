@@ -1,4 +1,7 @@
-"""The local engine: all metadata in memory, and every commit in a file of JSON Lines (jsonl_files.py). For one process."""
+"""The `local` metadata engine, for a single process.
+
+It keeps all metadata in memory, and appends every commit to a JSON Lines file (jsonl_files.py).
+"""
 
 from __future__ import annotations
 
@@ -15,14 +18,14 @@ from bleepstore.metadata.threads import in_threads
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-INLINE_MAX_BYTES: Final = 4_096  # everything inline is in memory
+INLINE_MAX_BYTES: Final = 4_096  # small, because all inline data is kept in memory
 COMPACT_MIN_BYTES: Final = 64 << 20
-COMPACT_GROWTH: Final = 2  # compacts when the newer files have so many times the size of the compacted one
+COMPACT_GROWTH: Final = 2  # compact when the log files reach this multiple of the compacted file's size
 _PAGE: Final = 1_000
 
 
 class LinesKeyspace(GroupedKeyspace):
-    """`compact_min_bytes`: less is never compacted."""
+    """An in-memory keyspace backed by JSON Lines files. A log smaller than `compact_min_bytes` is never compacted."""
 
     name = "local"
     value_max_bytes = 1 << 20
@@ -34,7 +37,7 @@ class LinesKeyspace(GroupedKeyspace):
         self._files = CommitFiles(root)
         self._compacts_at_start = compacts_at_start
         self._compact_min_bytes = compact_min_bytes
-        self._retry_at_bytes = 0  # after a compaction that failed
+        self._retry_at_bytes = 0  # the log size at which to retry a failed compaction
         self._rows = _Rows()
         self._is_compacting = False
 
@@ -77,7 +80,7 @@ class LinesKeyspace(GroupedKeyspace):
         return {"database": self._files.compacted_bytes, "wal": self._files.log_bytes}
 
     def _begin_compaction(self) -> None:
-        first = self._files.newest + 2  # the number between them names the compacted file
+        first = self._files.newest + 2  # the skipped number is for the compacted file
         try:
             self._files.begin(first)
         except OSError:
@@ -88,9 +91,10 @@ class LinesKeyspace(GroupedKeyspace):
         runtime.start_thread(lambda: self._compact(first))
 
     def _compact(self, first: int) -> None:
-        """Write what is there into one file, while commits go on in another.
+        """Write all entries to a compacted file, while new commits are appended to another file.
 
-        What is written may already hold some of these commits. Read again, they come after it and change nothing.
+        The compacted file may already include some of the new commits. That is harmless, because they are replayed
+        after it at startup and produce the same result.
         """
         try:
             self._files.replace(first, self._rows.all())
@@ -108,7 +112,7 @@ class _Rows(MemoryKeyspace):
             self._apply(commit.scope, Batch(writes=dict(commit.writes)))
 
     def all(self) -> Iterator[Sequence[Commit]]:
-        """Yield everything in groups, one key a commit. Others may write meanwhile."""
+        """Yield all entries in groups, as one `Commit` per key. Concurrent writes are allowed."""
         with self._lock:
             scopes = list(self._scopes)
         for scope in scopes:
@@ -118,7 +122,7 @@ class _Rows(MemoryKeyspace):
                 start = page[-1][0] + b"\x00"
 
 
-# These read a few rows in memory, or wait for a commit without a thread.
+# The excepted methods need no thread: they only read a few rows from memory, or wait cooperatively for a commit.
 @in_threads(except_for={"bucket", "look_up", "publish", "put_part", "remove", "update_version", "upload"})
 class LocalStore(FileStore):
     @classmethod

@@ -1,15 +1,18 @@
-"""The files of the `local` engine: JSON Lines, which anybody can read and no library is needed for.
+"""The files of the `local` engine. The format is JSON Lines, which is human-readable and needs no extra library.
 
-    <root>/commits-<number>.jsonl       groups of commits in their order; none has a lower number than the file
-    <root>/lock                         locked by the process that uses the folder
+    <root>/commits-<number>.jsonl       groups of commits in order; no commit has a lower number than the file
+    <root>/lock                         locked by the process that uses the directory
+
+Each line is one group of commits:
 
     [<CRC-32 of the rest>, [<number>, "<scope>", {"<key>": "<value>" | null, …}], …]
 
-Scopes, keys and values are bytes. They are written as text where they are UTF-8, behind a "=", and else as base64, behind
-a ":". null deletes a key. The first line of a file that was compacted is `"compacted"`: older files are not needed any more.
+Scopes, keys and values are bytes. They are written as "=" followed by the text if they are valid UTF-8, and otherwise
+as ":" followed by base64. null deletes a key. A compacted file starts with the line `"compacted"`, and supersedes all
+older files.
 
-A line is appended and synced before its commits are acknowledged. So only the last line can be incomplete, after a crash.
-Nobody was told of its commits, and it is cut off.
+Each line is appended and synced before its commits are acknowledged. After a crash, only the last line can be
+incomplete. Its commits were never acknowledged, so the line is removed.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ _COMPACTED: Final = b'"compacted"'
 
 
 def dump(commits: Iterable[Commit]) -> bytes:
-    """Return the line of a group of commits."""
+    """Encode a group of commits as one line."""
     group = [
         [number, _text(scope), {_text(key): None if value is None else _text(value) for key, value in writes.items()}]
         for number, scope, writes in commits
@@ -47,7 +50,7 @@ def dump(commits: Iterable[Commit]) -> bytes:
 
 
 def load(line: bytes) -> list[Commit]:
-    """Raises: ValueError if the line is damaged."""
+    """Decode a line into its commits. Raises: ValueError if the line is damaged."""
     said, _, rest = _bare(line)[1:].partition(b",")
     if not said.isdigit() or int(said) != crc32(rest):
         raise ValueError("its checksum is wrong")
@@ -62,7 +65,7 @@ def load(line: bytes) -> list[Commit]:
 
 
 def _bare(line: bytes) -> bytes:
-    """Return a line without its end, and without what an editor may have added."""
+    """Return a line without its line ending, and without any byte order mark or whitespace that an editor added."""
     return line.removeprefix(BOM_UTF8).strip()
 
 
@@ -78,21 +81,21 @@ def _bytes(text: str) -> bytes:
 
 
 class CommitFiles:
-    """The files of one folder. One thread appends; another may `replace` older files meanwhile."""
+    """The commit files in one directory. One thread appends, and another may call `replace` concurrently."""
 
     def __init__(self, root: str) -> None:
         self.root = root
         self.compacted_bytes = 0  # the size of the compacted file
-        self.log_bytes = 0  # the size of all others
-        self._size_bytes = 0  # of the one that commits are appended to
-        self.newest = 0  # no commit and no file has a higher number
+        self.log_bytes = 0  # the total size of the other files
+        self._size_bytes = 0  # the size of the file that is being appended to
+        self.newest = 0  # the highest number of any commit or file
         self._file = -1
         self._lock = -1
 
     def read(self) -> Iterator[Commit]:
-        """Yield all commits, and open the last file for more.
+        """Yield all stored commits, and then open the last file for appending.
 
-        Raises: MetadataUnavailable if another process uses the folder, or if a file is damaged; OSError.
+        Raises: MetadataUnavailable if another process uses the directory or a file is damaged; OSError.
         """
         file_modes.make_directories(self.root)
         self._take_lock()
@@ -113,7 +116,7 @@ class CommitFiles:
             self.begin(self.newest + 1)
 
     def begin(self, number: int) -> None:
-        """Append to a new file from now on, whose first commit has this number. Raises: OSError; nothing changes then."""
+        """Start appending to a new file, named after `number`. Raises: OSError, in which case nothing has changed."""
         name = _name(number)
         os.close(file_modes.open_file(self._path(name), os.O_WRONLY))
         try:
@@ -128,7 +131,8 @@ class CommitFiles:
     def append(self, commits: Sequence[Commit]) -> None:
         """Append commits and sync them.
 
-        Raises: SlowDown if the disk is full, MetadataUnavailable; nothing was appended then. OSError if that is unknown.
+        Raises: SlowDown (the disk is full) or MetadataUnavailable if nothing was appended; OSError if the outcome is
+        unknown.
         """
         data = dump(commits)
         try:
@@ -137,7 +141,8 @@ class CommitFiles:
                 written += os.write(self._file, data[written:])
         except OSError as error:
             os.ftruncate(self._file, self._size_bytes)
-            os.fdatasync(self._file)  # a line that lacks only its end would count after a power cut
+            # Sync the truncation. Otherwise a line that lacks only its newline could count as valid after a power cut.
+            os.fdatasync(self._file)
             if error.errno in (errno.ENOSPC, errno.EDQUOT):
                 raise SlowDown("The disk is full. Delete something or add space.") from error
             raise MetadataUnavailable(f"{self.root} cannot be written: {error.strerror}") from error
@@ -147,9 +152,9 @@ class CommitFiles:
         self.newest = commits[-1].number
 
     def replace(self, number: int, groups: Iterable[Sequence[Commit]]) -> None:
-        """Write a compacted file, which takes the place of all older ones, and remove these. Raises: OSError.
+        """Write a compacted file, and delete the older files that it supersedes. Raises: OSError.
 
-        `number` is that of the file that is being appended to. The compacted one comes just before it.
+        `number` is the number of the file that is being appended to. The compacted file gets `number - 1`.
         """
         name = _name(number - 1)
         path = self._path(name)
@@ -164,7 +169,7 @@ class CommitFiles:
             os.rename(path + _UNFINISHED, path)
         except OSError:
             with suppress(OSError):
-                os.unlink(path + _UNFINISHED)  # it takes room on a disk that may be full
+                os.unlink(path + _UNFINISHED)  # free the space, since the disk may be full
             raise
         self._sync_folder()
         for other in self._names():
@@ -178,7 +183,7 @@ class CommitFiles:
                 os.close(descriptor)
         self._file = self._lock = -1
 
-    # -- the folder ----------------------------------------------------------------------------------------------
+    # -- the directory -------------------------------------------------------------------------------------------
 
     def _take_lock(self) -> None:
         self._lock = file_modes.open_file(self._path("lock"), os.O_RDWR)
@@ -191,7 +196,7 @@ class CommitFiles:
             ) from None
 
     def _clean(self) -> list[str]:
-        """Remove what a crash has left behind, and return the names of the files to read."""
+        """Remove the files that a crash left behind, and return the names of the files to read."""
         for name in os.listdir(self.root):
             if name.startswith(_PREFIX) and name.endswith(_UNFINISHED):
                 os.unlink(self._path(name))
@@ -201,7 +206,8 @@ class CommitFiles:
             os.unlink(self._path(name))
         del names[:first]
         while len(names) > 1 and not os.path.getsize(self._path(names[-1])):
-            os.unlink(self._path(names.pop()))  # so that the last file is the one that may have an incomplete line
+            # Remove empty files at the end, because only the last file is allowed to have an incomplete line.
+            os.unlink(self._path(names.pop()))
         return names
 
     def _names(self) -> list[str]:
@@ -240,7 +246,7 @@ class CommitFiles:
                         return
                     yield from commits
                 at += len(line)
-                if not line.endswith(b"\n"):  # its checksum shows that nothing else is missing
+                if not line.endswith(b"\n"):  # the checksum has shown that only the newline is missing
                     file.write(b"\n")
 
     def _append_to(self, name: str) -> None:

@@ -1,4 +1,4 @@
-"""The memory engine, for tests, demonstrations, and caches that may be lost. Its data end with the process."""
+"""The in-memory metadata engine, for tests, demonstrations and disposable caches. Its data is lost on exit."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ INLINE_MAX_BYTES = 131_072
 
 
 class MemoryKeyspace(Keyspace):
-    """Dictionaries, with their keys in order. One lock is enough, because nothing waits while holding it."""
+    """A keyspace in dictionaries, with a sorted index of the keys. One lock is enough, because no operation blocks."""
 
     name = "memory"
     shared = False

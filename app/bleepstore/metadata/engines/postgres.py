@@ -1,15 +1,15 @@
-"""The PostgreSQL engine, for version 14 and newer: ordered keys in one table.
+"""The metadata engine for PostgreSQL 14 and newer. It stores ordered keys in a single table, `rows`.
 
-    rows      scope, key, value         keys are in the order of their bytes (I6)
-              token                     from a sequence, so each write of a key has another
-    writers   id, number                a connection, and how many commits it has made
+    rows      scope, key, value         keys sort by their bytes (I6)
+              token                     taken from a sequence, so it is different for each write of a key
+    writers   id, number                one row per connection, with the number of commits that it has made
 
-A commit is one call of the function `change`. It locks the batch's keys; those that are only checked are locked for
-writers alone. All commits lock in the same order, so none of them has to be undone. Those of one bucket that change
-different keys run at the same time.
+A commit is one call of the function `change`, which locks the batch's keys. Written keys get an exclusive lock, and
+keys that are only checked get a shared lock. All commits lock in the same order, so they cannot deadlock. Commits that
+change different keys of a bucket run concurrently.
 
-If the answer to a commit is lost, the number in `writers` says whether it happened. A commit is made for one number, so
-another number keeps one that is still on its way from being applied.
+If the reply to a commit is lost, `writers.number` shows whether the commit was applied. Each commit names the number
+that it expects to find there. Changing the number therefore stops a commit that is still in flight from being applied.
 """
 
 from __future__ import annotations
@@ -39,24 +39,25 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
 
 INLINE_MAX_BYTES: Final = 131_072
-VERSION_MIN: Final = 140_000  # as the server tells it
-UNKNOWN_MAX_S: Final = 10.0  # for finding out what became of a commit whose answer was lost
+VERSION_MIN: Final = 140_000  # in the format of `server_version_num`
+UNKNOWN_MAX_S: Final = 10.0  # time allowed to determine the outcome of a commit whose reply was lost
 FREE_MAX_S: Final = 10.0  # how long a request waits for a connection
-CHECK_MAX_S: Final = 2  # the shortest time that libpq allows for connecting
-NEVER: Final = -1  # the number of a connection whose last commit was given up
+CHECK_MAX_S: Final = 2  # the shortest connect timeout that libpq allows
+NEVER: Final = -1  # stored in `writers.number` when the connection's last commit has been abandoned
 
-# Classes and codes of SQLSTATE with which PostgreSQL rolls a statement back: wrong data, a constraint, a read-only
-# transaction, a missing schema, a serialisation failure, a deadlock, a missing right or table, a lack of resources, a
-# limit, a lock timeout. Source: "PostgreSQL Error Codes".
+# SQLSTATE classes and codes that prove that PostgreSQL rolled the statement back: invalid data, constraint violation,
+# read-only transaction, missing schema, serialisation failure, deadlock, missing privilege or table, insufficient
+# resources, exceeded limit, lock timeout. Source: "PostgreSQL Error Codes".
 _REFUSALS: Final = ("22", "23", "25006", "3F", "40001", "40P01", "42", "53", "54", "55P03")
-# libpq gives no SQLSTATE for a failed login. In another language than English, it passes for a server that is away.
+# libpq reports no SQLSTATE for a failed login, so match the message. If the message is not in English, a failed login
+# is treated as an unavailable server.
 _LOGIN_DENIED: Final = re.compile(
     r'authentication failed|no password supplied|no pg_hba.conf entry|FATAL: +(role|database) ".*" does not exist'
 )
 _ENCODING_ADVICE: Final = "In the password, percent-encode special characters: / is %2F, @ is %40 and % is %25"
 _STALLED: Final = f"PostgreSQL: {NO_STANDBY}"
 
-# ALTER TABLE locks out everybody and waits for a running pg_dump, so only the first start runs these.
+# These statements run only at the first start, because ALTER TABLE blocks all access and waits for a running pg_dump.
 _TABLES: Final = """
 CREATE TABLE {schema}.rows (
     scope bytea NOT NULL, key bytea NOT NULL, value bytea NOT NULL, token bigint NOT NULL, PRIMARY KEY (scope, key)
@@ -70,8 +71,8 @@ CREATE TABLE {schema}.writers (
 _HAS_TABLES: Final = b"SELECT 1 FROM pg_tables WHERE schemaname = %s AND tablename = 'rows'"
 _FORGET_WRITERS: Final = "DELETE FROM {schema}.writers WHERE since < now() - interval '2 days'"
 
-# Locks last until the transaction's end. Each statement of the function sees what was committed before it began, and so
-# the check sees the commits for which a lock has waited.
+# Locks are held until the transaction ends. Each statement in the function sees everything committed before that
+# statement began, so the check sees the commits that the locks waited for.
 _CHANGE: Final = """
 CREATE OR REPLACE FUNCTION {schema}.change(
     writer bigint, counted bigint, locks bigint[], are_written boolean[], place bytea, checked bytea[], tokens bigint[],
@@ -109,7 +110,8 @@ BEGIN
 END $$;
 """
 _GET: Final = "SELECT value, token FROM {schema}.rows WHERE scope = %b AND key = %b"
-# One look-up for each key. With `key = ANY (…)` the planner reads the whole of a scope that its statistics do not know yet.
+# One index lookup per key. With `key = ANY (…)`, the planner scans the whole of any scope that is not yet in its
+# statistics.
 _GET_MANY: Final = """
 SELECT wanted.key, found.value, found.token FROM unnest(%b::bytea[]) AS wanted (key),
     LATERAL (SELECT value, token FROM {schema}.rows WHERE scope = %b AND key = wanted.key LIMIT 1) AS found
@@ -122,7 +124,8 @@ SELECT {schema}.change(%b, %b, %b::bigint[], %b::boolean[], %b, %b::bytea[], %b:
     %b::bytea[])
 """
 _REGISTER: Final = "INSERT INTO {schema}.writers (id) VALUES (%b)"
-# This waits for the commit to end. It writes in either case, so a synchronous standby has the commit when it returns.
+# This statement waits for the lost commit to finish. It always writes the row, so when it returns, any synchronous
+# standby has that commit too.
 _GIVE_UP: Final = """
 UPDATE {schema}.writers SET number = CASE number WHEN %b THEN %b ELSE number END WHERE id = %b RETURNING number
 """
@@ -139,7 +142,7 @@ class PostgresKeyspace(Keyspace):
     def __init__(
         self, url: str, schema: str = "bleepstore", connections_max: int = 10, *, requires_persistence: bool = True
     ) -> None:
-        """`requires_persistence`: refuse a server that may lose what it has acknowledged. Raises: ConfigError."""
+        """If `requires_persistence` is set, reject a server that may lose acknowledged writes. Raises: ConfigError."""
         _check_url(url)
         self._url = url
         self._schema = schema
@@ -152,13 +155,16 @@ class PostgresKeyspace(Keyspace):
         self._give_up, self._counted = map(self._named, (_GIVE_UP, _COUNTED))
 
     def prepare(self) -> None:
-        """Raises: MetadataUnavailable if the server cannot be used, or may lose what it has acknowledged."""
+        """Check the database server, and create the schema, tables and commit function as needed.
+
+        Raises: MetadataUnavailable if the server cannot be used or may lose acknowledged writes.
+        """
         try:
             with closing(Connection(self._url)) as connection:
                 complaint = self._complaint(connection)
                 if complaint:
                     raise MetadataUnavailable(complaint)
-                with connection.raw.transaction():  # servers that start at the same moment take turns
+                with connection.raw.transaction():  # the lock serialises servers that start at the same time
                     connection.rows(b"SELECT pg_advisory_xact_lock(%b::bigint)", self._lock(b"", b""))
                     if not connection.rows(b"SELECT 1 FROM pg_namespace WHERE nspname = %s", self._schema):
                         connection.raw.execute(self._named("CREATE SCHEMA {schema}"))
@@ -170,7 +176,7 @@ class PostgresKeyspace(Keyspace):
             raise self._failed(error) from error
 
     def open(self) -> None:
-        """Do nothing: connections are made when they are needed."""
+        """Do nothing, because connections are opened on demand."""
 
     def close(self) -> None:
         self._pool.close()
@@ -200,7 +206,7 @@ class PostgresKeyspace(Keyspace):
         )  # fmt: skip
         try:
             is_done = self._change(values)
-        except psycopg.Error as error:  # the commit has certainly not happened
+        except psycopg.Error as error:  # the commit was definitely not applied
             raise self._failed(error) from error
         if not is_done:
             raise Conflict
@@ -219,7 +225,10 @@ class PostgresKeyspace(Keyspace):
         return self._trouble or (_STALLED if self._pool.is_stalled else "")
 
     def _probe(self) -> str:
-        """Return `_complaint`. A connection that a restart of the server has ended says nothing about the server now."""
+        """Return why the server cannot be used, or an empty string.
+
+        Retries once if the connection was lost, because the server may have restarted since it was opened.
+        """
         began_s = time.monotonic()
         try:
             with self._prober.connection() as connection:
@@ -227,13 +236,13 @@ class PostgresKeyspace(Keyspace):
         except psycopg.Error as error:
             if (
                 not _is_lost(error) or time.monotonic() - began_s > CHECK_MAX_S / 2
-            ):  # no second wait for a silent server
+            ):  # do not wait twice for an unresponsive server
                 raise
         with self._prober.connection() as connection:
             return self._complaint(connection)
 
     def _complaint(self, connection: Connection) -> str:
-        """Return why the server cannot be used; empty if it can."""
+        """Return why the server cannot be used, or an empty string if it can."""
         version, fsync, read_only = (
             connection.rows(b"SELECT current_setting(%s)", name)[0][0]
             for name in ("server_version_num", "fsync", "transaction_read_only")
@@ -250,7 +259,7 @@ class PostgresKeyspace(Keyspace):
         return _STALLED if self._pool.find_stalled(connection) else ""
 
     def _change(self, values: Sequence[Any]) -> bool:
-        """Make a commit. Return False if there was a conflict. Raises: psycopg.Error, SlowDown, OutcomeUnknown."""
+        """Run a commit. Return False if it should be retried. Raises: psycopg.Error, SlowDown, OutcomeUnknown."""
         with self._pool.writing() as connection:
             if connection.writer is None:
                 writer = secrets.randbits(63)
@@ -266,7 +275,8 @@ class PostgresKeyspace(Keyspace):
             else:
                 connection.counted += is_done
                 if not is_done and connection.rows(self._counted, connection.writer) != [(connection.counted,)]:
-                    self._pool.renew()  # a dump was restored: `writers` would refuse all commits of these connections
+                    # A dump has been restored, so `writers` would reject every commit on the existing connections.
+                    self._pool.renew()
                 return is_done
         if self._has_happened(connection, failure):
             return True
@@ -275,7 +285,7 @@ class PostgresKeyspace(Keyspace):
         raise failure
 
     def _has_happened(self, lost: Connection, error: Exception) -> bool:
-        """Find out whether a commit has happened whose answer was lost. If not, it cannot happen any more.
+        """Return whether a commit whose reply was lost was applied. If it was not, ensure that it never will be.
 
         Raises: OutcomeUnknown.
         """
@@ -294,7 +304,7 @@ class PostgresKeyspace(Keyspace):
         raise OutcomeUnknown from error
 
     def _read(self, query: bytes, *values: Any) -> list[Any]:
-        """Run a statement that reads, once more if the connection was lost. Raises: MetadataUnavailable."""
+        """Run a read-only statement, retrying once if the connection was lost. Raises: MetadataUnavailable."""
         try:
             try:
                 with self._pool.connection() as connection:
@@ -319,18 +329,18 @@ class PostgresKeyspace(Keyspace):
         return MetadataUnavailable(self._trouble)
 
     def _named(self, text: str) -> bytes:
-        """Return a statement with the schema's name in it."""
+        """Return the statement with the schema name filled in."""
         tokens = Literal(f"{Identifier(self._schema).as_string(None)}.tokens")
         return SQL(text).format(schema=Identifier(self._schema), tokens=tokens).as_bytes(None)
 
     def _lock(self, scope: bytes, key: bytes) -> int:
-        """Return the number of a key's lock. Two keys may share one."""
+        """Return the id of a key's advisory lock. Different keys may share an id."""
         name = b"\0".join((self._schema.encode(), scope.hex().encode(), key))
         return int.from_bytes(hashlib.blake2b(name, digest_size=8).digest(), "big", signed=True)
 
 
 def _check_url(url: str) -> None:
-    """Raises: ConfigError, without any part of the URL, because each may be a piece of the password."""
+    """Raise ConfigError if the URL is invalid. The message quotes none of it, as any part may contain the password."""
     if not url.startswith(("postgresql://", "postgres://")):
         raise ConfigError("metadata.postgres.url: expected a URL such as postgresql://user:password@host/database")
     try:
@@ -338,7 +348,8 @@ def _check_url(url: str) -> None:
     except psycopg.ProgrammingError as error:
         reason = re.sub(r'(?s)".*"', '"…"', str(error).strip())
         raise ConfigError(f"metadata.postgres.url: {reason}. {_ENCODING_ADVICE}") from None
-    # libpq would quote a wrong host or port when it connects. Only a socket, which begins with / or @, may contain an @.
+    # libpq would quote an invalid host or port in its connection error. Only a socket path, which begins with / or @,
+    # may contain an @.
     hosts, ports = str(parts.get("host", "")), str(parts.get("port", ""))
     if re.search(r"(^|,)[^,/@]+@", hosts) or re.search(r"[^\d, ]", ports):
         raise ConfigError(f"metadata.postgres.url: the host or the port is not valid. {_ENCODING_ADVICE}")
@@ -347,13 +358,14 @@ def _check_url(url: str) -> None:
 def _is_refusal(error: psycopg.Error) -> bool:
     """Return whether the error proves that the statement was rolled back.
 
-    A PANIC does not, whatever its code: the commit may be in the log already, and recovery replays it.
+    A PANIC never proves it, whatever its code. The commit may already be in the write-ahead log, which recovery
+    replays.
     """
     return error.diag.severity_nonlocalized == "ERROR" and (error.sqlstate or "").startswith(_REFUSALS)
 
 
 def _is_lost(error: psycopg.Error) -> bool:
-    """Return whether the connection failed, so that another one may do better."""
+    """Return whether the connection itself failed, so that a retry on a new connection may succeed."""
     return error.sqlstate is None or error.sqlstate.startswith(("08", "57P"))
 
 

@@ -1,7 +1,8 @@
-"""Connections to PostgreSQL that the threads of a process share.
+"""A pool of PostgreSQL connections, shared by the threads of a process.
 
-A commit waits for a synchronous standby without a time limit, and its backend does not notice that the client has left. To
-cancel the wait would show readers a commit that the standby lacks. So the backend stays, and the pool goes on counting it.
+A commit waits indefinitely for a synchronous standby, and its server process does not notice when the client
+disconnects. Cancelling the wait would let readers see a commit that the standby does not have. The pool therefore
+leaves such a server process running, and continues to count it against the connection limit.
 """
 
 from __future__ import annotations
@@ -21,14 +22,14 @@ from bleepstore.domain.errors import SlowDown
 CONNECT_MAX_S: Final = 5
 ANSWER_MAX_S: Final = 10
 LIFETIME_S: Final = 3_600.0
-READERS_SHARE: Final = 5  # one connection in so many, and at least one, is kept free of commits
+READERS_SHARE: Final = 5  # one in this many connections, and at least one, is reserved for reads
 NO_STANDBY: Final = "commits wait for a synchronous standby that does not answer. See synchronous_standby_names."
 
 T = TypeVar("T")
 
-# Commits are durable when they are acknowledged, and see what was committed while they waited for a lock. All statements go
-# by the index: what else the planner thinks of for a small table takes long when the table has grown. A statement
-# stops waiting for a lock before its client gives up, so abandoned statements do not use up the server's connections.
+# Session settings. Commits are durable when acknowledged, and see what was committed while they waited for a lock. All
+# statements use the index, because other plans chosen for a small table become slow once it has grown. Lock waits time
+# out before the client does, so that abandoned statements do not use up the server's connections.
 _SETTINGS: Final = f"""
 SET lock_timeout = '{ANSWER_MAX_S - 2}s';
 SET default_transaction_isolation = 'read committed';
@@ -36,7 +37,8 @@ SET client_min_messages = warning;
 SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off';
 SET enable_seqscan = off; SET enable_bitmapscan = off; SET enable_sort = off; SET jit = off;
 """
-# The backends that still wait for a standby after their clients have given up: in this process, or in any other.
+# Finds the server processes that are still waiting for a standby after their client gave up, whether that client was
+# this process or another.
 _STALLED: Final = b"""
 SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = session_user
     AND (pid = ANY (%b::integer[]) OR query_start < now() - make_interval(secs => %b))
@@ -44,9 +46,9 @@ SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = sess
 
 
 class _Bounded(psycopg.Connection[Any]):
-    """Gives up on an answer after `answer_max_s`, and closes itself.
+    """A connection that closes itself if the server does not reply within `answer_max_s`.
 
-    TCP's own timeouts do not notice a server that is suspended or waits for its disk: its kernel still responds.
+    TCP timeouts do not detect a server that is suspended or waiting for its disk, because its kernel still responds.
     """
 
     answer_max_s: float = ANSWER_MAX_S
@@ -55,16 +57,17 @@ class _Bounded(psycopg.Connection[Any]):
         try:
             return super().wait(gen, interval, self.answer_max_s if timeout is None else timeout)
         except psycopg.OperationalError as error:
-            if error.sqlstate is None:  # the server's answer may still come, so no other statement can follow
+            if error.sqlstate is None:  # the reply may still arrive, so the connection cannot be reused
                 self.close()
             raise
 
 
 class Connection:
-    """Each statement is a transaction. `writer` is this connection's id in the table, or None before its first commit.
+    """A PostgreSQL connection in autocommit mode. All methods may raise psycopg.Error.
 
-    `counted` is how many commits it has made. `pid` is its backend's, or None until the pool lets it write. Raises:
-    psycopg.Error, in all methods.
+    `writer` is the connection's id in the `writers` table, or None before its first commit. `counted` is the number of
+    commits that it has made. `pid` identifies its server process, and is None until the pool first lends it for
+    writing.
     """
 
     def __init__(self, url: str, answer_max_s: int = ANSWER_MAX_S) -> None:
@@ -72,7 +75,8 @@ class Connection:
             url, autocommit=True, connect_timeout=min(CONNECT_MAX_S, answer_max_s), target_session_attrs="read-write",
             keepalives_idle=CONNECT_MAX_S, keepalives_interval=1, keepalives_count=3,
             tcp_user_timeout=CONNECT_MAX_S * 1_000,
-            client_encoding="UTF8",  # the default is the database's, and for SQL_ASCII psycopg returns texts as bytes
+            # The default is the database's encoding, and with SQL_ASCII psycopg would return strings as bytes.
+            client_encoding="UTF8",
         )  # fmt: skip
         self.raw.answer_max_s = answer_max_s
         self.raw.execute(_SETTINGS)
@@ -90,7 +94,8 @@ class Connection:
 
     def rows(self, query: bytes, *values: Any) -> list[Any]:
         self._cursor.execute(query, values)
-        if "SyncRepWaitForLSN" in self._warned_by:  # a cancelled wait is a success with a warning, which has no code
+        # PostgreSQL reports a cancelled wait for a standby as success, with a warning that has no error code.
+        if "SyncRepWaitForLSN" in self._warned_by:
             self.close()
             raise psycopg.OperationalError("the wait for a synchronous standby was cancelled.")
         return [] if self._cursor.rownumber is None else self._cursor.fetchall()
@@ -100,28 +105,28 @@ class Connection:
 
 
 class Pool:
-    """At most `size` connections, made when they are needed. A thread waits for one for at most `wait_max_s`.
+    """A pool of at most `size` connections, opened on demand. A thread waits up to `wait_max_s` for a free one.
 
-    `is_stalled`: what `find_stalled` found last.
+    `is_stalled` is the latest result of `find_stalled`.
     """
 
     def __init__(self, url: str, size: int, wait_max_s: float, answer_max_s: int = ANSWER_MAX_S) -> None:
         self._url = url
         self._wait_max_s = wait_max_s
         self._answer_max_s = answer_max_s
-        self._lost_s = 0.0  # connections that began before then are not used any more
+        self._lost_s = 0.0  # connections opened before this time are discarded
         self._is_closed = False
-        self._idle: list[Connection] = []  # the last one is taken first, so a quiet server opens few
+        self._idle: list[Connection] = []  # last in, first out, so a quiet server uses few connections
         self._permits = _permits(size)
         self._write_permits = _permits(max(1, size - max(1, size // READERS_SHARE)))
-        self._abandoned: set[int] = set()  # backends that may still be in a commit; each keeps its permit
-        self._abandoned_max = size - 1  # it takes a connection to find out that they have ended
+        self._abandoned: set[int] = set()  # server processes that may still be committing; each keeps a permit
+        self._abandoned_max = size - 1  # one connection must remain to check whether they have ended
         self._lock = Lock()
         self.is_stalled = False
 
     @contextmanager
     def connection(self) -> Iterator[Connection]:
-        """Raises: SlowDown if none became free in time; psycopg.Error."""
+        """Borrow a connection. Raises: SlowDown if none becomes free in time; psycopg.Error."""
         _take(self._permits, self._wait_max_s)
         try:
             with self._borrowed() as connection:
@@ -131,9 +136,9 @@ class Pool:
 
     @contextmanager
     def writing(self) -> Iterator[Connection]:
-        """As `connection`, for commits. Close the connection if the answer to one is lost.
+        """Borrow a connection for a commit. The caller must close it if the reply to the commit is lost.
 
-        Raises: also psycopg.Error while earlier commits wait for a standby.
+        Raises: SlowDown; psycopg.Error, also while earlier commits are waiting for a standby.
         """
         until_s = time.monotonic() + self._wait_max_s
         _take(self._write_permits, self._wait_max_s)
@@ -142,7 +147,8 @@ class Pool:
             keeps_permit = False
             try:
                 with self._borrowed() as connection:
-                    if connection.pid is None:  # after a lost answer all connections are new, so each of them asks
+                    # A lost reply replaces all connections, so each of them makes this check before it writes again.
+                    if connection.pid is None:
                         if self.find_stalled(connection):
                             raise psycopg.OperationalError(NO_STANDBY)
                         connection.pid = connection.rows(b"SELECT pg_backend_pid()")[0][0]
@@ -157,13 +163,13 @@ class Pool:
             self._write_permits.put(None)
 
     def find_stalled(self, connection: Connection) -> bool:
-        """Return whether abandoned commits wait for a standby. Those that have ended no longer count as connections."""
+        """Return whether abandoned commits are waiting for a standby. Release the permits of finished ones."""
         with self._lock:
             asked = set(self._abandoned)
         try:
             stalled = {pid for (pid,) in connection.rows(_STALLED, list(asked), float(ANSWER_MAX_S))}
         except psycopg.errors.InsufficientPrivilege:
-            stalled = set()  # an administrator has revoked the right to read the view
+            stalled = set()  # an administrator has revoked access to pg_stat_activity
         with self._lock:
             for pid in self._abandoned & (asked - stalled):
                 self._abandoned.remove(pid)
@@ -172,7 +178,7 @@ class Pool:
         return bool(stalled)
 
     def renew(self) -> None:
-        """Make all connections anew. Call it when one was lost: the others have probably gone with the server too."""
+        """Stop reusing the existing connections. Call this when one is lost, as the others are probably dead too."""
         self._lost_s = time.monotonic()
 
     def close(self) -> None:
@@ -193,7 +199,7 @@ class Pool:
                 self.close()
 
     def _abandon(self, pid: int) -> bool:
-        """Note that a writer's connection was lost. Return whether its backend keeps the permit."""
+        """Record that a connection was lost during a commit. Return whether its server process keeps the permit."""
         with self._lock:
             self.renew()
             if pid in self._abandoned or len(self._abandoned) >= self._abandoned_max:
@@ -202,7 +208,7 @@ class Pool:
             return True
 
     def _usable(self) -> Connection | None:
-        """Take an idle connection. Those that turn out to be old or lost are closed."""
+        """Take a usable idle connection, or return None. Close any expired or lost connections on the way."""
         with suppress(IndexError):
             while True:
                 connection = self._idle.pop()

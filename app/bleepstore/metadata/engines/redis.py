@@ -1,14 +1,14 @@
-"""The Redis engine, for Redis 6.2 and newer, Valkey, and services that speak their protocol.
+"""The metadata engine for Redis 6.2 and newer, Valkey, and compatible services.
 
-    <prefix>{<scope>}k          a sorted set of the scope's keys, all with the same score: so they are in the order of bytes
-    <prefix>{<scope>}v          a hash: key -> token and value
-    <prefix>{<scope>}n          the number of the scope's commits, from which tokens are made
-    <prefix>{<scope>}m<mark>    the outcome of one commit, for MARK_S: "begun", "done" or "never"
+    <prefix>{<scope>}k                  a sorted set of the scope's keys; all scores are equal, so they sort by bytes
+    <prefix>{<scope>}v                  a hash: key -> token and value
+    <prefix>{<scope>}n                  the scope's commit counter, which supplies the entries' tokens
+    <prefix>{<scope>}m<commit token>    one commit's outcome, kept for COMMIT_TOKEN_TTL_S: "begun", "done" or "never"
 
-The braces put all of a scope into one hash slot, so the layout also fits a Redis Cluster. A commit is one script.
+The braces put a whole scope into one hash slot, so the layout also suits Redis Cluster. A commit is one Lua script.
 
-After a failover the old primary keeps its connections, and answers reads with what may be old. So each read is followed by a
-write that changes nothing, in the same round trip. If Redis refuses that as a replica, the engine connects again.
+After a failover, the old primary keeps its connections open and may return stale data. Each read is therefore followed
+by a no-op write in the same round trip. If Redis rejects that write because it is a replica, the engine reconnects.
 """
 
 from __future__ import annotations
@@ -36,13 +36,13 @@ if TYPE_CHECKING:
 INLINE_MAX_BYTES: Final = 131_072
 ANSWER_MAX_S: Final = 5.0
 CHECK_MAX_S: Final = 0.8
-UNKNOWN_MAX_S: Final = 10.0  # for finding out what became of a commit whose answer was lost
-MARK_S: Final = 60  # a commit's mark is needed for less than ANSWER_MAX_S + UNKNOWN_MAX_S
-NEVER_S: Final = 3_600  # a commit that was given up may still be on its way
+UNKNOWN_MAX_S: Final = 10.0  # time allowed to determine the outcome of a commit whose reply was lost
+MARK_S: Final = 60  # a commit token is needed for less than ANSWER_MAX_S + UNKNOWN_MAX_S
+NEVER_S: Final = 3_600  # lifetime of the outcome "never"; the abandoned commit may still be in flight
 TOKEN_BYTES: Final = 8
 
-# With these errors Redis refuses a script before its first write. They are texts because Redis 6.2 wraps them in a general
-# error, and redis-py removes the codes that it knows.
+# Errors with which Redis rejects a script before its first write. They are matched by message, because Redis 6.2 wraps
+# them in a generic error and redis-py strips the error codes that it recognises.
 _OF_REPLICAS: Final = ("against a read only replica", "Link with MASTER is down")  # READONLY, MASTERDOWN
 _REFUSALS: Final = (
     *_OF_REPLICAS,
@@ -54,9 +54,11 @@ _REFUSALS: Final = (
 
 T = TypeVar("T")
 
-# KEYS: keys, values, number, mark. ARGV: the mark's time, the number of checks, (key, token)…, (key, value)…
-# An empty token stands for a key that must not exist, and an empty value for a deletion: values begin with a token.
-# Redis does not undo a script that fails, so the mark is set before the first write.
+# KEYS: key set, value hash, commit counter, commit token. ARGV: the commit token's lifetime, the number of checks,
+# (key, token)…, (key, value)…
+#
+# An empty token means that the key must not exist. An empty value deletes the key; real values are sent with a "="
+# prefix. Redis does not roll back a failed script, so the commit token is set before the first write.
 _COMMIT: Final = """
 if redis.call('EXISTS', KEYS[4]) == 1 then return redis.call('GET', KEYS[4]) end
 local at = 3
@@ -87,7 +89,7 @@ local keys = redis.call('ZRANGEBYLEX', KEYS[1], ARGV[1], ARGV[2], 'LIMIT', 0, AR
 if #keys == 0 then return {keys, {}} end
 return {keys, redis.call('HMGET', KEYS[2], unpack(keys))}
 """
-_SCAN_MAX: Final = 5_000  # keys of one call: Lua can unpack about 8,000 values
+_SCAN_MAX: Final = 5_000  # keys per call, because Lua can unpack only about 8,000 values
 
 
 class RedisKeyspace(Keyspace):
@@ -98,7 +100,7 @@ class RedisKeyspace(Keyspace):
     value_max_bytes = 1 << 20
 
     def __init__(self, url: str, prefix: str = "", *, requires_persistence: bool = True) -> None:
-        """`requires_persistence`: refuse a server that may lose what it has acknowledged. Raises: ConfigError."""
+        """If `requires_persistence` is set, reject a server that may lose acknowledged writes. Raises: ConfigError."""
         self._prefix = prefix.encode()
         self._requires_persistence = requires_persistence
         self._trouble = ""
@@ -109,13 +111,13 @@ class RedisKeyspace(Keyspace):
         self._absent = self._name(b"", b"absent")
 
     def prepare(self) -> None:
-        """Raises: MetadataUnavailable if the server cannot be reached, or may lose what it has acknowledged."""
+        """Raise MetadataUnavailable if the server cannot be reached or may lose acknowledged writes."""
         complaint = self._retried(lambda: self._complaint(self._client))
         if complaint:
             raise MetadataUnavailable(complaint)
 
     def open(self) -> None:
-        """Do nothing: connections are made when they are needed."""
+        """Do nothing, because connections are opened on demand."""
 
     def close(self) -> None:
         self._client.close()
@@ -144,7 +146,8 @@ class RedisKeyspace(Keyspace):
 
     def commit(self, scope: bytes, batch: Batch) -> None:
         if self._trouble:
-            self._read("PING")  # fails while the server is away: nothing was sent, so nothing is unknown
+            # If the server is still down, fail before sending the commit, so that the outcome is not in doubt.
+            self._read("PING")
         checks: list[bytes] = []
         for key, token in batch.checks.items():
             checks += [key, b"" if token is None else int(token).to_bytes(TOKEN_BYTES, "big")]
@@ -183,8 +186,8 @@ class RedisKeyspace(Keyspace):
         return self._trouble
 
     def _complaint(self, client: redis.Redis) -> str:
-        """Return why the server cannot be used; empty if it can."""
-        client.ping()  # unlike INFO, it fails while the server loads its data
+        """Return why the server cannot be used, or an empty string if it can."""
+        client.ping()  # unlike INFO, PING fails while the server is loading its data
         info: dict[str, Any] = client.info()
         if info.get("role") == "slave":
             self._disconnect()
@@ -194,7 +197,7 @@ class RedisKeyspace(Keyspace):
         return _loses(client, info) if self._requires_persistence else ""
 
     def _has_happened(self, mark: bytes, sent_s: float, error: Exception) -> bool:
-        """Find out whether a commit has happened whose answer was lost. If not, it cannot happen any more.
+        """Return whether a commit whose reply was lost was applied. If it was not, ensure that it never will be.
 
         Raises: OutcomeUnknown.
         """
@@ -209,18 +212,19 @@ class RedisKeyspace(Keyspace):
                 continue
             if outcome == b"done":
                 return True
-            if outcome == b"never" and time.monotonic() - sent_s < MARK_S:  # later, a "done" may have expired
+            # After COMMIT_TOKEN_TTL_S, "never" proves nothing, because an earlier "done" may have expired.
+            if outcome == b"never" and time.monotonic() - sent_s < MARK_S:
                 return False
             break
         self._failed(error)
         raise OutcomeUnknown from error
 
     def _name(self, scope: bytes, what: bytes) -> bytes:
-        # In hexadecimal digits, because a brace in a scope would end the hash tag early.
+        # The scope is hex-encoded, because a brace in it would end the hash tag early.
         return b"%b{%b}%b" % (self._prefix, scope.hex().encode(), what)
 
     def _read(self, *command: bytes | str | int) -> Any:
-        """Return the primary's answer to a command that reads. Raises: MetadataUnavailable."""
+        """Run a read command on the primary, and return its reply. Raises: MetadataUnavailable."""
 
         def send() -> Any:
             both: Any = self._client.pipeline(transaction=False)
@@ -228,19 +232,19 @@ class RedisKeyspace(Keyspace):
 
         def attempt() -> Any:
             found, written = send()
-            if isinstance(found, NoScriptError):  # EVAL would need a further right in the user's ACL
+            if isinstance(found, NoScriptError):  # EVAL would need an additional permission in the user's ACL
                 self._client.script_load(_SCAN)
                 found, written = send()
             if isinstance(found, redis.RedisError):
                 raise found
-            if _is_of_replica(written):  # a primary that refuses writes still has the newest data
+            if _is_of_replica(written):  # ignore other write errors: a primary still has the newest data
                 raise written
             return found
 
         return self._retried(attempt)
 
     def _retried(self, call: Callable[[], T]) -> T:
-        """Call a read, once more if its connection was lost or led to a replica. Raises: MetadataUnavailable."""
+        """Run a read, retrying once if the connection was lost or reached a replica. Raises: MetadataUnavailable."""
         try:
             try:
                 found = call()
@@ -256,14 +260,15 @@ class RedisKeyspace(Keyspace):
         return found
 
     def _leave_replica(self, error: Exception) -> bool:
-        """Disconnect if the error is a replica's, and return whether it is. The address may lead to the primary by now."""
+        """Return whether the error came from a replica. If so, disconnect: a new connection may reach the primary."""
         if _is_of_replica(error):
             self._disconnect()
         return _is_of_replica(error)
 
     def _disconnect(self) -> None:
         for client in (self._client, self._prober):
-            client.connection_pool.disconnect(inuse_connections=False)  # those in use get errors of their own
+            # Connections that are in use will get their own errors.
+            client.connection_pool.disconnect(inuse_connections=False)
 
     def _failed(self, error: Exception) -> MetadataUnavailable:
         self._trouble = _IS_REPLICA if _is_of_replica(error) else f"Redis: {error}"
@@ -275,12 +280,12 @@ def _is_of_replica(answer: object) -> bool:
 
 
 def _client(url: str, answer_max_s: float) -> redis.Redis:
-    """Raises: ConfigError."""
+    """Return a Redis client with this timeout and no retries. Raises: ConfigError."""
     try:
         return redis.Redis.from_url(
             url, socket_timeout=answer_max_s, socket_connect_timeout=answer_max_s, retry=Retry(NoBackoff(), 0)
         )
-    except (ValueError, TypeError):  # their messages may quote the password
+    except (ValueError, TypeError):  # these errors' messages may quote the password
         raise ConfigError(
             "metadata.redis.url: expected a URL such as redis://:password@host:6379/0, with valid options behind a ?. "
             "In the password, percent-encode special characters: / is %2F"
@@ -288,7 +293,7 @@ def _client(url: str, answer_max_s: float) -> redis.Redis:
 
 
 def _loses(client: redis.Redis, info: dict[str, Any]) -> str:
-    """Return why this server may lose what it has acknowledged; empty if it does not."""
+    """Return why the server may lose acknowledged writes, or an empty string if it is configured to keep them."""
     if not info.get("aof_enabled"):
         return f"Redis keeps nothing when it stops. {_ADVICE}"
     if info.get("aof_last_write_status", "ok") != "ok":
@@ -299,7 +304,7 @@ def _loses(client: redis.Redis, info: dict[str, Any]) -> str:
         if client.config_get(_SKIPS_FSYNC).get(_SKIPS_FSYNC) in ("yes", b"yes"):
             return f"Redis may lose what it acknowledges while it rewrites its file or saves a snapshot. {_ADVICE}"
     except redis.ResponseError:
-        pass  # services often hide their configuration; their documentation has to say what they keep
+        pass  # managed services often disable CONFIG; their documentation must state what they persist
     return ""
 
 

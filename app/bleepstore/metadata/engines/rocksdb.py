@@ -1,10 +1,11 @@
-"""The RocksDB engine: a database in a folder of this machine, which one process uses.
+"""The metadata engine for RocksDB: a database in a local directory, used by a single process.
 
-<length of the scope, 1 byte> <scope> <key>  ->  <number of the commit, 8 bytes> <value>
-0xff "newest"                                ->  the number of the last commit
+    <length of the scope, 1 byte> <scope> <key>  ->  <number of the commit, 8 bytes> <value>
+    0xff "newest"                                ->  the number of the last commit
 
-rocksdict holds the GIL during a write, and releases it in `flush_wal`. So a write never waits: the log is synced after it
-(I8). Between the two, RocksDB shows what a power cut would undo, so a read of those keys waits for the sync (I9).
+rocksdict holds the GIL during a write but releases it in `flush_wal`. Writes are therefore made without blocking, and
+the log is synced in a separate step (I8). Between the two steps, RocksDB exposes data that a power cut would lose, so
+reads of those keys wait for the sync (I9).
 """
 
 from __future__ import annotations
@@ -30,13 +31,13 @@ if TYPE_CHECKING:
 
 INLINE_MAX_BYTES: Final = 131_072
 TOKEN_BYTES: Final = 8
-WAIT_MAX_S: Final = 10.0  # of a read for a sync, and of a write for RocksDB to catch up with its compactions
+WAIT_MAX_S: Final = 10.0  # how long a read waits for a sync, or a write for RocksDB's compaction to catch up
 STALL_NAP_S: Final = 0.001
 _NEWEST: Final = b"\xffnewest"
 
 
 class _Unsynced(NamedTuple):
-    """The keys of the write that is being synced. `ended` is also set if that fails."""
+    """The keys of the write that is being synced. `ended` is set when the sync finishes or fails."""
 
     keys: frozenset[bytes]
     ended: Event
@@ -58,8 +59,8 @@ class RocksKeyspace(GroupedKeyspace):
         file_modes.make_directories(self._path)
         options = Options(raw_mode=True)
         options.create_if_missing(True)
-        # A crash can cut off the last commit, which nobody was told of. By default RocksDB would also drop all commits
-        # behind a damaged one, without an error.
+        # A crash can truncate the last commit, which was never acknowledged, so tolerate that. The default mode would
+        # also silently drop every commit after a damaged one.
         options.set_wal_recovery_mode(DBRecoveryMode.tolerate_corrupted_tail_records())
         try:
             self._database = Rdict(self._path, options=options, access_type=AccessType.read_write())
@@ -103,7 +104,7 @@ class RocksKeyspace(GroupedKeyspace):
             found.append((iterator.key()[behind:], _entry(iterator.value())))
             iterator.next()
         try:
-            iterator.status()  # an error ends the iteration as the last key does
+            iterator.status()  # without this check, an error would look like the end of the range
         except Exception as error:
             raise self._unreadable(error) from None
         if (unsynced := self._unsynced) and any(first <= key < bound for key in unsynced.keys):
@@ -121,7 +122,7 @@ class RocksKeyspace(GroupedKeyspace):
             try:
                 self._apply(changes)
             except Exception:
-                self._unsynced = None  # readers see nothing of a write that has failed
+                self._unsynced = None  # a failed write is not visible to readers
                 raise
             self._database.flush_wal(sync=True)
             self._unsynced = None
@@ -129,10 +130,10 @@ class RocksKeyspace(GroupedKeyspace):
             unsynced.ended.set()
 
     def _apply(self, changes: Mapping[bytes, bytes | None]) -> None:
-        """Write without a sync. Raises: SlowDown if RocksDB holds writes back for WAIT_MAX_S."""
+        """Write the changes without syncing. Raises: SlowDown if RocksDB stalls writes for WAIT_MAX_S."""
         until_s = time.monotonic() + WAIT_MAX_S
         while True:
-            batch = WriteBatch(raw_mode=True)  # a write uses it up
+            batch = WriteBatch(raw_mode=True)  # a write consumes the batch, so each attempt needs a new one
             for key, value in changes.items():
                 if value is None:
                     batch.delete(key)
@@ -151,7 +152,7 @@ class RocksKeyspace(GroupedKeyspace):
             time.sleep(STALL_NAP_S)
 
     def _wait_for(self, unsynced: _Unsynced) -> None:
-        """Call it after the read, which may have seen these keys. Raises: MetadataUnavailable."""
+        """Wait for a sync. Call this after a read that may have seen the unsynced keys. Raises: MetadataUnavailable."""
         unsynced.ended.wait(WAIT_MAX_S)
         if self._unsynced is unsynced:
             raise MetadataUnavailable(f"the RocksDB database {self._path} has not synced its last commit to the disk.")

@@ -1,7 +1,8 @@
-"""The Raft engine: the SQL statements of the embedded one, run by a cluster of rqlite nodes.
+"""The `raft` metadata engine, which runs the SQLite engine's statements on an rqlite cluster.
 
-rqlite has no values of bytes. They are sent and read as hexadecimal digits: `_BYTES` are the parameters, and `_TOLD` the
-columns of queries. rqlite takes a text parameter of the form x'ab' for bytes, so such texts are sent as digits too.
+Binary values are sent to rqlite and read from it as hexadecimal strings. `_BINARY_PARAMETERS` and `_BINARY_COLUMNS`
+find them in a statement. rqlite interprets a string parameter of the form x'ab' as binary, so such strings are
+hex-encoded too.
 """
 
 from __future__ import annotations
@@ -28,10 +29,11 @@ from bleepstore.metadata.threads import in_threads
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-INLINE_MAX_BYTES: Final = 16_384  # each node's log and every answer carries them twice as long
+INLINE_MAX_BYTES: Final = 16_384  # hex encoding doubles the size in every node's log and in every response
 VERSION_NOTE: Final = "schema_version"
 
-# Where and how clients' reads are done, by `cluster.read_consistency`. The others are answered by the nearest node.
+# The rqlite read level for each `cluster.read_consistency` that reads from the leader. With the other settings, the
+# nearest node serves the read.
 _LEADER_LEVELS: Final = {"leader": "weak", "linearizable": "linearizable", "strong": "strong"}
 _NEWEST: Final = "SELECT max(number) FROM operations"
 
@@ -50,7 +52,7 @@ class RqliteStore(RemoteSqlStore):
     backup_advice = "Use rqlite's own backups."
 
     def __init__(self, client: RqliteClient, consistency: str = "linearizable") -> None:
-        """`consistency` is what `cluster.read_consistency` can be."""
+        """`consistency` is one of the values of the setting `cluster.read_consistency`."""
         super().__init__()
         self._consistency = consistency
         self.inline_max_bytes = INLINE_MAX_BYTES
@@ -66,7 +68,7 @@ class RqliteStore(RemoteSqlStore):
         return cls(client, config.cluster.read_consistency)
 
     def migrate(self) -> None:
-        """Raises: MetadataUnavailable, also if a newer version has written the data."""
+        """Create or upgrade the schema. Raises: MetadataUnavailable, also if a newer release has written the data."""
         tables = self._client.query("SELECT count(*) FROM sqlite_master WHERE name = 'notes'", {})
         version = 0
         if tables[0][0]:
@@ -99,7 +101,7 @@ class RqliteStore(RemoteSqlStore):
         )
 
     def open(self) -> None:
-        """Do nothing: connections are made when they are needed."""
+        """Do nothing, because connections are opened on demand."""
 
     def close(self) -> None:
         self._watched.stop()
@@ -119,7 +121,7 @@ class RqliteStore(RemoteSqlStore):
         level = _LEADER_LEVELS.get(self._consistency)
         if level is not None:
             return _rows(sql, self._client.query(*_bound(_told(sql), named), level))
-        # A node reads the number first, so the rows are at least as new as that.
+        # The node reads the latest operation number first, so the rows are at least as new as that operation.
         found = self._client.query_nearby(
             [(_NEWEST, {}), _bound(_told(sql), named)], is_fresh=self._consistency == "bounded"
         )
@@ -152,7 +154,7 @@ class RqliteStore(RemoteSqlStore):
 
 
 def _rows(sql: str, found: list[Any]) -> list[Any]:
-    if _told(sql) != sql:  # bytes are always the last column
+    if _told(sql) != sql:  # a binary column is always the last one
         for row in found:
             row[-1] = None if row[-1] is None else bytes.fromhex(row[-1])
     return [tuple(row) for row in found]
@@ -164,7 +166,7 @@ def _names(sql: str) -> frozenset[str]:
 
 
 def _bound(sql: str, named: Params) -> Query:
-    """Return a statement and the parameters that it uses, in a form that rqlite does not alter."""
+    """Return the statement and the parameters that it uses, encoded so that rqlite does not alter their values."""
     used, sql = _names(sql), _received(sql)
     sent = {name: value for name, value in named.items() if name in used}
     for name, value in sent.items():
@@ -178,7 +180,7 @@ def _bound(sql: str, named: Params) -> Query:
 
 @cache
 def _silent(sql: str) -> str:
-    """Return a statement without RETURNING. With it, rqlite may commit the transaction although the statement failed."""
+    """Strip the RETURNING clause. With that clause, rqlite may commit the transaction even if the statement fails."""
     return _RETURNING.sub("", sql)
 
 

@@ -1,8 +1,8 @@
-"""A client of rqlite's HTTP API: transactions for writes, and reads that see every acknowledged write.
+"""A client for rqlite's HTTP API, with transactional writes and reads that see every acknowledged write.
 
-The client sends writes to the leader itself, because a follower that forwards a write may send it twice. An answer with
-the status 200 can hold errors, of the whole request and of each statement. Source: "Data API" and "Read consistency",
-rqlite's documentation.
+The client sends writes directly to the leader, because a follower that forwards a write may send it twice. A response
+with status 200 can still contain errors, for the whole request or for individual statements. Source: "Data API" and
+"Read consistency", rqlite documentation.
 """
 
 from __future__ import annotations
@@ -21,27 +21,28 @@ from urllib.parse import urlsplit
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 
 ANSWER_MAX_S: Final = 10.0
-CHECK_MAX_S: Final = 0.8  # for each node
-NEARBY_MAX_S: Final = 2.0  # for a read that the next node can answer as well
-DEADLINE_S: Final = 8.0  # for all attempts after a request's first failure; a new leader takes up to five
-SILENT_S: Final = 30.0  # for how long a node that has not answered in time is asked last
+CHECK_MAX_S: Final = 0.8  # per node
+NEARBY_MAX_S: Final = 2.0  # timeout for a read that another node could serve instead
+DEADLINE_S: Final = 8.0  # time for retries after a request first fails; electing a leader takes up to 5 s
+SILENT_S: Final = 30.0  # how long a node that has timed out is tried last
 PAUSE_S: Final = 0.05
 REDIRECTS_MAX: Final = 3
-IDLE_MAX: Final = 32  # connections that are kept for each node
+IDLE_MAX: Final = 32  # idle connections kept per node
 
-# A node asks all others before it answers, by default for half a minute.
+# Before it responds, a node contacts all other nodes, by default with a timeout of 30 seconds.
 _NODES: Final = "/nodes?ver=2&timeout=300ms"
 
-# A linearizable read waits until the last entry of Raft's log was applied to the database. The entry for a node that joins
-# or leaves never is. A strong read promises the same, and ends that wait for all later reads: it adds an entry.
+# A linearizable read waits until the last entry in the Raft log has been applied to the database. An entry for a node
+# joining or leaving is never applied, so the read times out. A strong read gives the same guarantee and appends an
+# entry, which also unblocks later linearizable reads.
 _LINEARIZABLE: Final = "/db/query?level=linearizable&linearizable_timeout=500ms"
 _NOT_APPLIED: Final = "timeout waiting for fsm"
 _STRONG: Final = "/db/query?level=strong"
 
-# The write was not applied.
+# These errors prove that the write was not applied.
 _CERTAIN: Final = ("leader not found", "not leader", "store not open", "Connection refused")
-# Errors of a statement that are the same on every node. After any other, such as a full disk, the transaction is still in
-# Raft's log: other nodes may have applied it, and this one may at its next start.
+# Statement errors that are the same on every node. After any other error, such as a full disk, the transaction is still
+# in the Raft log. Other nodes may have applied it, and this node may apply it at its next start.
 _REFUSALS: Final = (
     "constraint failed", "no such ", "already exists", "duplicate column name", "syntax error", "integer overflow",
     "malformed JSON", "string or blob too big",
@@ -51,9 +52,9 @@ Query = tuple[str, Mapping[str, Any]]
 
 
 class Refusal(Exception):
-    """A statement of a transaction failed, and nothing of it has happened. The message is SQLite's.
+    """A statement failed and its transaction was rolled back. The message comes from SQLite.
 
-    `is_in_doubt`: an earlier attempt got no answer. It may have happened, or may still be on its way.
+    `is_in_doubt` means that an earlier attempt got no response, and may have been applied or still be in flight.
     """
 
     def __init__(self, message: str, *, is_in_doubt: bool) -> None:
@@ -68,7 +69,7 @@ class _Answer(NamedTuple):
 
 
 class RqliteClient:
-    """`urls` are those of any number of nodes. Safe in several threads."""
+    """A thread-safe client for an rqlite cluster. `urls` may list any number of its nodes."""
 
     def __init__(self, urls: Sequence[str], username: str = "", password: str = "") -> None:
         self._nodes = [url.rstrip("/") for url in urls]
@@ -79,25 +80,25 @@ class RqliteClient:
         self._idle: dict[str, list[HTTPConnection]] = {}
         self._silent_until_s: dict[str, float] = {}
         self._lock = Lock()
-        self._is_away = False  # the last request had no answer, so others do not wait
+        self._is_away = False  # the cluster did not respond last time, so requests are not retried
 
     def execute(self, statements: Sequence[Query]) -> list[dict[str, Any]]:
         """Run statements in one transaction, and return the result of each.
 
-        A write whose answer is lost is sent again. So it must be one that can happen only once.
-        Raises: Refusal, MetadataUnavailable, OutcomeUnknown.
+        A write is resent if its response is lost, so the statements must be safe to send twice. Raises:
+        StatementFailed, MetadataUnavailable, OutcomeUnknown.
         """
         results, is_in_doubt = self._ask("/db/execute?transaction&redirect&norwrandom&norwtime", statements)
         for number, result in enumerate(results, start=1):
             if "error" in result:
-                # If further results follow, rqlite has gone on instead of rolling back.
+                # If more results follow the error, rqlite continued instead of rolling back.
                 if number == len(results) and any(each in result["error"] for each in _REFUSALS):
                     raise Refusal(result["error"], is_in_doubt=is_in_doubt)
                 raise OutcomeUnknown(f"The outcome is unknown: {result['error']}")
         return results
 
     def query(self, sql: str, named: Mapping[str, Any], level: str = "linearizable") -> list[Any]:
-        """Return the rows of a query, from the leader. Raises: MetadataUnavailable."""
+        """Run a query on the leader, and return its rows. Raises: MetadataUnavailable."""
         path = _LINEARIZABLE if level == "linearizable" else f"/db/query?level={level}"
         try:
             (result,), _ = self._ask(path, [(sql, named)])
@@ -108,9 +109,9 @@ class RqliteClient:
         return result.get("values") or []
 
     def query_nearby(self, queries: Sequence[Query], *, is_fresh: bool) -> list[list[Any]] | None:
-        """Return the rows of each query as the first node that answers has them. None if none does.
+        """Return the rows of each query from the first node that can serve them, or None if no node can.
 
-        `is_fresh`: that node has heard of the leader within a second.
+        With `is_fresh`, the node must have heard from the leader within the last second.
         """
         body = _body(queries)
         path = "/db/query?level=none" + ("&freshness=1s&freshness_strict" if is_fresh else "")
@@ -140,10 +141,10 @@ class RqliteClient:
             self._close_idle(node)
 
     def _ask(self, path: str, statements: Sequence[Query]) -> tuple[list[dict[str, Any]], bool]:
-        """Send a request until the leader answers. While the cluster is known to be away, try only once.
+        """Send a request to the leader, retrying until it responds. Try only once if the cluster is known to be down.
 
-        Return the results, and whether the outcome of an earlier attempt is unknown.
-        Raises: MetadataUnavailable (nothing has happened), OutcomeUnknown.
+        Return the results, and whether the outcome of an earlier attempt is unknown. Raises: MetadataUnavailable if
+        nothing was applied; OutcomeUnknown.
         """
         body, is_unknown = _body(statements), False
         allowed_s = 0.0 if self._is_away else DEADLINE_S
@@ -175,7 +176,7 @@ class RqliteClient:
         raise MetadataUnavailable(f"rqlite: {reason}")
 
     def _post(self, node: str, path: str, body: bytes) -> _Answer:
-        """Send a request to a node, or to the leader to which it points."""
+        """Send a request to a node, following its redirects to the leader."""
         for _ in range(REDIRECTS_MAX):
             answer = self._send(node, "POST", path, body)
             if answer.status not in (301, 307) or not answer.location:
@@ -185,7 +186,7 @@ class RqliteClient:
         return answer
 
     def _find_leader(self) -> None:
-        """Ask the nodes in turn who leads. Without an answer, the next node is tried."""
+        """Query the nodes in turn for the leader's address. If none reports one, use the next configured node."""
         for node in self._in_order():
             try:
                 answer = self._send(node, "GET", _NODES, None, CHECK_MAX_S)
@@ -203,7 +204,7 @@ class RqliteClient:
         )
 
     def _in_order(self) -> list[str]:
-        """Return the nodes as they are configured, except that those which were silent lately come last."""
+        """Return the nodes in their configured order, with those that timed out recently at the end."""
         now_s = time.monotonic()
         return sorted(self._nodes, key=lambda node: self._silent_until_s.get(node, 0.0) > now_s)
 
@@ -251,7 +252,7 @@ def _body(statements: Sequence[Query]) -> bytes:
 
 
 def _results(answer: _Answer) -> tuple[str, list[dict[str, Any]] | None]:
-    """Return the results of an answer, or the reason why there are none."""
+    """Parse a response into ("", results), or into (reason, None) if it has no results."""
     if answer.status in (401, 403):
         raise MetadataUnavailable("rqlite refuses the user of metadata.raft.username.")
     try:

@@ -1,7 +1,8 @@
-"""Recover the keys that rqlite holds as bytes, because an earlier release sent them as texts of the form x'ab'.
+"""Recovery of object keys of the form x'ab', which an earlier release let rqlite store as binary values.
 
-No listing shows such a key, and no text equals it. Its case and the white space around it were never stored, so it becomes
-x'ab' in lower case. If another object has that key, it gets a suffix. Nothing is deleted or overwritten.
+Such a key appears in no listing and matches no string. Its original case and surrounding whitespace were never stored,
+so it is restored as x'ab' in lower case. If another object already has that key, a suffix is added. Nothing is deleted
+or overwritten.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ _STEM_MAX_BYTES: Final = 1_000  # leaves room for the suffix in a key
 
 _log = getLogger("bleepstore.metadata")
 
-# Bytes sort after all texts, so each of the three indexes takes one seek for each bucket.
+# Binary values sort after all strings, so each of the three indexes needs one seek per bucket.
 _FIND: Final = " UNION ".join(
     f"SELECT buckets.id, buckets.name, lower(hex(key)) FROM buckets CROSS JOIN {table} "  # noqa: S608 - constants
     f"WHERE bucket_id = buckets.id AND key >= x'' AND {index}"
@@ -45,10 +46,10 @@ _RENAME_OTHERS: Final = tuple(
 
 
 def recover_keys(client: RqliteClient) -> None:
-    """Turn all such keys into texts, one commit for each, and log them. Several servers may do so at once.
+    """Convert all binary object keys back to strings, in one commit per key, and log each of them.
 
-    Each key is tried once: one that an older server writes again meanwhile is left for the next start.
-    Raises: what `RqliteClient.execute` raises.
+    Several servers may do this concurrently. Each key is tried once, so a key that an older server writes again in the
+    meantime is left for the next start. Raises: the errors of `RqliteClient.execute`.
     """
     tried: set[tuple[Any, ...]] = set()
     while found := sorted(set(map(tuple, client.query(f"{_FIND} LIMIT {PAGE_MAX}", {}))) - tried):
