@@ -196,7 +196,7 @@ class CosmosKeyspace(Keyspace):
         try:
             self._call(b"any", _new_mark(), True, [], [])
         except CosmosResourceNotFoundError:
-            code = resources.files("bleepstore.metadata.kv").joinpath("cosmos.js").read_text(encoding="utf-8")
+            code = resources.files("bleepstore.metadata.engines").joinpath("cosmos.js").read_text(encoding="utf-8")
             with suppress(CosmosResourceExistsError):
                 container.scripts.create_stored_procedure({"id": PROCEDURE, "body": code})
 
