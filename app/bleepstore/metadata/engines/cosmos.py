@@ -333,9 +333,9 @@ def _refusal(error: CosmosHttpResponseError) -> Exception:
     return SlowDown() if _is_throttled(error) else _unavailable(error)
 
 
-def _unavailable(error: Exception) -> MetadataUnavailable:
-    said = getattr(error, "message", None) or str(error)
-    return MetadataUnavailable(f"Cosmos DB: {said.strip().partition(chr(10))[0]}")
+def _unavailable(error: AzureError | MetadataUnavailable) -> MetadataUnavailable:
+    message = error.message or str(error)
+    return MetadataUnavailable(f"Cosmos DB: {message.strip().partition(chr(10))[0]}")
 
 
 @in_threads()

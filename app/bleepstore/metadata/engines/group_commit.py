@@ -78,7 +78,7 @@ class GroupedKeyspace(Keyspace):
             if self._trouble and not self._thread.probe(_Work(layout.CATALOGUE, Batch()), CHECK_MAX_S):
                 return Health(False, "a write takes longer than a second")
         except (S3Error, OSError) as error:
-            return Health(False, str(getattr(error, "advice", error)))
+            return Health(False, error.advice if isinstance(error, MetadataUnavailable) else str(error))
         return Health(ok=True)
 
     @abstractmethod
@@ -111,7 +111,7 @@ class GroupedKeyspace(Keyspace):
                 self.write(commits)
             self._trouble = ""
         except (SlowDown, ServiceUnavailable) as error:
-            self._trouble = getattr(error, "advice", error.message)
+            self._trouble = error.advice if isinstance(error, MetadataUnavailable) else error.message
             _refuse(tickets, error)
         except BaseException as error:
             self._broken = f"The metadata in {self._folder} cannot be written any more: {error}. Restart the server."
