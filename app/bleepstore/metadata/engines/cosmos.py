@@ -56,14 +56,16 @@ PROCEDURE: Final = "bleepstore-commit-1"
 THROTTLED_MAX: Final = 9  # retries of one throttled call
 THROTTLED_MAX_S: Final = 5.0  # total time for those retries, after which the client gets SlowDown
 PAUSE_S: Final = 0.1  # the retry delay if the service does not specify one
-NO_TIME: Final = "there was no time for all of the commit"  # thrown by cosmos.js when the service throttles it
+THROTTLED_MESSAGE: Final = (
+    "there was no time for all of the commit"  # thrown by cosmos.js when the service throttles it
+)
 TOO_LARGE: Final = 413
 TOO_MANY: Final = 429
 THROWN: Final = 400  # the procedure threw an error and was rolled back; the substatus is that error's status
 RETRY_WITH: Final = 449
 CONFLICTS: Final = (409, 412, RETRY_WITH)  # another procedure has written the same document
 # These statuses prove that the request changed nothing.
-REFUSALS: Final = (THROWN, 401, 403, 404, TOO_LARGE, TOO_MANY, RETRY_WITH)
+REJECTIONS: Final = (THROWN, 401, 403, 404, TOO_LARGE, TOO_MANY, RETRY_WITH)
 
 _SCAN: Final = "SELECT TOP {limit} c.k, c.v, c.t FROM c WHERE c.k >= @start AND c.k < @end ORDER BY c.k"
 # Index only the keys, which scans need. Indexing the values would cost as much again as everything else.
@@ -76,17 +78,17 @@ class _Attempts:
     """Counts the HTTP requests of one call, because the SDK retries by itself after some errors, such as 503."""
 
     def __init__(self) -> None:
-        self.unrefused = 0  # requests that were sent and not rejected
+        self.unrejected = 0  # requests that were sent and not rejected
 
     def options(self) -> dict[str, Any]:
         # The retries that `retry_connect` allows would bypass the hooks.
-        return {"raw_request_hook": self._sent, "raw_response_hook": self._answered, "retry_connect": 0}
+        return {"raw_request_hook": self._sent, "raw_response_hook": self._received, "retry_connect": 0}
 
     def _sent(self, _: object) -> None:
-        self.unrefused += 1
+        self.unrejected += 1
 
-    def _answered(self, response: Any) -> None:
-        self.unrefused -= response.http_response.status_code in REFUSALS
+    def _received(self, response: Any) -> None:
+        self.unrejected -= response.http_response.status_code in REJECTIONS
 
 
 class CosmosKeyspace(Keyspace):
@@ -103,7 +105,7 @@ class CosmosKeyspace(Keyspace):
         self._connection_string = connection_string
         # Idle clients. Each is used by one thread at a time, because a query reads its continuation token from the
         # client, where another thread's request could overwrite it.
-        self._free: list[CosmosClient] = []
+        self._idle: list[CosmosClient] = []
 
     def prepare(self) -> None:
         """Create the database, the container and the stored procedure if they are missing.
@@ -120,8 +122,8 @@ class CosmosKeyspace(Keyspace):
         """Do nothing, because connections are opened on demand."""
 
     def close(self) -> None:
-        while self._free:
-            self._free.pop().__exit__()  # type: ignore[no-untyped-call]  # it has no `close`
+        while self._idle:
+            self._idle.pop().__exit__()  # type: ignore[no-untyped-call]  # it has no `close`
 
     def get(self, scope: bytes, key: bytes) -> Entry | None:
         def read(items: ContainerProxy) -> Entry | None:
@@ -154,19 +156,23 @@ class CosmosKeyspace(Keyspace):
         return [(from_text(each["k"]), _entry(each)) for each in self._read(read)]
 
     def commit(self, scope: bytes, batch: Batch) -> None:
-        mark, attempts = _new_mark(), _Attempts()
+        commit_token, attempts = _new_commit_token(), _Attempts()
         checks = [[_id(key), token] for key, token in batch.checks.items()]
         writes = [_document(scope, key, value) for key, value in batch.writes.items()]
         writes += self._rewrites(scope, batch)
         try:
-            outcome = self._call(scope, mark, False, checks, writes, **attempts.options())
+            outcome = self._call(scope, commit_token, False, checks, writes, **attempts.options())
         except AzureError as error:
-            if isinstance(error, CosmosHttpResponseError) and error.status_code in REFUSALS and not attempts.unrefused:
-                raise _refusal(error) from error
-            outcome = self._outcome(scope, mark, error)
+            if (
+                isinstance(error, CosmosHttpResponseError)
+                and error.status_code in REJECTIONS
+                and not attempts.unrejected
+            ):
+                raise _rejection(error) from error
+            outcome = self._outcome(scope, commit_token, error)
         else:
-            if outcome != "done" and attempts.unrefused > 1:  # an earlier attempt may still be in flight
-                outcome = self._outcome(scope, mark, None)
+            if outcome != "done" and attempts.unrejected > 1:  # an earlier attempt may still be in flight
+                outcome = self._outcome(scope, commit_token, None)
         if outcome != "done":
             raise Conflict
 
@@ -194,7 +200,7 @@ class CosmosKeyspace(Keyspace):
         )
         # An Azure identity may call stored procedures but not read or create them, so call it to see if it exists.
         try:
-            self._call(b"any", _new_mark(), True, [], [])
+            self._call(b"any", _new_commit_token(), True, [], [])
         except CosmosResourceNotFoundError:
             code = resources.files("bleepstore.metadata.engines").joinpath("cosmos.js").read_text(encoding="utf-8")
             with suppress(CosmosResourceExistsError):
@@ -218,14 +224,14 @@ class CosmosKeyspace(Keyspace):
 
     def _call(self, scope: bytes, *values: Any, **options: Any) -> str:
         given: list[Any] = [scope.hex(), *values]
-        outcome: str = self._patiently(
+        outcome: str = self._retry_throttled(
             lambda items: items.scripts.execute_stored_procedure(
                 PROCEDURE, partition_key=scope.hex(), params=given, **options
             )
         )
         return outcome
 
-    def _outcome(self, scope: bytes, mark: str, error: Exception | None) -> str:
+    def _outcome(self, scope: bytes, commit_token: str, error: Exception | None) -> str:
         """Return the outcome of a commit whose response was lost. If it was not applied, ensure that it never will be.
 
         Raises: OutcomeUnknown.
@@ -233,7 +239,7 @@ class CosmosKeyspace(Keyspace):
         until_s = time.monotonic() + UNKNOWN_MAX_S
         while time.monotonic() < until_s:
             try:
-                return self._call(scope, mark, True, [], [])
+                return self._call(scope, commit_token, True, [], [])
             except AzureError:
                 time.sleep(0.2)
         raise OutcomeUnknown from error
@@ -241,11 +247,11 @@ class CosmosKeyspace(Keyspace):
     def _read(self, call: Callable[[ContainerProxy], T]) -> T:
         """Run a read, retrying while it is throttled. Raises: SlowDown, MetadataUnavailable."""
         try:
-            return self._patiently(call)
+            return self._retry_throttled(call)
         except AzureError as error:
             raise (SlowDown() if _is_throttled(error) else _unavailable(error)) from error
 
-    def _patiently(self, call: Callable[[ContainerProxy], T]) -> T:
+    def _retry_throttled(self, call: Callable[[ContainerProxy], T]) -> T:
         """Run `call`, retrying while the service throttles it. Raises: AzureError.
 
         The SDK retries a request only twice, and does not recognise throttling inside a stored procedure.
@@ -269,15 +275,15 @@ class CosmosKeyspace(Keyspace):
     def _client(self) -> Iterator[CosmosClient]:
         """Borrow a client from the pool, creating one if none is idle. Raises: AzureError."""
         try:
-            client = self._free.pop()
+            client = self._idle.pop()
         except IndexError:
-            client = self._made()
+            client = self._new_client()
         try:
             yield client
         finally:
-            self._free.append(client)
+            self._idle.append(client)
 
-    def _made(self) -> CosmosClient:
+    def _new_client(self) -> CosmosClient:
         """Return a new client. Creating it fetches the account's endpoints from the service. Raises: AzureError."""
         limits: dict[str, Any] = {"connection_timeout": ANSWER_MAX_S, "read_timeout": ANSWER_MAX_S, "retry_total": 2}
         if self._connection_string:
@@ -292,7 +298,7 @@ class CosmosKeyspace(Keyspace):
         return DefaultAzureCredential()
 
 
-def _new_mark() -> str:
+def _new_commit_token() -> str:
     return f"mark-{secrets.token_hex(16)}"
 
 
@@ -319,10 +325,10 @@ def _status(error: CosmosHttpResponseError) -> int | None:
 def _is_throttled(error: AzureError) -> bool:
     if not isinstance(error, CosmosHttpResponseError):
         return False
-    return _status(error) == TOO_MANY or (error.status_code == THROWN and NO_TIME in str(error))
+    return _status(error) == TOO_MANY or (error.status_code == THROWN and THROTTLED_MESSAGE in str(error))
 
 
-def _refusal(error: CosmosHttpResponseError) -> Exception:
+def _rejection(error: CosmosHttpResponseError) -> Exception:
     if _status(error) in CONFLICTS:
         return Conflict()
     if _status(error) == TOO_LARGE:

@@ -51,7 +51,7 @@ CHECK_MAX_S: Final = 0.8
 UNKNOWN_MAX_S: Final = 20.0  # time allowed for resending a commit whose response was lost
 CREATION_MAX_S: Final = 30.0  # time allowed for a new table to become usable
 # These errors and those in _BUSY prove that a transaction was not applied. TransactionInProgressException does not.
-_REFUSALS: Final = {
+_REJECTIONS: Final = {
     "TransactionCanceledException",
     "ValidationException",
     "ResourceNotFoundException",
@@ -97,10 +97,10 @@ class DynamoKeyspace(Keyspace):
     def __init__(self, table: str, region: str = "", endpoint_url: str = "") -> None:
         self._table = table
 
-        def client(answer_max_s: float, attempts_max: int) -> Any:
+        def client(timeout_s: float, attempts_max: int) -> Any:
             settings = ClientConfig(
-                connect_timeout=answer_max_s,
-                read_timeout=answer_max_s,
+                connect_timeout=timeout_s,
+                read_timeout=timeout_s,
                 max_pool_connections=THREADS_MAX + 2,
                 retries={"total_max_attempts": attempts_max, "mode": "standard"},
             )
@@ -136,7 +136,9 @@ class DynamoKeyspace(Keyspace):
     def get(self, scope: bytes, key: bytes) -> Entry | None:
         if len(key) > SORT_KEY_MAX_BYTES:
             return None
-        found = _read(lambda: self._client.get_item(TableName=self._table, Key=_place(scope, key), ConsistentRead=True))
+        found = _read(
+            lambda: self._client.get_item(TableName=self._table, Key=_item_key(scope, key), ConsistentRead=True)
+        )
         item = found.get("Item")
         return None if item is None else _entry(item)
 
@@ -229,7 +231,7 @@ class DynamoKeyspace(Keyspace):
         Raises: Conflict, MetadataTooLarge, MetadataUnavailable, OutcomeUnknown, SlowDown.
         """
         keys = list(batch.checks.keys() | batch.writes.keys())
-        _require_fit(scope, batch, token)
+        _check_size(scope, batch, token)
         items = [self._item(scope, key, batch, token) for key in keys]
         expected = [batch.checks.get(key) for key in keys]
         send = partial(
@@ -240,11 +242,11 @@ class DynamoKeyspace(Keyspace):
         except _NOT_SENT as error:
             raise _unavailable(error) from error
         except ClientError as error:
-            if _codes(error) & (_REFUSALS | _BUSY):
-                raise (_Cancelled(keys, error) if _codes(error) & _CONFLICTS else _refusal(error)) from error
-            _repeat(send, expected, error)
+            if _codes(error) & (_REJECTIONS | _BUSY):
+                raise (_Cancelled(keys, error) if _codes(error) & _CONFLICTS else _rejection(error)) from error
+            _resend(send, expected, error)
         except BotoCoreError as error:
-            _repeat(send, expected, error)
+            _resend(send, expected, error)
 
     def _item(self, scope: bytes, key: bytes, batch: Batch, token: str) -> dict[str, Any]:
         """Return one action that checks a key, writes it, or both. A transaction may name each item only once."""
@@ -257,14 +259,14 @@ class DynamoKeyspace(Keyspace):
                 action["ConditionExpression"] = "t = :expected"
                 action["ExpressionAttributeValues"] = {":expected": {"S": str(expected)}}
         if key not in batch.writes:
-            return {"ConditionCheck": {**action, "Key": _place(scope, key)}}
+            return {"ConditionCheck": {**action, "Key": _item_key(scope, key)}}
         value = batch.writes[key]
         if value is None:
-            return {"Delete": {**action, "Key": _place(scope, key)}}
-        return {"Put": {**action, "Item": {**_place(scope, key), "v": {"B": value}, "t": {"S": token}}}}
+            return {"Delete": {**action, "Key": _item_key(scope, key)}}
+        return {"Put": {**action, "Item": {**_item_key(scope, key), "v": {"B": value}, "t": {"S": token}}}}
 
 
-def _require_fit(scope: bytes, batch: Batch, token: str) -> None:
+def _check_size(scope: bytes, batch: Batch, token: str) -> None:
     """Raise MetadataTooLarge if the batch exceeds DynamoDB's limits.
 
     DynamoDB's own error would be reported as a service fault, which clients retry.
@@ -280,7 +282,7 @@ def _require_fit(scope: bytes, batch: Batch, token: str) -> None:
         raise MetadataTooLarge(f"With the metadata engine dynamodb, one change may have 4 MB in {BATCH_MAX} records.")
 
 
-def _repeat(send: Callable[[], object], expected: Sequence[int | str | None], lost: Exception) -> None:
+def _resend(send: Callable[[], object], expected: Sequence[int | str | None], lost: Exception) -> None:
     """Resend a commit whose response was lost. The client request token ensures that it is applied at most once.
 
     `expected` lists the entry token that each item checks. The first attempt may still be in flight, so only a failed
@@ -307,7 +309,7 @@ def _repeat(send: Callable[[], object], expected: Sequence[int | str | None], lo
     raise OutcomeUnknown from lost
 
 
-def _place(scope: bytes, key: bytes) -> dict[str, Any]:
+def _item_key(scope: bytes, key: bytes) -> dict[str, Any]:
     return {"s": {"B": scope}, "k": {"B": key}}
 
 
@@ -324,7 +326,7 @@ def _codes(error: ClientError) -> set[str]:
     return {each.get("Code", "") for each in (error.response["Error"], *error.response.get("CancellationReasons", ()))}
 
 
-def _refusal(error: ClientError) -> Exception:
+def _rejection(error: ClientError) -> Exception:
     return SlowDown() if _codes(error) & _BUSY else _unavailable(error)
 
 
@@ -333,7 +335,7 @@ def _read(call: Callable[[], T]) -> T:
     try:
         return call()
     except ClientError as error:
-        raise _refusal(error) from error
+        raise _rejection(error) from error
     except BotoCoreError as error:
         raise _unavailable(error) from error
 

@@ -46,10 +46,10 @@ KEY_MAX_BYTES: Final = 1_120  # a document name is limited to 1,500 bytes
 ANSWER_MAX_S: Final = 10
 CHECK_MAX_S: Final = 0.8
 UNKNOWN_MAX_S: Final = 10.0  # time allowed to determine the outcome of a commit whose response was lost
-MARK_LIFETIME: Final = timedelta(days=1)
+COMMIT_TOKEN_TTL: Final = timedelta(days=1)
 
 
-class Refused(Exception):
+class FirestoreError(Exception):
     """Firestore returned an error. `status` is Firestore's name for it, such as ABORTED."""
 
     def __init__(self, code: int, status: str, message: str) -> None:
@@ -58,7 +58,7 @@ class Refused(Exception):
         self.status = status
 
 
-_FAILURES: Final = (Refused, requests.RequestException, MetadataUnavailable)
+_FAILURES: Final = (FirestoreError, requests.RequestException, MetadataUnavailable)
 
 
 class FirestoreKeyspace(Keyspace):
@@ -126,21 +126,23 @@ class FirestoreKeyspace(Keyspace):
         only_checked = {self._name(scope, key): token for key, token in batch.checks.items() if key not in batch.writes}
         body: dict[str, Any] = {}
         if only_checked:
-            body["transaction"] = self._checked(only_checked)
-        mark = f"{self._root}/{self._collection}-marks/{secrets.token_hex(16)}"
-        body["writes"] = [self._write(scope, key, batch) for key in batch.writes] + [_marked(mark, "done")]
+            body["transaction"] = self._begin_checked(only_checked)
+        commit_token = f"{self._root}/{self._collection}-marks/{secrets.token_hex(16)}"
+        body["writes"] = [self._write(scope, key, batch) for key in batch.writes] + [
+            _commit_token_write(commit_token, "done")
+        ]
         try:
             self._call("commit", body)
-        except Refused as error:
+        except FirestoreError as error:
             if error.status in ("ABORTED", "ALREADY_EXISTS", "FAILED_PRECONDITION", "NOT_FOUND"):
                 raise Conflict from None
             if error.status == "RESOURCE_EXHAUSTED":
                 raise SlowDown from None
             if error.status in ("INVALID_ARGUMENT", "PERMISSION_DENIED", "UNAUTHENTICATED"):
                 raise _unavailable(error) from error
-            self._resolve(mark, error)
+            self._resolve(commit_token, error)
         except requests.RequestException as error:
-            self._resolve(mark, error)
+            self._resolve(commit_token, error)
 
     def check(self) -> Health:
         try:
@@ -151,14 +153,14 @@ class FirestoreKeyspace(Keyspace):
 
     # -- commits -------------------------------------------------------------------------------------------------
 
-    def _checked(self, expected: dict[str, int | str | None]) -> str:
+    def _begin_checked(self, expected: dict[str, int | str | None]) -> str:
         """Begin a transaction, check that the documents have the `expected` tokens, and return the transaction's id.
 
         Raises: Conflict.
         """
-        answer = self._read("batchGet", {"documents": list(expected), "newTransaction": {"readWrite": {}}})
-        transaction = next(each["transaction"] for each in answer if each.get("transaction"))
-        found = {name: None if entry is None else entry.token for name, entry in _documents(answer)}
+        response = self._read("batchGet", {"documents": list(expected), "newTransaction": {"readWrite": {}}})
+        transaction = next(each["transaction"] for each in response if each.get("transaction"))
+        found = {name: None if entry is None else entry.token for name, entry in _documents(response)}
         if found != expected:
             try:
                 self._call("rollback", {"transaction": transaction})  # release its locks, which would block others
@@ -178,7 +180,7 @@ class FirestoreKeyspace(Keyspace):
             write["currentDocument"] = {"exists": False} if token is None else {"updateTime": token}
         return write
 
-    def _resolve(self, mark: str, error: Exception) -> None:
+    def _resolve(self, commit_token: str, error: Exception) -> None:
         """Determine the outcome of a commit whose response was lost, and return normally if it was applied.
 
         Raises: Conflict if it was not applied and never will be; OutcomeUnknown.
@@ -187,15 +189,15 @@ class FirestoreKeyspace(Keyspace):
         while time.monotonic() < until_s:
             try:
                 try:
-                    self._call("commit", {"writes": [_marked(mark, "never")]})
-                except Refused as refused:
-                    if refused.status != "ALREADY_EXISTS":
+                    self._call("commit", {"writes": [_commit_token_write(commit_token, "never")]})
+                except FirestoreError as failure:
+                    if failure.status != "ALREADY_EXISTS":
                         raise
-                (answer,) = self._call("batchGet", {"documents": [mark]})
+                (response,) = self._call("batchGet", {"documents": [commit_token]})
             except _FAILURES:
                 time.sleep(0.2)
                 continue
-            if answer["found"]["fields"]["outcome"]["stringValue"] == "done":
+            if response["found"]["fields"]["outcome"]["stringValue"] == "done":
                 return
             raise Conflict from None
         raise OutcomeUnknown from error
@@ -218,7 +220,7 @@ class FirestoreKeyspace(Keyspace):
         for is_last in (False, True):
             try:
                 return self._call(method, body, parent)
-            except Refused as error:
+            except FirestoreError as error:
                 if error.status == "RESOURCE_EXHAUSTED":
                     raise SlowDown from None
                 if error.status == "ABORTED" and "newTransaction" in body:
@@ -235,18 +237,18 @@ class FirestoreKeyspace(Keyspace):
 
         Raises: FirestoreError; requests.RequestException; MetadataUnavailable if no credentials can be obtained.
         """
-        place = f"{self._root}/{parent}" if parent else self._root
+        path = f"{self._root}/{parent}" if parent else self._root
         try:
-            answer = self._session().post(f"{self._endpoint}/v1/{place}:{method}", json=body, timeout=wait_max_s)
+            response = self._session().post(f"{self._endpoint}/v1/{path}:{method}", json=body, timeout=wait_max_s)
         except GoogleAuthError as error:
             raise _unavailable(error) from error
-        said = answer.json() if answer.content else {}
+        parsed = response.json() if response.content else {}
         # Read results are streamed. If a read fails after its first result, the status is 200 and the error comes last.
-        refusal = (said[-1] if said and isinstance(said, list) else said or {}).get("error", {})
-        if answer.status_code == 200 and not refusal:
-            return said
-        code = refusal.get("code", answer.status_code)
-        raise Refused(code, refusal.get("status", ""), refusal.get("message", answer.reason))
+        failure = (parsed[-1] if parsed and isinstance(parsed, list) else parsed or {}).get("error", {})
+        if response.status_code == 200 and not failure:
+            return parsed
+        code = failure.get("code", response.status_code)
+        raise FirestoreError(code, failure.get("status", ""), failure.get("message", response.reason))
 
     def _session(self) -> requests.Session:
         """Return the authenticated HTTP session, creating it on first use. Raises: ConfigError, MetadataUnavailable."""
@@ -254,12 +256,12 @@ class FirestoreKeyspace(Keyspace):
             with self._opening:
                 if self._opened is None:
                     try:
-                        self._opened = self._made()
+                        self._opened = self._new_session()
                     except GoogleAuthError as error:
                         raise _unavailable(error) from error
         return self._opened
 
-    def _made(self) -> requests.Session:
+    def _new_session(self) -> requests.Session:
         if self._is_emulator:
             session = requests.Session()
             session.headers["Authorization"] = "Bearer owner"  # the emulator's administrator
@@ -276,9 +278,9 @@ class FirestoreKeyspace(Keyspace):
         return session
 
 
-def _documents(answer: Any) -> Iterator[tuple[str, Entry | None]]:
+def _documents(response: Any) -> Iterator[tuple[str, Entry | None]]:
     """Yield (name, entry) for each document in a response. The entry is None if the document does not exist."""
-    for each in answer:
+    for each in response:
         document = each.get("found") or each.get("document")
         if document is not None:
             value = base64.b64decode(document["fields"]["v"].get("bytesValue", ""))
@@ -287,11 +289,11 @@ def _documents(answer: Any) -> Iterator[tuple[str, Entry | None]]:
             yield each["missing"], None
 
 
-def _marked(mark: str, outcome: str) -> dict[str, Any]:
-    expires = (datetime.now(UTC) + MARK_LIFETIME).isoformat().replace("+00:00", "Z")
+def _commit_token_write(commit_token: str, outcome: str) -> dict[str, Any]:
+    expires = (datetime.now(UTC) + COMMIT_TOKEN_TTL).isoformat().replace("+00:00", "Z")
     return {
         "update": {
-            "name": mark,
+            "name": commit_token,
             "fields": {"outcome": {"stringValue": outcome}, "expires": {"timestampValue": expires}},
         },
         "currentDocument": {"exists": False},

@@ -21,7 +21,7 @@ from bleepstore.metadata.kv.store import KeyValueStore
 
 CHECK_MAX_S: Final = 0.8
 
-Place = tuple[bytes, bytes]  # scope and key
+ScopedKey = tuple[bytes, bytes]  # scope and key
 
 
 class Commit(NamedTuple):
@@ -42,8 +42,8 @@ class GroupedKeyspace(Keyspace):
 
     shared = False
 
-    def __init__(self, folder: str) -> None:
-        self._folder = folder
+    def __init__(self, directory: str) -> None:
+        self._directory = directory
         self._newest = 0  # the number of the last commit
         self._trouble = ""  # why the last write failed
         self._broken = ""  # why all writes fail until a restart
@@ -73,7 +73,7 @@ class GroupedKeyspace(Keyspace):
         if self._broken or self._thread is None:
             return Health(False, self._broken or "not open")
         try:
-            if not os.statvfs(self._folder).f_bavail:
+            if not os.statvfs(self._directory).f_bavail:
                 return Health(False, "the disk of the metadata is full")
             if self._trouble and not self._thread.probe(_Work(layout.CATALOGUE, Batch()), CHECK_MAX_S):
                 return Health(False, "a write takes longer than a second")
@@ -92,17 +92,17 @@ class GroupedKeyspace(Keyspace):
     def _perform(self, tickets: list[runtime.Ticket[_Work, None]]) -> None:
         """Check a group's commits in order, write those that pass, and fail the others. Runs in the writer thread."""
         commits: list[Commit] = []
-        written: dict[Place, int | None] = {}  # the tokens that this group changes
-        held: list[runtime.Ticket[_Work, None]] = []
+        written: dict[ScopedKey, int | None] = {}  # the tokens that this group changes
+        accepted: list[runtime.Ticket[_Work, None]] = []
         try:
             if self._broken:
                 raise MetadataUnavailable(self._broken)
             for ticket in tickets:
                 scope, batch = ticket.item
-                if any(self._now(written, scope, key) != token for key, token in batch.checks.items()):
+                if any(self._current_token(written, scope, key) != token for key, token in batch.checks.items()):
                     ticket.error = Conflict()
                     continue
-                held.append(ticket)
+                accepted.append(ticket)
                 self._newest += 1
                 commits.append(Commit(self._newest, scope, batch.writes))
                 for key, value in batch.writes.items():
@@ -112,12 +112,12 @@ class GroupedKeyspace(Keyspace):
             self._trouble = ""
         except (SlowDown, ServiceUnavailable) as error:
             self._trouble = error.advice if isinstance(error, MetadataUnavailable) else error.message
-            _refuse(tickets, error)
+            _fail_all(tickets, error)
         except BaseException as error:
-            self._broken = f"The metadata in {self._folder} cannot be written any more: {error}. Restart the server."
-            _refuse(tickets, OutcomeUnknown("The metadata could not be written. The outcome is unknown."))
+            self._broken = f"The metadata in {self._directory} cannot be written any more: {error}. Restart the server."
+            _fail_all(tickets, OutcomeUnknown("The metadata could not be written. The outcome is unknown."))
 
-    def _now(self, written: Mapping[Place, int | None], scope: bytes, key: bytes) -> int | None:
+    def _current_token(self, written: Mapping[ScopedKey, int | None], scope: bytes, key: bytes) -> int | None:
         """Return a key's token after the earlier commits of this group, or None if the key does not exist."""
         if (scope, key) in written:
             return written[scope, key]
@@ -125,7 +125,7 @@ class GroupedKeyspace(Keyspace):
         return None if found is None else int(found.token)
 
 
-def _refuse(tickets: Sequence[runtime.Ticket[_Work, None]], error: Exception) -> None:
+def _fail_all(tickets: Sequence[runtime.Ticket[_Work, None]], error: Exception) -> None:
     for ticket in tickets:
         if ticket.error is None:
             ticket.error = copy(error)  # raising one exception object in several callers would mix up the tracebacks

@@ -51,8 +51,8 @@ def dump(commits: Iterable[Commit]) -> bytes:
 
 def load(line: bytes) -> list[Commit]:
     """Decode a line into its commits. Raises: ValueError if the line is damaged."""
-    said, _, rest = _bare(line)[1:].partition(b",")
-    if not said.isdigit() or int(said) != crc32(rest):
+    checksum, _, rest = _bare(line)[1:].partition(b",")
+    if not checksum.isdigit() or int(checksum) != crc32(rest):
         raise ValueError("its checksum is wrong")
     return [
         Commit(
@@ -120,7 +120,7 @@ class CommitFiles:
         name = _name(number)
         os.close(file_modes.open_file(self._path(name), os.O_WRONLY))
         try:
-            self._sync_folder()
+            self._sync_directory()
             self._append_to(name)
         except OSError:
             with suppress(OSError):
@@ -159,19 +159,19 @@ class CommitFiles:
         name = _name(number - 1)
         path = self._path(name)
         try:
-            made = file_modes.open_file(path + _UNFINISHED, os.O_WRONLY | os.O_TRUNC)
-            with open(made, "wb") as file:
+            descriptor = file_modes.open_file(path + _UNFINISHED, os.O_WRONLY | os.O_TRUNC)
+            with open(descriptor, "wb") as file:
                 file.write(_COMPACTED + b"\n")
                 file.writelines(map(dump, groups))
                 file.flush()
-                os.fsync(made)
-                size_bytes = os.fstat(made).st_size
+                os.fsync(descriptor)
+                size_bytes = os.fstat(descriptor).st_size
             os.rename(path + _UNFINISHED, path)
         except OSError:
             with suppress(OSError):
                 os.unlink(path + _UNFINISHED)  # free the space, since the disk may be full
             raise
-        self._sync_folder()
+        self._sync_directory()
         for other in self._names():
             if other < name:
                 os.unlink(self._path(other))
@@ -220,12 +220,12 @@ class CommitFiles:
         with open(self._path(name), "rb") as file:
             return _bare(file.readline()) == _COMPACTED
 
-    def _sync_folder(self) -> None:
-        folder = os.open(self.root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    def _sync_directory(self) -> None:
+        directory = os.open(self.root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            os.fsync(folder)
+            os.fsync(directory)
         finally:
-            os.close(folder)
+            os.close(directory)
 
     # -- one file ------------------------------------------------------------------------------------------------
 

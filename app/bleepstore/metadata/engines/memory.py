@@ -65,12 +65,12 @@ class MemoryKeyspace(Keyspace):
     def _apply(self, scope: bytes, batch: Batch) -> None:
         entries, keys = self._scopes.setdefault(scope, {}), self._keys.setdefault(scope, SortedKeys())
         for key, value in batch.writes.items():
-            is_there = key in entries
+            exists = key in entries
             if value is not None:
                 entries[key] = Entry(value, self._commits)
-                if not is_there:
+                if not exists:
                     keys.add(key)
-            elif is_there:
+            elif exists:
                 del entries[key]
                 keys.remove(key)
         if not entries:

@@ -48,7 +48,7 @@ NEVER: Final = -1  # stored in `writers.number` when the connection's last commi
 # SQLSTATE classes and codes that prove that PostgreSQL rolled the statement back: invalid data, constraint violation,
 # read-only transaction, missing schema, serialisation failure, deadlock, missing privilege or table, insufficient
 # resources, exceeded limit, lock timeout. Source: "PostgreSQL Error Codes".
-_REFUSALS: Final = ("22", "23", "25006", "3F", "40001", "40P01", "42", "53", "54", "55P03")
+_REJECTIONS: Final = ("22", "23", "25006", "3F", "40001", "40P01", "42", "53", "54", "55P03")
 # libpq reports no SQLSTATE for a failed login, so match the message. If the message is not in English, a failed login
 # is treated as an unavailable server.
 _LOGIN_DENIED: Final = re.compile(
@@ -69,7 +69,7 @@ CREATE TABLE {schema}.writers (
 ) WITH (fillfactor = 50);
 """
 _HAS_TABLES: Final = b"SELECT 1 FROM pg_tables WHERE schemaname = %s AND tablename = 'rows'"
-_FORGET_WRITERS: Final = "DELETE FROM {schema}.writers WHERE since < now() - interval '2 days'"
+_EXPIRE_WRITERS: Final = "DELETE FROM {schema}.writers WHERE since < now() - interval '2 days'"
 
 # Locks are held until the transaction ends. Each statement in the function sees everything committed before that
 # statement began, so the check sees the commits that the locks waited for.
@@ -161,16 +161,16 @@ class PostgresKeyspace(Keyspace):
         """
         try:
             with closing(Connection(self._url)) as connection:
-                complaint = self._complaint(connection)
-                if complaint:
-                    raise MetadataUnavailable(complaint)
+                problem = self._find_problem(connection)
+                if problem:
+                    raise MetadataUnavailable(problem)
                 with connection.raw.transaction():  # the lock serialises servers that start at the same time
                     connection.rows(b"SELECT pg_advisory_xact_lock(%b::bigint)", self._lock(b"", b""))
                     if not connection.rows(b"SELECT 1 FROM pg_namespace WHERE nspname = %s", self._schema):
                         connection.raw.execute(self._named("CREATE SCHEMA {schema}"))
                     if not connection.rows(_HAS_TABLES, self._schema):
                         connection.raw.execute(self._named(_TABLES))
-                    connection.raw.execute(self._named(_FORGET_WRITERS))
+                    connection.raw.execute(self._named(_EXPIRE_WRITERS))
                     connection.raw.execute(self._named(_CHANGE))
         except psycopg.Error as error:
             raise self._failed(error) from error
@@ -214,12 +214,12 @@ class PostgresKeyspace(Keyspace):
 
     def check(self) -> Health:
         try:
-            complaint = self._probe()
+            problem = self._probe()
         except psycopg.Error as error:
             self._failed(error)
             return Health(False, self._trouble)
-        self._trouble = complaint
-        return Health(not complaint, complaint)
+        self._trouble = problem
+        return Health(not problem, problem)
 
     def trouble(self) -> str:
         return self._trouble or (_STALLED if self._pool.is_stalled else "")
@@ -232,16 +232,16 @@ class PostgresKeyspace(Keyspace):
         began_s = time.monotonic()
         try:
             with self._prober.connection() as connection:
-                return self._complaint(connection)
+                return self._find_problem(connection)
         except psycopg.Error as error:
             if (
                 not _is_lost(error) or time.monotonic() - began_s > CHECK_MAX_S / 2
             ):  # do not wait twice for an unresponsive server
                 raise
         with self._prober.connection() as connection:
-            return self._complaint(connection)
+            return self._find_problem(connection)
 
-    def _complaint(self, connection: Connection) -> str:
+    def _find_problem(self, connection: Connection) -> str:
         """Return why the server cannot be used, or an empty string if it can."""
         version, fsync, read_only = (
             connection.rows(b"SELECT current_setting(%s)", name)[0][0]
@@ -268,7 +268,7 @@ class PostgresKeyspace(Keyspace):
             try:
                 is_done: bool = connection.rows(self._commit, connection.writer, connection.counted, *values)[0][0]
             except psycopg.Error as error:
-                if _is_refusal(error):
+                if _is_rejection(error):
                     raise
                 connection.close()
                 failure = error
@@ -278,13 +278,13 @@ class PostgresKeyspace(Keyspace):
                     # A dump has been restored, so `writers` would reject every commit on the existing connections.
                     self._pool.renew()
                 return is_done
-        if self._has_happened(connection, failure):
+        if self._was_applied(connection, failure):
             return True
         if _is_lost(failure):
             return False  # the caller tries again, on a new connection
         raise failure
 
-    def _has_happened(self, lost: Connection, error: Exception) -> bool:
+    def _was_applied(self, lost: Connection, error: Exception) -> bool:
         """Return whether a commit whose reply was lost was applied. If it was not, ensure that it never will be.
 
         Raises: OutcomeUnknown.
@@ -355,13 +355,13 @@ def _check_url(url: str) -> None:
         raise ConfigError(f"metadata.postgres.url: the host or the port is not valid. {_ENCODING_ADVICE}")
 
 
-def _is_refusal(error: psycopg.Error) -> bool:
+def _is_rejection(error: psycopg.Error) -> bool:
     """Return whether the error proves that the statement was rolled back.
 
     A PANIC never proves it, whatever its code. The commit may already be in the write-ahead log, which recovery
     replays.
     """
-    return error.diag.severity_nonlocalized == "ERROR" and (error.sqlstate or "").startswith(_REFUSALS)
+    return error.diag.severity_nonlocalized == "ERROR" and (error.sqlstate or "").startswith(_REJECTIONS)
 
 
 def _is_lost(error: psycopg.Error) -> bool:

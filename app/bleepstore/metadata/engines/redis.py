@@ -37,15 +37,15 @@ INLINE_MAX_BYTES: Final = 131_072
 ANSWER_MAX_S: Final = 5.0
 CHECK_MAX_S: Final = 0.8
 UNKNOWN_MAX_S: Final = 10.0  # time allowed to determine the outcome of a commit whose reply was lost
-MARK_S: Final = 60  # a commit token is needed for less than ANSWER_MAX_S + UNKNOWN_MAX_S
+COMMIT_TOKEN_TTL_S: Final = 60  # a commit token is needed for less than ANSWER_MAX_S + UNKNOWN_MAX_S
 NEVER_S: Final = 3_600  # lifetime of the outcome "never"; the abandoned commit may still be in flight
 TOKEN_BYTES: Final = 8
 
 # Errors with which Redis rejects a script before its first write. They are matched by message, because Redis 6.2 wraps
 # them in a generic error and redis-py strips the error codes that it recognises.
-_OF_REPLICAS: Final = ("against a read only replica", "Link with MASTER is down")  # READONLY, MASTERDOWN
-_REFUSALS: Final = (
-    *_OF_REPLICAS,
+_REPLICA_ERRORS: Final = ("against a read only replica", "Link with MASTER is down")  # READONLY, MASTERDOWN
+_REJECTIONS: Final = (
+    *_REPLICA_ERRORS,
     "command not allowed when used memory",  # OOM
     "BUSY Redis is busy",
     "MISCONF ",
@@ -112,9 +112,9 @@ class RedisKeyspace(Keyspace):
 
     def prepare(self) -> None:
         """Raise MetadataUnavailable if the server cannot be reached or may lose acknowledged writes."""
-        complaint = self._retried(lambda: self._complaint(self._client))
-        if complaint:
-            raise MetadataUnavailable(complaint)
+        problem = self._retried(lambda: self._find_problem(self._client))
+        if problem:
+            raise MetadataUnavailable(problem)
 
     def open(self) -> None:
         """Do nothing, because connections are opened on demand."""
@@ -154,20 +154,20 @@ class RedisKeyspace(Keyspace):
         writes: list[bytes] = []
         for key, value in batch.writes.items():
             writes += [key, b"" if value is None else b"=" + value]
-        mark = self._name(scope, b"m" + secrets.token_bytes(12))
-        names = [self._name(scope, b"k"), self._name(scope, b"v"), self._name(scope, b"n"), mark]
-        arguments = [MARK_S, len(batch.checks), *checks, *writes]
+        commit_token = self._name(scope, b"m" + secrets.token_bytes(12))
+        names = [self._name(scope, b"k"), self._name(scope, b"v"), self._name(scope, b"n"), commit_token]
+        arguments = [COMMIT_TOKEN_TTL_S, len(batch.checks), *checks, *writes]
         sent_s = time.monotonic()
         try:
             outcome = self._commit(keys=names, args=arguments)
         except redis.RedisError as error:
-            is_answer = isinstance(error, redis.ResponseError)
+            is_reply = isinstance(error, redis.ResponseError)
             self._leave_replica(error)
-            if is_answer and any(each in str(error) for each in _REFUSALS):
+            if is_reply and any(each in str(error) for each in _REJECTIONS):
                 raise self._failed(error) from error
-            if self._has_happened(mark, sent_s, error):
+            if self._was_applied(commit_token, sent_s, error):
                 return
-            raise (self._failed(error) if is_answer else Conflict()) from error
+            raise (self._failed(error) if is_reply else Conflict()) from error
         if outcome == b"conflict":
             raise Conflict
         if outcome != b"done":
@@ -175,17 +175,17 @@ class RedisKeyspace(Keyspace):
 
     def check(self) -> Health:
         try:
-            complaint = self._complaint(self._prober)
+            problem = self._find_problem(self._prober)
         except redis.RedisError as error:
             self._leave_replica(error)
             return Health(False, self._failed(error).advice)
-        self._trouble = complaint
-        return Health(not complaint, complaint)
+        self._trouble = problem
+        return Health(not problem, problem)
 
     def trouble(self) -> str:
         return self._trouble
 
-    def _complaint(self, client: redis.Redis) -> str:
+    def _find_problem(self, client: redis.Redis) -> str:
         """Return why the server cannot be used, or an empty string if it can."""
         client.ping()  # unlike INFO, PING fails while the server is loading its data
         info: dict[str, Any] = client.info()
@@ -194,9 +194,9 @@ class RedisKeyspace(Keyspace):
             return _IS_REPLICA
         if info.get("maxmemory") and info.get("maxmemory_policy", "noeviction") != "noeviction":
             return "Redis deletes keys when its memory is full. Start it with --maxmemory-policy noeviction."
-        return _loses(client, info) if self._requires_persistence else ""
+        return _persistence_problem(client, info) if self._requires_persistence else ""
 
-    def _has_happened(self, mark: bytes, sent_s: float, error: Exception) -> bool:
+    def _was_applied(self, commit_token: bytes, sent_s: float, error: Exception) -> bool:
         """Return whether a commit whose reply was lost was applied. If it was not, ensure that it never will be.
 
         Raises: OutcomeUnknown.
@@ -204,8 +204,8 @@ class RedisKeyspace(Keyspace):
         until_s = time.monotonic() + UNKNOWN_MAX_S
         while time.monotonic() < until_s:
             try:
-                self._client.set(mark, b"never", nx=True, ex=NEVER_S)
-                outcome = self._client.get(mark)
+                self._client.set(commit_token, b"never", nx=True, ex=NEVER_S)
+                outcome = self._client.get(commit_token)
             except redis.RedisError as failure:
                 self._leave_replica(failure)
                 time.sleep(0.1)
@@ -213,15 +213,15 @@ class RedisKeyspace(Keyspace):
             if outcome == b"done":
                 return True
             # After COMMIT_TOKEN_TTL_S, "never" proves nothing, because an earlier "done" may have expired.
-            if outcome == b"never" and time.monotonic() - sent_s < MARK_S:
+            if outcome == b"never" and time.monotonic() - sent_s < COMMIT_TOKEN_TTL_S:
                 return False
             break
         self._failed(error)
         raise OutcomeUnknown from error
 
-    def _name(self, scope: bytes, what: bytes) -> bytes:
+    def _name(self, scope: bytes, suffix: bytes) -> bytes:
         # The scope is hex-encoded, because a brace in it would end the hash tag early.
-        return b"%b{%b}%b" % (self._prefix, scope.hex().encode(), what)
+        return b"%b{%b}%b" % (self._prefix, scope.hex().encode(), suffix)
 
     def _read(self, *command: bytes | str | int) -> Any:
         """Run a read command on the primary, and return its reply. Raises: MetadataUnavailable."""
@@ -237,7 +237,7 @@ class RedisKeyspace(Keyspace):
                 found, written = send()
             if isinstance(found, redis.RedisError):
                 raise found
-            if _is_of_replica(written):  # ignore other write errors: a primary still has the newest data
+            if _is_replica_error(written):  # ignore other write errors: a primary still has the newest data
                 raise written
             return found
 
@@ -261,9 +261,9 @@ class RedisKeyspace(Keyspace):
 
     def _leave_replica(self, error: Exception) -> bool:
         """Return whether the error came from a replica. If so, disconnect: a new connection may reach the primary."""
-        if _is_of_replica(error):
+        if _is_replica_error(error):
             self._disconnect()
-        return _is_of_replica(error)
+        return _is_replica_error(error)
 
     def _disconnect(self) -> None:
         for client in (self._client, self._prober):
@@ -271,19 +271,19 @@ class RedisKeyspace(Keyspace):
             client.connection_pool.disconnect(inuse_connections=False)
 
     def _failed(self, error: Exception) -> MetadataUnavailable:
-        self._trouble = _IS_REPLICA if _is_of_replica(error) else f"Redis: {error}"
+        self._trouble = _IS_REPLICA if _is_replica_error(error) else f"Redis: {error}"
         return (MetadataDenied if isinstance(error, redis.AuthenticationError) else MetadataUnavailable)(self._trouble)
 
 
-def _is_of_replica(answer: object) -> bool:
-    return isinstance(answer, redis.ResponseError) and any(each in str(answer) for each in _OF_REPLICAS)
+def _is_replica_error(reply: object) -> bool:
+    return isinstance(reply, redis.ResponseError) and any(each in str(reply) for each in _REPLICA_ERRORS)
 
 
-def _client(url: str, answer_max_s: float) -> redis.Redis:
+def _client(url: str, timeout_s: float) -> redis.Redis:
     """Return a Redis client with this timeout and no retries. Raises: ConfigError."""
     try:
         return redis.Redis.from_url(
-            url, socket_timeout=answer_max_s, socket_connect_timeout=answer_max_s, retry=Retry(NoBackoff(), 0)
+            url, socket_timeout=timeout_s, socket_connect_timeout=timeout_s, retry=Retry(NoBackoff(), 0)
         )
     except (ValueError, TypeError):  # these errors' messages may quote the password
         raise ConfigError(
@@ -292,7 +292,7 @@ def _client(url: str, answer_max_s: float) -> redis.Redis:
         ) from None
 
 
-def _loses(client: redis.Redis, info: dict[str, Any]) -> str:
+def _persistence_problem(client: redis.Redis, info: dict[str, Any]) -> str:
     """Return why the server may lose acknowledged writes, or an empty string if it is configured to keep them."""
     if not info.get("aof_enabled"):
         return f"Redis keeps nothing when it stops. {_ADVICE}"

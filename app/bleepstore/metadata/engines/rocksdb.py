@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 INLINE_MAX_BYTES: Final = 131_072
 TOKEN_BYTES: Final = 8
 WAIT_MAX_S: Final = 10.0  # how long a read waits for a sync, or a write for RocksDB's compaction to catch up
-STALL_NAP_S: Final = 0.001
+STALL_PAUSE_S: Final = 0.001
 _NEWEST: Final = b"\xffnewest"
 
 
@@ -52,8 +52,8 @@ class RocksKeyspace(GroupedKeyspace):
         self._path = path
         self._database: Any = None
         self._unsynced: _Unsynced | None = None
-        self._at_once = WriteOptions()
-        self._at_once.no_slowdown = True
+        self._no_stall = WriteOptions()
+        self._no_stall.no_slowdown = True
 
     def open(self) -> None:
         file_modes.make_directories(self._path)
@@ -81,12 +81,12 @@ class RocksKeyspace(GroupedKeyspace):
             self._database = None
 
     def get(self, scope: bytes, key: bytes) -> Entry | None:
-        place = _place(scope, key)
+        database_key = _database_key(scope, key)
         try:
-            found = self._database.get(place)
+            found = self._database.get(database_key)
         except Exception as error:
             raise self._unreadable(error) from None
-        if (unsynced := self._unsynced) and place in unsynced.keys:
+        if (unsynced := self._unsynced) and database_key in unsynced.keys:
             self._wait_for(unsynced)
         return None if found is None else _entry(found)
 
@@ -94,14 +94,14 @@ class RocksKeyspace(GroupedKeyspace):
         found: list[tuple[bytes, Entry]] = []
         if limit < 1 or end <= start:
             return found
-        first, bound = _place(scope, start), _place(scope, end)
+        first, bound = _database_key(scope, start), _database_key(scope, end)
         options = ReadOptions()
         options.set_iterate_upper_bound(bound)
-        behind = len(_place(scope, b""))
+        prefix_bytes = len(_database_key(scope, b""))
         iterator = self._database.iter(options)
         iterator.seek(first)
         while iterator.valid() and len(found) < limit:
-            found.append((iterator.key()[behind:], _entry(iterator.value())))
+            found.append((iterator.key()[prefix_bytes:], _entry(iterator.value())))
             iterator.next()
         try:
             iterator.status()  # without this check, an error would look like the end of the range
@@ -116,7 +116,7 @@ class RocksKeyspace(GroupedKeyspace):
         for number, scope, writes in commits:
             token = number.to_bytes(TOKEN_BYTES, "big")
             for key, value in writes.items():
-                changes[_place(scope, key)] = None if value is None else token + value
+                changes[_database_key(scope, key)] = None if value is None else token + value
         unsynced = self._unsynced = _Unsynced(frozenset(changes), Event())
         try:
             try:
@@ -140,7 +140,7 @@ class RocksKeyspace(GroupedKeyspace):
                 else:
                     batch.put(key, value)
             try:
-                self._database.write(batch, self._at_once)
+                self._database.write(batch, self._no_stall)
                 return
             except Exception as error:
                 if "Write stall" not in str(error):
@@ -149,7 +149,7 @@ class RocksKeyspace(GroupedKeyspace):
                 raise SlowDown(
                     "The disk of the metadata cannot keep up with the writes. Please reduce your request rate."
                 )
-            time.sleep(STALL_NAP_S)
+            time.sleep(STALL_PAUSE_S)
 
     def _wait_for(self, unsynced: _Unsynced) -> None:
         """Wait for a sync. Call this after a read that may have seen the unsynced keys. Raises: MetadataUnavailable."""
@@ -161,7 +161,7 @@ class RocksKeyspace(GroupedKeyspace):
         return MetadataUnavailable(f"the RocksDB database {self._path} cannot be read: {error}")
 
 
-def _place(scope: bytes, key: bytes) -> bytes:
+def _database_key(scope: bytes, key: bytes) -> bytes:
     return bytes((len(scope),)) + scope + key
 
 

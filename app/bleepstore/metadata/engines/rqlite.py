@@ -17,7 +17,7 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import Health
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataUnavailable, OutcomeUnknown
-from bleepstore.metadata.engines.rqlite_client import Query, Refusal, RqliteClient
+from bleepstore.metadata.engines.rqlite_client import Query, RqliteClient, StatementFailed
 from bleepstore.metadata.engines.rqlite_keys import recover_keys
 from bleepstore.metadata.sql.constraint_errors import refusal_in
 from bleepstore.metadata.sql.mutation import Params
@@ -38,8 +38,8 @@ _LEADER_LEVELS: Final = {"leader": "weak", "linearizable": "linearizable", "stro
 _NEWEST: Final = "SELECT max(number) FROM operations"
 
 _NAMES: Final = re.compile(r":([a-z_]+)")
-_BYTES: Final = re.compile(r":(inline|payload)\b")
-_TOLD: Final = re.compile(r"(?<=[ (])(?:data\.)?bytes(?=\s+FROM)")
+_BINARY_PARAMETERS: Final = re.compile(r":(inline|payload)\b")
+_BINARY_COLUMNS: Final = re.compile(r"(?<=[ (])(?:data\.)?bytes(?=\s+FROM)")
 _LIKE_BYTES: Final = re.compile(r"\s*[xX]'")
 _RETURNING: Final = re.compile(r"\sRETURNING [\w, ]+\s*$")
 
@@ -82,20 +82,20 @@ class RqliteStore(RemoteSqlStore):
             if version < SCHEMA_VERSION:
                 self._upgrade(version)
             recover_keys(self._client)
-        except (Refusal, OutcomeUnknown) as error:
+        except (StatementFailed, OutcomeUnknown) as error:
             raise MetadataUnavailable(f"rqlite cannot prepare the tables: {error}") from None
 
     def _upgrade(self, version: int) -> None:
         migrations = [statement for migration in MIGRATIONS[version:] for statement in migration]
         if version == 0:
             migrations += SCHEMA
-        note = (
+        set_property = (
             "INSERT INTO notes (name, body) VALUES (:name, :body) ON CONFLICT (name) DO UPDATE SET body = excluded.body"
         )
         self._client.execute(
             [
                 *((sql, {}) for sql in migrations),
-                (note, {"name": VERSION_NOTE, "body": str(SCHEMA_VERSION)}),
+                (set_property, {"name": VERSION_NOTE, "body": str(SCHEMA_VERSION)}),
                 (KEEP_NOTE, {"name": STORE_NOTE, "body": secrets.token_hex(STORE_ID_BYTES)}),
             ]
         )
@@ -115,15 +115,15 @@ class RqliteStore(RemoteSqlStore):
         return self._trouble
 
     def query(self, sql: str, named: Params) -> list[Any]:
-        return _rows(sql, self._client.query(*_bound(_told(sql), named)))
+        return _rows(sql, self._client.query(*_bound(_hex_columns(sql), named)))
 
     def read(self, sql: str, named: Params) -> list[Any]:
         level = _LEADER_LEVELS.get(self._consistency)
         if level is not None:
-            return _rows(sql, self._client.query(*_bound(_told(sql), named), level))
+            return _rows(sql, self._client.query(*_bound(_hex_columns(sql), named), level))
         # The node reads the latest operation number first, so the rows are at least as new as that operation.
         found = self._client.query_nearby(
-            [(_NEWEST, {}), _bound(_told(sql), named)], is_fresh=self._consistency == "bounded"
+            [(_NEWEST, {}), _bound(_hex_columns(sql), named)], is_fresh=self._consistency == "bounded"
         )
         if found is None or (self._consistency == "session" and (found[0][0][0] or 0) < self.newest):
             return self.query(sql, named)
@@ -131,15 +131,15 @@ class RqliteStore(RemoteSqlStore):
 
     def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:
         *steps, last = statements
-        queries = [*(_bound(_silent(sql), named) for sql, named in steps), _bound(*last)]
+        queries = [*(_bound(_without_returning(sql), named) for sql, named in steps), _bound(*last)]
         try:
             results = self._client.execute(queries)
-        except Refusal as refusal:
-            message = str(refusal)
+        except StatementFailed as failure:
+            message = str(failure)
             if "operations.op_id" in message:
                 raise Done from None
-            if refusal.is_in_doubt:
-                raise OutcomeUnknown from refusal
+            if failure.is_in_doubt:
+                raise OutcomeUnknown from failure
             name = refusal_in(message)
             if name is None:
                 raise InternalError(f"rqlite refused: {message}") from None
@@ -148,13 +148,13 @@ class RqliteStore(RemoteSqlStore):
         return row
 
     def verify(self) -> Sequence[str]:
-        from bleepstore.metadata.sql import verify as verifying
+        from bleepstore.metadata.sql import verify
 
-        return verifying.problems_of_rows(self.query)
+        return verify.problems_of_rows(self.query)
 
 
 def _rows(sql: str, found: list[Any]) -> list[Any]:
-    if _told(sql) != sql:  # a binary column is always the last one
+    if _hex_columns(sql) != sql:  # a binary column is always the last one
         for row in found:
             row[-1] = None if row[-1] is None else bytes.fromhex(row[-1])
     return [tuple(row) for row in found]
@@ -167,7 +167,7 @@ def _names(sql: str) -> frozenset[str]:
 
 def _bound(sql: str, named: Params) -> Query:
     """Return the statement and the parameters that it uses, encoded so that rqlite does not alter their values."""
-    used, sql = _names(sql), _received(sql)
+    used, sql = _names(sql), _unhex_parameters(sql)
     sent = {name: value for name, value in named.items() if name in used}
     for name, value in sent.items():
         if isinstance(value, bytes):
@@ -179,19 +179,19 @@ def _bound(sql: str, named: Params) -> Query:
 
 
 @cache
-def _silent(sql: str) -> str:
+def _without_returning(sql: str) -> str:
     """Strip the RETURNING clause. With that clause, rqlite may commit the transaction even if the statement fails."""
     return _RETURNING.sub("", sql)
 
 
 @cache
-def _received(sql: str) -> str:
-    return _BYTES.sub(r"unhex(:\1)", sql)
+def _unhex_parameters(sql: str) -> str:
+    return _BINARY_PARAMETERS.sub(r"unhex(:\1)", sql)
 
 
 @cache
-def _told(sql: str) -> str:
-    return _TOLD.sub(r"hex(\g<0>)", sql)
+def _hex_columns(sql: str) -> str:
+    return _BINARY_COLUMNS.sub(r"hex(\g<0>)", sql)
 
 
 __all__ = ["RqliteStore"]

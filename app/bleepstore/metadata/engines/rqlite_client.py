@@ -40,10 +40,10 @@ _NOT_APPLIED: Final = "timeout waiting for fsm"
 _STRONG: Final = "/db/query?level=strong"
 
 # These errors prove that the write was not applied.
-_CERTAIN: Final = ("leader not found", "not leader", "store not open", "Connection refused")
+_NOT_WRITTEN: Final = ("leader not found", "not leader", "store not open", "Connection refused")
 # Statement errors that are the same on every node. After any other error, such as a full disk, the transaction is still
 # in the Raft log. Other nodes may have applied it, and this node may apply it at its next start.
-_REFUSALS: Final = (
+_REJECTIONS: Final = (
     "constraint failed", "no such ", "already exists", "duplicate column name", "syntax error", "integer overflow",
     "malformed JSON", "string or blob too big",
 )  # fmt: skip
@@ -51,7 +51,7 @@ _REFUSALS: Final = (
 Query = tuple[str, Mapping[str, Any]]
 
 
-class Refusal(Exception):
+class StatementFailed(Exception):
     """A statement failed and its transaction was rolled back. The message comes from SQLite.
 
     `is_in_doubt` means that an earlier attempt got no response, and may have been applied or still be in flight.
@@ -62,7 +62,7 @@ class Refusal(Exception):
         self.is_in_doubt = is_in_doubt
 
 
-class _Answer(NamedTuple):
+class _Response(NamedTuple):
     status: int
     location: str
     body: bytes
@@ -80,7 +80,7 @@ class RqliteClient:
         self._idle: dict[str, list[HTTPConnection]] = {}
         self._silent_until_s: dict[str, float] = {}
         self._lock = Lock()
-        self._is_away = False  # the cluster did not respond last time, so requests are not retried
+        self._is_unavailable = False  # the cluster did not respond last time, so requests are not retried
 
     def execute(self, statements: Sequence[Query]) -> list[dict[str, Any]]:
         """Run statements in one transaction, and return the result of each.
@@ -88,12 +88,12 @@ class RqliteClient:
         A write is resent if its response is lost, so the statements must be safe to send twice. Raises:
         StatementFailed, MetadataUnavailable, OutcomeUnknown.
         """
-        results, is_in_doubt = self._ask("/db/execute?transaction&redirect&norwrandom&norwtime", statements)
+        results, is_in_doubt = self._request("/db/execute?transaction&redirect&norwrandom&norwtime", statements)
         for number, result in enumerate(results, start=1):
             if "error" in result:
                 # If more results follow the error, rqlite continued instead of rolling back.
-                if number == len(results) and any(each in result["error"] for each in _REFUSALS):
-                    raise Refusal(result["error"], is_in_doubt=is_in_doubt)
+                if number == len(results) and any(each in result["error"] for each in _REJECTIONS):
+                    raise StatementFailed(result["error"], is_in_doubt=is_in_doubt)
                 raise OutcomeUnknown(f"The outcome is unknown: {result['error']}")
         return results
 
@@ -101,7 +101,7 @@ class RqliteClient:
         """Run a query on the leader, and return its rows. Raises: MetadataUnavailable."""
         path = _LINEARIZABLE if level == "linearizable" else f"/db/query?level={level}"
         try:
-            (result,), _ = self._ask(path, [(sql, named)])
+            (result,), _ = self._request(path, [(sql, named)])
         except OutcomeUnknown as error:
             raise MetadataUnavailable("rqlite does not answer.") from error
         if "error" in result:
@@ -129,25 +129,25 @@ class RqliteClient:
         for node in self._in_order():
             try:
                 if self._send(node, "GET", "/readyz", None, CHECK_MAX_S).status == 200:
-                    self._is_away = False
+                    self._is_unavailable = False
                     return True
             except (OSError, HTTPException):
                 continue
-        self._is_away = True
+        self._is_unavailable = True
         return False
 
     def close(self) -> None:
         for node in list(self._idle):
             self._close_idle(node)
 
-    def _ask(self, path: str, statements: Sequence[Query]) -> tuple[list[dict[str, Any]], bool]:
+    def _request(self, path: str, statements: Sequence[Query]) -> tuple[list[dict[str, Any]], bool]:
         """Send a request to the leader, retrying until it responds. Try only once if the cluster is known to be down.
 
         Return the results, and whether the outcome of an earlier attempt is unknown. Raises: MetadataUnavailable if
         nothing was applied; OutcomeUnknown.
         """
         body, is_unknown = _body(statements), False
-        allowed_s = 0.0 if self._is_away else DEADLINE_S
+        allowed_s = 0.0 if self._is_unavailable else DEADLINE_S
         until_s = math.inf
         while True:
             try:
@@ -159,38 +159,38 @@ class RqliteClient:
                     raise OutcomeUnknown from error
                 raise
             if results is not None:
-                self._is_away = False
+                self._is_unavailable = False
                 return results, is_unknown
             if path == _LINEARIZABLE and _NOT_APPLIED in reason:
                 path = _STRONG
                 continue
-            is_unknown = is_unknown or not any(each in reason for each in _CERTAIN)
+            is_unknown = is_unknown or not any(each in reason for each in _NOT_WRITTEN)
             until_s = min(until_s, time.monotonic() + allowed_s)
             self._find_leader()
             if time.monotonic() > until_s:
                 break
             time.sleep(PAUSE_S * (1 + random()))
-        self._is_away = True
+        self._is_unavailable = True
         if is_unknown:
             raise OutcomeUnknown
         raise MetadataUnavailable(f"rqlite: {reason}")
 
-    def _post(self, node: str, path: str, body: bytes) -> _Answer:
+    def _post(self, node: str, path: str, body: bytes) -> _Response:
         """Send a request to a node, following its redirects to the leader."""
         for _ in range(REDIRECTS_MAX):
-            answer = self._send(node, "POST", path, body)
-            if answer.status not in (301, 307) or not answer.location:
+            reply = self._send(node, "POST", path, body)
+            if reply.status not in (301, 307) or not reply.location:
                 break
-            parts = urlsplit(answer.location)
+            parts = urlsplit(reply.location)
             node = self._leader = f"{parts.scheme}://{parts.netloc}"
-        return answer
+        return reply
 
     def _find_leader(self) -> None:
         """Query the nodes in turn for the leader's address. If none reports one, use the next configured node."""
         for node in self._in_order():
             try:
-                answer = self._send(node, "GET", _NODES, None, CHECK_MAX_S)
-                nodes = json.loads(answer.body)["nodes"]
+                reply = self._send(node, "GET", _NODES, None, CHECK_MAX_S)
+                nodes = json.loads(reply.body)["nodes"]
             except (OSError, HTTPException, ValueError, KeyError, TypeError):
                 continue
             leader = next((each.get("api_addr") for each in nodes if each.get("leader")), None)
@@ -208,7 +208,9 @@ class RqliteClient:
         now_s = time.monotonic()
         return sorted(self._nodes, key=lambda node: self._silent_until_s.get(node, 0.0) > now_s)
 
-    def _send(self, node: str, method: str, path: str, body: bytes | None, wait_max_s: float = ANSWER_MAX_S) -> _Answer:
+    def _send(
+        self, node: str, method: str, path: str, body: bytes | None, wait_max_s: float = ANSWER_MAX_S
+    ) -> _Response:
         connection = self._borrow(node)
         connection.timeout = wait_max_s
         if connection.sock is not None:
@@ -216,7 +218,7 @@ class RqliteClient:
         try:
             connection.request(method, path, body, self._headers)
             response = connection.getresponse()
-            answer = _Answer(response.status, response.headers.get("Location", ""), response.read())
+            reply = _Response(response.status, response.headers.get("Location", ""), response.read())
         except BaseException as error:
             connection.close()
             self._close_idle(node)  # they may be dead too, and each would leave a write in doubt
@@ -227,9 +229,9 @@ class RqliteClient:
             idle = self._idle.setdefault(node, [])
             if len(idle) < IDLE_MAX:
                 idle.append(connection)
-                return answer
+                return reply
         connection.close()
-        return answer
+        return reply
 
     def _close_idle(self, node: str) -> None:
         with self._lock:
@@ -251,17 +253,17 @@ def _body(statements: Sequence[Query]) -> bytes:
     return json.dumps([[sql, named] if named else [sql] for sql, named in statements]).encode()
 
 
-def _results(answer: _Answer) -> tuple[str, list[dict[str, Any]] | None]:
+def _results(reply: _Response) -> tuple[str, list[dict[str, Any]] | None]:
     """Parse a response into ("", results), or into (reason, None) if it has no results."""
-    if answer.status in (401, 403):
+    if reply.status in (401, 403):
         raise MetadataUnavailable("rqlite refuses the user of metadata.raft.username.")
     try:
-        said = json.loads(answer.body)
+        parsed = json.loads(reply.body)
     except ValueError:
-        return answer.body.decode(errors="replace").strip()[:200] or f"status {answer.status}", None
-    if "error" in said or "results" not in said:
-        return str(said.get("error", f"status {answer.status}")), None
-    return "", said["results"]
+        return reply.body.decode(errors="replace").strip()[:200] or f"status {reply.status}", None
+    if "error" in parsed or "results" not in parsed:
+        return str(parsed.get("error", f"status {reply.status}")), None
+    return "", parsed["results"]
 
 
-__all__ = ["Refusal", "RqliteClient"]
+__all__ = ["RqliteClient", "StatementFailed"]

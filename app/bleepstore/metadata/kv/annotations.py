@@ -41,8 +41,8 @@ class KeyedAnnotations(Feed, Annotations):
             tx, row = self._change_in(version.bucket)
             if not staged_ms and tx.get(layout.BY_SEQUENCE + layout.number(version.sequence)) is None:
                 raise NoSuchVersion(Key=version.key, VersionId=version.version_id)
-            at = _row(version.sequence, new.name)
-            old, count = tx.get(at), _count(tx, version.sequence)
+            row_key = _annotation_key(version.sequence, new.name)
+            old, count = tx.get(row_key), _count(tx, version.sequence)
             if old is not None:
                 self._drop_payload(tx, old)
             elif count >= COUNT_MAX:
@@ -50,10 +50,10 @@ class KeyedAnnotations(Feed, Annotations):
             # Write the count even if it is unchanged, so that concurrent changes to a version's annotations conflict.
             tx.put(ANNOTATED + layout.number(version.sequence), dump([count + (old is None), staged_ms]))
             number = self._sequence(row.bucket)
-            pieces = range(0, len(payload), self._keyspace.value_max_bytes)
-            for piece, start in enumerate(pieces):
-                tx.put(_piece(number, piece), payload[start : start + self._keyspace.value_max_bytes])
-            tx.put(at, dump([*new, number, len(pieces)]))
+            chunks = range(0, len(payload), self._keyspace.value_max_bytes)
+            for chunk, start in enumerate(chunks):
+                tx.put(_chunk_key(number, chunk), payload[start : start + self._keyspace.value_max_bytes])
+            tx.put(row_key, dump([*new, number, len(chunks)]))
             if not staged_ms:
                 self._log(tx, row, op_id, "put_annotation", version.key, version.version_id)
             tx.commit()
@@ -63,12 +63,12 @@ class KeyedAnnotations(Feed, Annotations):
     def annotation(self, version: Version, name: str) -> tuple[Annotation, bytes] | None:
         scope, missing = self._scope_of(version), b""
         for _ in attempts_at("the annotation"):
-            value = self._value(scope, _row(version.sequence, name))
+            value = self._value(scope, _annotation_key(version.sequence, name))
             if value is None:
                 break
             *_, number, count = load(value)
-            pieces = [self._value(scope, _piece(number, piece)) for piece in range(count)]
-            found = [piece for piece in pieces if piece is not None]
+            chunks = [self._value(scope, _chunk_key(number, chunk)) for chunk in range(count)]
+            found = [chunk for chunk in chunks if chunk is not None]
             if len(found) == count:
                 return _annotation(value), b"".join(found)
             if value == missing:
@@ -91,8 +91,8 @@ class KeyedAnnotations(Feed, Annotations):
     ) -> None:
         def attempt() -> None:
             tx, row = self._change_in(version.bucket)
-            at = _row(version.sequence, name)
-            old, key = tx.get(at), tx.get(layout.BY_SEQUENCE + layout.number(version.sequence))
+            row_key = _annotation_key(version.sequence, name)
+            old, key = tx.get(row_key), tx.get(layout.BY_SEQUENCE + layout.number(version.sequence))
             if old is None or key is None:
                 return
             value = tx.get(layout.VERSION + layout.ended(version.key) + layout.newest_first(version.sequence))
@@ -100,7 +100,7 @@ class KeyedAnnotations(Feed, Annotations):
             if lock is not None and lock.protects(now_ms, bypasses_governance=bypasses_governance):
                 raise ObjectLocked
             self._drop_payload(tx, old)
-            tx.delete(at)
+            tx.delete(row_key)
             tx.put(ANNOTATED + layout.number(version.sequence), dump([_count(tx, version.sequence) - 1, 0]))
             self._log(tx, row, op_id, "delete_annotation", version.key, version.version_id)
             tx.commit()
@@ -151,13 +151,13 @@ class KeyedAnnotations(Feed, Annotations):
                 if self._value(scope, layout.BY_SEQUENCE + sequence) is None:
                     _, gone_ms = load(entry.value)
                     if not gone_ms:
-                        self._retried(partial(self._note_gone, scope, key, now_ms))
+                        self._retried(partial(self._record_gone, scope, key, now_ms))
                     elif gone_ms + STAGED_MS <= now_ms:
                         self._drop_all(scope, sequence)
                         self._retire(bucket_id)
         return False
 
-    def _note_gone(self, scope: bytes, key: bytes, now_ms: int) -> None:
+    def _record_gone(self, scope: bytes, key: bytes, now_ms: int) -> None:
         tx = self._in(scope)
         value = tx.get(key)
         if value is not None:
@@ -186,19 +186,19 @@ class KeyedAnnotations(Feed, Annotations):
 
     def _drop_payload(self, tx: Transaction, row: bytes) -> None:
         *_, number, count = load(row)
-        for piece in range(count):
-            tx.delete(_piece(number, piece))
+        for chunk in range(count):
+            tx.delete(_chunk_key(number, chunk))
 
     def _scope_of(self, version: Version) -> bytes:
         return layout.bucket_scope(layout.bucket_of(version.sequence))
 
 
-def _row(sequence: int, name: str) -> bytes:
+def _annotation_key(sequence: int, name: str) -> bytes:
     return ANNOTATION + layout.number(sequence) + name.encode()
 
 
-def _piece(number: int, piece: int) -> bytes:
-    return PAYLOAD + layout.number(number) + layout.number(piece)
+def _chunk_key(number: int, chunk: int) -> bytes:
+    return PAYLOAD + layout.number(number) + layout.number(chunk)
 
 
 def _count(tx: Transaction, sequence: int) -> int:

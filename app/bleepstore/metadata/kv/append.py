@@ -58,8 +58,8 @@ class Appends(Renames):
     def _add_part(self, tx: Transaction, append: Append) -> None:
         """Add the appended part to the object's upload. Raises: ConditionalRequestConflict."""
         upload_id, number = append.manifest.upload_id, append.part.number
-        place = layout.UPLOAD + upload_id.encode()
-        value = tx.get(place)
+        row_key = layout.UPLOAD + upload_id.encode()
+        value = tx.get(row_key)
         row = load_upload(value, append.bucket) if value else None
         if row is None or row.is_aborted or row.upload.completed is not None:
             raise ConditionalRequestConflict
@@ -71,7 +71,7 @@ class Appends(Renames):
             for index in layout.open_upload(upload.key, upload.created_ms, upload_id):
                 tx.delete(index)
         changed = dataclasses.replace(upload, state=UploadState.COMPLETED, revision=upload.revision + 1)
-        tx.put(place, dump_upload(UploadRow(changed)))
+        tx.put(row_key, dump_upload(UploadRow(changed)))
         tx.put(layout.part(upload_id, number), dump_part(append.part))
 
 

@@ -27,7 +27,7 @@ from bleepstore.metadata.kv.rows import (
     load,
     load_bucket,
     load_content,
-    load_hold,
+    load_ref_count,
 )
 
 ATTEMPTS_MAX = 100  # attempts at one change before the client gets SlowDown
@@ -76,7 +76,7 @@ class Plumbing:
         self._blocks_lock = threading.Lock()
         self._known_ids: dict[str, int] = {}  # cache of bucket ids, by name
         self._identities_generation = 0
-        self._counting_identities = threading.Lock()
+        self._identities_lock = threading.Lock()
 
     # -- retries -------------------------------------------------------------------------------------------------
 
@@ -237,33 +237,33 @@ class Plumbing:
 
         self._retried(attempt)
 
-    def _count(self, tx: Transaction, bucket: Bucket, deltas: Mapping[bytes, int], given_up_ms: int) -> None:
+    def _count(self, tx: Transaction, bucket: Bucket, deltas: Mapping[bytes, int], released_ms: int) -> None:
         """Add `deltas` to the bucket's reference counts. A content whose count drops to zero becomes garbage.
 
         Raises: BlobCondemned if a fenced content would gain a reference; Conflict.
         """
         for content, delta in deltas.items():
-            hold = load_hold(tx.get(layout.HOLD + content))
-            if hold.is_fenced and delta >= 0:
+            ref_count = load_ref_count(tx.get(layout.HOLD + content))
+            if ref_count.is_fenced and delta >= 0:
                 raise BlobCondemned
-            count = hold.count + delta
+            count = ref_count.count + delta
             if count < 0:
                 tx.confirm()
-                raise AssertionError(f"{content!r} has {hold.count} references and loses {-delta}")
-            garbage = hold.garbage
+                raise AssertionError(f"{content!r} has {ref_count.count} references and loses {-delta}")
+            garbage = ref_count.garbage
             if count and garbage:
                 self._drop_garbage(tx, garbage)
                 garbage = None
             if not count and delta < 0:
                 kind = "blob" if content.startswith(b"b") else "manifest"
-                garbage = self._add_garbage(tx, bucket, kind, content[1:].decode(), given_up_ms)
-            self._put_hold(tx, content, Hold(count, garbage, hold.is_fenced))
+                garbage = self._add_garbage(tx, bucket, kind, content[1:].decode(), released_ms)
+            self._put_ref_count(tx, content, Hold(count, garbage, ref_count.is_fenced))
 
-    def _put_hold(self, tx: Transaction, content: bytes, hold: Hold) -> None:
-        if hold.is_empty:
+    def _put_ref_count(self, tx: Transaction, content: bytes, ref_count: Hold) -> None:
+        if ref_count.is_empty:
             tx.delete(layout.HOLD + content)
         else:
-            tx.put(layout.HOLD + content, dump_hold(hold))
+            tx.put(layout.HOLD + content, dump_hold(ref_count))
 
     def _add_garbage(self, tx: Transaction, bucket: Bucket, kind: str, ref: str, created_ms: int) -> Age:
         id_ = self._sequence(bucket)

@@ -75,7 +75,7 @@ class Buckets(Feed):
         scope = self._in(layout.bucket_scope(bucket_id))
         scope.delete(layout.BUCKET)
         scope.commit()
-        self._forget_scope(bucket_id)
+        self._unlist_scope(bucket_id)
 
     def delete_bucket(self, name: str, op_id: str, now_ms: int) -> None:
         bucket_id = self._retried(lambda: self._delete_bucket(name, op_id, now_ms))

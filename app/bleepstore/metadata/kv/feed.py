@@ -36,20 +36,20 @@ class Feed(Plumbing):
                 tx.commit()
             return feed.consumers[name]
 
-        mark = self._retried(attempt)
-        self._tell_buckets()
-        return mark
+        position = self._retried(attempt)
+        self._update_feed_flags()
+        return position
 
     def unregister_consumer(self, name: str) -> None:
         def attempt() -> None:
             tx = self._in(layout.CATALOGUE)
             feed = load_feed(tx.get(layout.FEED))
-            consumers = {other: mark for other, mark in feed.consumers.items() if other != name}
+            consumers = {other: position for other, position in feed.consumers.items() if other != name}
             tx.put(layout.FEED, dump_feed(dataclasses.replace(feed, consumers=consumers)))
             tx.commit()
 
         self._retried(attempt)
-        self._tell_buckets()
+        self._update_feed_flags()
         self._collect()
         self._trim()
 
@@ -64,8 +64,8 @@ class Feed(Plumbing):
         def attempt() -> None:
             tx = self._in(layout.CATALOGUE)
             feed = load_feed(tx.get(layout.FEED))
-            mark = feed.consumers.get(consumer)
-            if mark is not None and mark < sequence:
+            position = feed.consumers.get(consumer)
+            if position is not None and position < sequence:
                 consumers = {**feed.consumers, consumer: min(sequence, feed.head)}
                 tx.put(layout.FEED, dump_feed(dataclasses.replace(feed, consumers=consumers)))
                 tx.commit()
@@ -73,7 +73,7 @@ class Feed(Plumbing):
         self._retried(attempt)
         self._trim()
 
-    def _tell_buckets(self) -> None:
+    def _update_feed_flags(self) -> None:
         """Set `feeds` in every bucket's record to whether the change feed has consumers.
 
         Transactions that have already read the record will conflict and retry.
@@ -99,36 +99,36 @@ class Feed(Plumbing):
     def _collect(self) -> None:
         """Move all changes from the buckets' outboxes to the log. If there is no consumer, discard them."""
         for _ in range(ROUNDS_MAX):
-            boxes = {}
+            outboxes = {}
             for bucket_id in self._scope_ids():
                 rows = self._keyspace.scan(
                     layout.bucket_scope(bucket_id), layout.OUTBOX, layout.behind(layout.OUTBOX), MOVE_MAX
                 )
                 if rows:
-                    boxes[bucket_id] = [(int.from_bytes(key[1:], "big"), load(entry.value)) for key, entry in rows]
-            if not boxes:
+                    outboxes[bucket_id] = [(int.from_bytes(key[1:], "big"), load(entry.value)) for key, entry in rows]
+            if not outboxes:
                 return
-            self._retried(partial(self._move, boxes))
+            self._retried(partial(self._move, outboxes))
 
-    def _move(self, boxes: dict[int, list[tuple[int, list[Any]]]]) -> None:
+    def _move(self, outboxes: dict[int, list[tuple[int, list[Any]]]]) -> None:
         tx = self._in(layout.CATALOGUE)
         feed = load_feed(tx.get(layout.FEED))
-        boxes = dict(list(boxes.items())[:MOVE_MAX])
-        lists = [[(change[-1], id_, number, change) for number, change in rows] for id_, rows in boxes.items()]
+        outboxes = dict(list(outboxes.items())[:MOVE_MAX])
+        lists = [[(change[-1], id_, number, change) for number, change in rows] for id_, rows in outboxes.items()]
         oldest = [item[1:] for item in merge(*lists)][:MOVE_MAX]
         moved: dict[int, int] = {}
-        news: list[list[Any]] = []
+        new_changes: list[list[Any]] = []
         for bucket_id, number, change in oldest:
             if bucket_id not in moved:
                 value = tx.get(layout.CURSOR + layout.number(bucket_id))
                 moved[bucket_id] = load(value) if value else 0
             if number > moved[bucket_id]:  # otherwise an earlier call moved this change but did not delete it
                 moved[bucket_id] = number
-                news.append(change)
-        if news and feed.consumers:
+                new_changes.append(change)
+        if new_changes and feed.consumers:
             for bucket_id, number in moved.items():
                 tx.put(layout.CURSOR + layout.number(bucket_id), dump(number))
-            self._append(tx, feed, news)
+            self._append(tx, feed, new_changes)
             tx.commit()
         for bucket_id in moved:
             outbox = self._in(layout.bucket_scope(bucket_id))
@@ -149,14 +149,14 @@ class Feed(Plumbing):
         def attempt() -> bool:
             tx = self._in(layout.CATALOGUE)
             feed = load_feed(tx.get(layout.FEED))
-            passed = min(feed.consumers.values(), default=feed.head)
-            last = min(passed, feed.first + MOVE_MAX - 1)
+            acknowledged = min(feed.consumers.values(), default=feed.head)
+            last = min(acknowledged, feed.first + MOVE_MAX - 1)
             for number in range(feed.first, last + 1):
                 tx.delete(layout.LOG + layout.number(number))
             if last >= feed.first:
                 tx.put(layout.FEED, dump_feed(dataclasses.replace(feed, first=last + 1)))
                 tx.commit()
-            return last < passed
+            return last < acknowledged
 
         for _ in range(ROUNDS_MAX):
             if not self._retried(attempt):
@@ -175,17 +175,17 @@ class Feed(Plumbing):
                 return
         # Delete the bucket's scheduled rechecks, idempotency tokens and quota claims. This may take several commits.
         for tag in (layout.REMINDER, layout.TOKEN, layout.CLAIM):
-            while useless := tx.scan(tag, layout.behind(tag), BATCH_MAX):
+            while leftovers := tx.scan(tag, layout.behind(tag), BATCH_MAX):
                 rest = self._in(tx.scope)
-                for key, _ in useless:
+                for key, _ in leftovers:
                     rest.delete(key)
                 rest.commit()
         for key in (layout.BUCKET, layout.NEXT_SEQUENCE, layout.OUTBOX_HEAD):
             tx.delete(key)
         tx.commit()
-        self._forget_scope(bucket_id)
+        self._unlist_scope(bucket_id)
 
-    def _forget_scope(self, bucket_id: int) -> None:
+    def _unlist_scope(self, bucket_id: int) -> None:
         tx = self._in(layout.CATALOGUE)
         tx.delete(layout.SCOPE + layout.number(bucket_id))
         tx.delete(layout.CURSOR + layout.number(bucket_id))

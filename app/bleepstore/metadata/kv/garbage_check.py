@@ -20,8 +20,8 @@ from typing import NamedTuple
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.key_rows import content_of
-from bleepstore.metadata.kv.rows import Hold, load_hold, load_part, load_upload, load_version
-from bleepstore.metadata.kv.shared_blobs import Contents
+from bleepstore.metadata.kv.rows import Hold, load_part, load_ref_count, load_upload, load_version
+from bleepstore.metadata.kv.shared_blobs import SharedBlobs
 
 SAMPLE_ROWS_MAX = 1_000
 SAMPLE_S = 30.0
@@ -40,7 +40,7 @@ class Sample(NamedTuple):
     rows: dict[bytes, list[bytes]]
 
 
-class Sparing(Contents):
+class GarbageCheck(SharedBlobs):
     # Several threads may sweep, so these mappings are replaced and never modified. A lost update costs one sample.
     _samples: dict[int, Sample] = {}
     _positions: dict[tuple[int, bytes], bytes] = {}
@@ -61,10 +61,12 @@ class Sparing(Contents):
                 for blob, keys in rows.items()
                 if len(keys) > 1 and any(key.startswith(parts) for key in keys)
             ]
-        corrected = [self._retried(partial(self._correct_hold, at, each, samples[at][each])) for at, each in suspects]
+        corrected = [
+            self._retried(partial(self._correct_ref_count, at, each, samples[at][each])) for at, each in suspects
+        ]
         return any(corrected)
 
-    def _correct_hold(self, bucket_id: int, content: bytes, keys: Sequence[bytes]) -> bool:
+    def _correct_ref_count(self, bucket_id: int, content: bytes, keys: Sequence[bytes]) -> bool:
         """Increase a reference count to the number of `keys` whose rows refer to the content.
 
         Return whether it changed.
@@ -73,18 +75,18 @@ class Sparing(Contents):
         commit.
         """
         tx = self._in(layout.bucket_scope(bucket_id))
-        hold = load_hold(tx.get(layout.HOLD + content))
-        if hold.count >= len(keys):
+        ref_count = load_ref_count(tx.get(layout.HOLD + content))
+        if ref_count.count >= len(keys):
             return False
         count = sum(_content_in(key, self._value(tx.scope, key)) == content for key in keys)
-        if hold.count >= count:
+        if ref_count.count >= count:
             return False
         # An interrupted sweep may have condemned the content. The corrected count still protects the bytes.
         with suppress(BlobCondemned):
             self._register(content, bucket_id)
-        if hold.garbage is not None:
-            self._drop_garbage(tx, hold.garbage)
-        self._put_hold(tx, content, Hold(count))
+        if ref_count.garbage is not None:
+            self._drop_garbage(tx, ref_count.garbage)
+        self._put_ref_count(tx, content, Hold(count))
         tx.commit()
         return True
 

@@ -25,13 +25,13 @@ class KeyedIdentities(Plumbing, MetadataStore):
         self._watched = Watched(self._changes) if self.shared else None
 
     def identity(self, kind: str, name: str) -> str | None:
-        value = self._value(layout.IDENTITIES, _place(kind, name))
+        value = self._value(layout.IDENTITIES, _row_key(kind, name))
         return None if value is None else value.decode()
 
     def identities(self, kind: str, after: str, limit: int) -> Sequence[tuple[str, str]]:
-        start = _place(kind, after) + (b"\x00" if after else b"")
-        rows = self._keyspace.scan(layout.IDENTITIES, start, layout.behind(_place(kind, "")), limit)
-        return [(key[len(_place(kind, "")) :].decode(), entry.value.decode()) for key, entry in rows]
+        start = _row_key(kind, after) + (b"\x00" if after else b"")
+        rows = self._keyspace.scan(layout.IDENTITIES, start, layout.behind(_row_key(kind, "")), limit)
+        return [(key[len(_row_key(kind, "")) :].decode(), entry.value.decode()) for key, entry in rows]
 
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:
         if self._watched is not None:
@@ -48,14 +48,14 @@ class KeyedIdentities(Plumbing, MetadataStore):
     def _change(self, edits: Sequence[IdentityEdit]) -> bool:
         tx = self._in(layout.IDENTITIES)
         for kind, name, expected, text in edits:
-            place = _place(kind, name)
-            value = tx.get(place)
+            row_key = _row_key(kind, name)
+            value = tx.get(row_key)
             if (None if value is None else value.decode()) != expected:
                 return False
             if text is None:
-                tx.delete(place)
+                tx.delete(row_key)
             else:
-                tx.put(place, text.encode())
+                tx.put(row_key, text.encode())
         if self._watched is not None:
             value = tx.get(layout.CHANGES)
             tx.put(layout.CHANGES, dump(load(value) + 1 if value else 1))
@@ -68,9 +68,9 @@ class KeyedIdentities(Plumbing, MetadataStore):
 
     def _count_change(self, *, ends: bool) -> None:
         """Make the generation counter odd before a change and even after it. Thread-safe."""
-        with self._counting_identities:
+        with self._identities_lock:
             self._identities_generation = (self._identities_generation | 1) + ends
 
 
-def _place(kind: str, name: str) -> bytes:
+def _row_key(kind: str, name: str) -> bytes:
     return f"{kind}:{name}".encode()

@@ -77,7 +77,7 @@ class History:
         same as if it had been deleted just after the commit.
         """
         rows = self.tx.scan(layout.VERSION + self._end, self._by_sequence(sequence), count)
-        return len(rows) == count and all(self.tx.get(place) is not None for place, _ in rows[:NEWER_CHECKED_MAX])
+        return len(rows) == count and all(self.tx.get(row_key) is not None for row_key, _ in rows[:NEWER_CHECKED_MAX])
 
     def has_older(self, sequence: int) -> bool:
         return self._next(sequence) is not None
@@ -132,9 +132,9 @@ class History:
         return load_version(value, self.row.bucket.name, is_current=True)
 
     def _set_head(self, version: Version | None) -> None:
-        place = None if version is None else layout.MARKER if version.is_delete_marker else layout.CURRENT
+        head_tag = None if version is None else layout.MARKER if version.is_delete_marker else layout.CURRENT
         for tag in (layout.CURRENT, layout.MARKER):
-            if version is not None and tag == place:
+            if version is not None and tag == head_tag:
                 self.tx.put(tag + self._end, dump_version(version))
             elif self.tx.get(tag + self._end) is not None:
                 self.tx.delete(tag + self._end)
@@ -197,8 +197,8 @@ def check_premise(removal: Removal, history: History, row: Version | None) -> No
     if premise.generation != history.row.bucket.generation or (premise.is_alone and history.has_older(row.sequence)):
         raise PreconditionFailed
     if premise.newer_min:
-        stands = history.has(removal.newest or 0) and history.has_newer(row.sequence, premise.newer_min)
+        is_valid = history.has(removal.newest or 0) and history.has_newer(row.sequence, premise.newer_min)
     else:
-        stands = row.is_current
-    if not stands:
+        is_valid = row.is_current
+    if not is_valid:
         raise PreconditionFailed

@@ -12,14 +12,14 @@ from itertools import islice
 
 from bleepstore.domain.config.lifecycle import DOCUMENT
 from bleepstore.domain.types import Bucket, Version
-from bleepstore.metadata.features.lifecycle import Aging as AgingBase, Reminder, Written
+from bleepstore.metadata.features.lifecycle import Aging, Reminder, Written
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.base import Plumbing
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Transaction
 from bleepstore.metadata.kv.rows import BucketRow, load, load_bucket, load_version
 
 
-class Aging(Plumbing, AgingBase):
+class KeyedLifecycle(Plumbing, Aging):
     ages = True
     checks_premises = True
 
@@ -54,27 +54,27 @@ class Aging(Plumbing, AgingBase):
         if bucket is None or bucket.is_deleted:
             return
         start = layout.BY_SEQUENCE + layout.number(after_sequence + 1)
-        for place, entry in self._walk(scope, start, layout.behind(layout.BY_SEQUENCE)):
+        for row_key, entry in self._walk(scope, start, layout.behind(layout.BY_SEQUENCE)):
             key = layout.ended(entry.value.decode())
-            row = self._value(scope, layout.VERSION + key + layout.newest_first(int.from_bytes(place[1:], "big")))
+            row = self._value(scope, layout.VERSION + key + layout.newest_first(int.from_bytes(row_key[1:], "big")))
             if row is None:
                 continue  # deleted since the index was read
             version = load_version(row, bucket.bucket.name, is_current=False)
             head = self._value(scope, layout.CURRENT + key) or self._value(scope, layout.MARKER + key)
             is_current = bool(head) and load(head or b"")["s"] == version.sequence
-            body = self._value(scope, layout.INLINE + place[1:]) if inline and version.content.is_inline else None
+            body = self._value(scope, layout.INLINE + row_key[1:]) if inline and version.content.is_inline else None
             yield load_version(row, bucket.bucket.name, is_current=is_current, inline=body)
 
     # -- scheduled rechecks --------------------------------------------------------------------------------------
 
     def remind(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
-        def change(tx: Transaction, place: bytes, reminder: Reminder) -> None:
-            tx.put(place, reminder.key.encode())
+        def change(tx: Transaction, row_key: bytes, reminder: Reminder) -> None:
+            tx.put(row_key, reminder.key.encode())
 
         self._change_reminders(bucket, reminders, change)
 
     def forget_reminders(self, bucket: Bucket, reminders: Sequence[Reminder]) -> None:
-        self._change_reminders(bucket, reminders, lambda tx, place, _: tx.delete(place))
+        self._change_reminders(bucket, reminders, lambda tx, row_key, _: tx.delete(row_key))
 
     def _change_reminders(
         self,

@@ -64,7 +64,7 @@ class Listings(Plumbing):
         previous = b""
         if query.after and query.after_version_id is not None:
             rows_of_key = layout.VERSION + layout.ended(query.after)
-            sequence = self._place_of(scope, query.after, query.after_version_id)
+            sequence = self._resume_sequence(scope, query.after, query.after_version_id)
             if sequence is None:
                 start = rows_of_key
             else:
@@ -84,7 +84,7 @@ class Listings(Plumbing):
 
         return Walk(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
 
-    def _place_of(self, scope: bytes, key: str, version_id: str) -> int | None:
+    def _resume_sequence(self, scope: bytes, key: str, version_id: str) -> int | None:
         """Return the sequence after which the next page starts, or None to start with the key's newest version.
 
         If `version_id` has been deleted, the page continues after the oldest remaining version that is newer, judged by
@@ -110,8 +110,8 @@ class Listings(Plumbing):
 
         if query.after and query.after_upload_id is not None:
             last = read(query.after_upload_id.encode())
-            is_there = last is not None and last.upload.key == query.after
-            created_ms = last.upload.created_ms if last and is_there else creation_of_upload(query.after_upload_id)
+            exists = last is not None and last.upload.key == query.after
+            created_ms = last.upload.created_ms if last and exists else creation_of_upload(query.after_upload_id)
             if created_ms is None:
                 start = layout.OPEN_BY_KEY + layout.ended(query.after)
             else:

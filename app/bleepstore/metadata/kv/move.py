@@ -22,8 +22,8 @@ from bleepstore.metadata.kv.rows import (
     load,
     load_bucket,
     load_content,
-    load_hold,
     load_part,
+    load_ref_count,
     load_upload,
 )
 
@@ -56,17 +56,17 @@ class Moving(Plumbing):
         except NoSuchBucket:
             return False
         history = History(tx, row, version.key)
-        there = history.named(version.version_id)
+        stored = history.named(version.version_id)
         old = version.content.blob
-        if there is None or there.sequence != version.sequence or old is None:
+        if stored is None or stored.sequence != version.sequence or old is None:
             return False
-        if there.content.blob != old:
-            return there.content.blob == new
+        if stored.content.blob != old:
+            return stored.content.blob == new
         if old == new:
             return True
         counts = self._exchange(tx, old, new, row.bucket.id, sure_until_s)
         self._count(tx, row.bucket, counts, now_ms)
-        history.put(there._replace(content=there.content._replace(blob=new)))
+        history.put(stored._replace(content=stored.content._replace(blob=new)))
         tx.commit()
         return True
 
@@ -86,15 +86,15 @@ class Moving(Plumbing):
         # A deleted bucket's scope remains while it contains parts, because versions in other buckets may use them.
         if not self._has_parts(tx, upload_id, is_deleted=row.is_deleted):
             return False
-        place = layout.part(upload_id, part.number)
-        value = tx.get(place)
-        there = load_part(value) if value else None
-        if there is None or there.blob != part.blob:
-            return there is not None and there.blob == new
+        row_key = layout.part(upload_id, part.number)
+        value = tx.get(row_key)
+        stored = load_part(value) if value else None
+        if stored is None or stored.blob != part.blob:
+            return stored is not None and stored.blob == new
         if part.blob == new:
             return True
         self._count(tx, row.bucket, self._exchange(tx, part.blob, new, home, sure_until_s), now_ms)
-        tx.put(place, dump_part(dataclasses.replace(there, blob=new)))
+        tx.put(row_key, dump_part(dataclasses.replace(stored, blob=new)))
         tx.commit()
         return True
 
@@ -117,7 +117,7 @@ class Moving(Plumbing):
         Raises: BlobCondemned.
         """
         content = layout.blob_content(new)
-        if time.monotonic() >= sure_until_s and not load_hold(tx.get(layout.HOLD + content)).count:
+        if time.monotonic() >= sure_until_s and not load_ref_count(tx.get(layout.HOLD + content)).count:
             raise BlobCondemned
         self._register(content, bucket_id)
         return Counter({content: 1, layout.blob_content(old): -1})

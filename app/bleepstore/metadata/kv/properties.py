@@ -9,12 +9,12 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.base import Plumbing
-from bleepstore.metadata.kv.rows import load_hold
+from bleepstore.metadata.kv.rows import load_ref_count
 
 _PAGE = 1_000
 
 
-class Notes(Plumbing, MetadataStore):
+class KeyedProperties(Plumbing, MetadataStore):
     keeps_notes = True
 
     def note(self, name: str) -> str | None:
@@ -22,14 +22,14 @@ class Notes(Plumbing, MetadataStore):
         return None if value is None else value.decode()
 
     def put_note(self, name: str, text: str, expected: str | None) -> bool:
-        place = layout.NOTE + name.encode()
+        row_key = layout.NOTE + name.encode()
 
         def attempt() -> bool:
             tx = self._in(layout.CATALOGUE)
-            value = tx.get(place)
+            value = tx.get(row_key)
             if (None if value is None else value.decode()) != expected:
                 return False
-            tx.put(place, text.encode())
+            tx.put(row_key, text.encode())
             tx.commit()
             return True
 
@@ -44,12 +44,12 @@ class Notes(Plumbing, MetadataStore):
 
         This scans reference counts rather than versions, because most stores have many more versions with inline bytes.
         """
-        held = layout.HOLD + layout.blob_content("")
+        prefix = layout.HOLD + layout.blob_content("")
         for bucket_id in self._scope_ids():
-            for key, entry in self._under(layout.bucket_scope(bucket_id), held, _PAGE):
-                if load_hold(entry.value).count:
-                    yield BlobRef(key[len(held) :].decode())
-        behind = ("", 0)
-        while parts := self.scan_parts(behind, _PAGE):
+            for key, entry in self._under(layout.bucket_scope(bucket_id), prefix, _PAGE):
+                if load_ref_count(entry.value).count:
+                    yield BlobRef(key[len(prefix) :].decode())
+        after = ("", 0)
+        while parts := self.scan_parts(after, _PAGE):
             yield from (part.blob for _, part in parts)
-            behind = (parts[-1][0], parts[-1][1].number)
+            after = (parts[-1][0], parts[-1][1].number)

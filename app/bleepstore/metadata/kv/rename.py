@@ -16,7 +16,7 @@ from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.objects import Objects
 from bleepstore.metadata.kv.rows import dump, load
 
-FORGOTTEN_MAX = 20  # expired idempotency tokens that one rename deletes
+EXPIRED_TOKENS_MAX = 20  # expired idempotency tokens that one rename deletes
 
 
 class Renames(Objects, KeyedAnnotations):
@@ -51,14 +51,14 @@ class Renames(Objects, KeyedAnnotations):
         else:
             version = self._add_copy(rename, target, version)
             self._refer(version.content, row.bucket.id, counts)
-            version_id = self._leave(rename, source, counts)
+            version_id = self._delete_source(rename, source, counts)
         remind_of(tx, row, rename.key)
         self._count(tx, row.bucket, counts, rename.created_ms)
         self._charge(tx, row, source.tally, target.tally)
         self._log(tx, row, op_id, "publish", rename.key, version.version_id)
         self._log(tx, row, op_id, "remove", rename.source, version_id)
         published = Published(version.version_id, version.sequence, version.modified_ms, row.bucket.versioning)
-        _remember(tx, rename, published)
+        _store_token(tx, rename, published)
         tx.commit()
         return published
 
@@ -89,7 +89,7 @@ class Renames(Objects, KeyedAnnotations):
         target.add(version, body)
         return version
 
-    def _leave(self, rename: Rename, source: History, counts: Counter[bytes]) -> str:
+    def _delete_source(self, rename: Rename, source: History, counts: Counter[bytes]) -> str:
         """Delete the source as DeleteObject does. Return the id of the delete marker."""
         removal = Removal(rename.bucket, rename.source, None, rename.marker_id, rename.owner_id, rename.created_ms)
         marker = self._marker(removal, source)
@@ -102,7 +102,7 @@ class Renames(Objects, KeyedAnnotations):
         return marker.version_id
 
 
-def _places(rename: Rename) -> list[bytes]:
+def _token_keys(rename: Rename) -> list[bytes]:
     """Return the row keys that may store the rename's idempotency token: this hour's and the previous hour's."""
     if rename.token is None:
         return []
@@ -115,8 +115,8 @@ def _known(tx: Transaction, rename: Rename) -> Published | None:
 
     Raises: IdempotencyParameterMismatch.
     """
-    for place in _places(rename):
-        value = tx.get(place)
+    for row_key in _token_keys(rename):
+        value = tx.get(row_key)
         if value is not None and rename.token is not None:
             request, version_id, modified_ms, versioning = load(value)
             if request != rename.token.request:
@@ -125,11 +125,11 @@ def _known(tx: Transaction, rename: Rename) -> Published | None:
     return None
 
 
-def _remember(tx: Transaction, rename: Rename, published: Published) -> None:
+def _store_token(tx: Transaction, rename: Rename, published: Published) -> None:
     if rename.token is None:
         return
-    place, before = _places(rename)
-    answer = [rename.token.request, published.version_id, published.modified_ms, published.versioning.value]
-    tx.put(place, dump(answer))
-    for old, _ in tx.scan(layout.TOKEN, before[: len(layout.TOKEN) + 8], FORGOTTEN_MAX):
+    row_key, before = _token_keys(rename)
+    result = [rename.token.request, published.version_id, published.modified_ms, published.versioning.value]
+    tx.put(row_key, dump(result))
+    for old, _ in tx.scan(layout.TOKEN, before[: len(layout.TOKEN) + 8], EXPIRED_TOKENS_MAX):
         tx.delete(old)

@@ -84,10 +84,10 @@ def dump_version(row: Version) -> bytes:
     fields: Fields = {
         "k": row.key, "v": row.version_id, "s": row.sequence, "o": row.owner_id, "m": row.modified_ms,
         "n": row.size_bytes, "e": row.etag, "x": row.is_delete_marker, "b": content.blob, "i": content.is_inline,
-        "p": _dump_manifest(content.manifest), **_dump_described(row.attributes, row.tags, row.acl, row.checksum), "l": row.lock,
+        "p": _dump_manifest(content.manifest), **_dump_attributes(row.attributes, row.tags, row.acl, row.checksum), "l": row.lock,
         "z": row.encryption, "wr": row.writer,
     }  # fmt: skip
-    return dump(_given(fields))
+    return dump(_without_defaults(fields))
 
 
 def load_version(value: bytes, bucket: str, *, is_current: bool, inline: bytes | None = None) -> Version:
@@ -146,10 +146,10 @@ def dump_upload(row: UploadRow) -> bytes:
             completed.etag, completed.version_id, completed.versioning.value, _dump_runs(completed.runs),
             _dump_checksum(completed.checksum),
         ],
-        **_dump_described(upload.attributes, upload.tags, upload.acl, None), "l": upload.lock,
+        **_dump_attributes(upload.attributes, upload.tags, upload.acl, None), "l": upload.lock,
         "z": upload.encryption, "wr": upload.writer,
     }  # fmt: skip
-    return dump(_given(fields))
+    return dump(_without_defaults(fields))
 
 
 def load_upload(value: bytes, bucket: str) -> UploadRow:
@@ -203,11 +203,11 @@ class Hold:
         return self == Hold()
 
 
-def dump_hold(hold: Hold) -> bytes:
-    return dump([hold.count, hold.garbage, hold.is_fenced])
+def dump_hold(ref_count: Hold) -> bytes:
+    return dump([ref_count.count, ref_count.garbage, ref_count.is_fenced])
 
 
-def load_hold(value: bytes | None) -> Hold:
+def load_ref_count(value: bytes | None) -> Hold:
     if value is None:
         return Hold()
     count, garbage, is_fenced = load(value)
@@ -258,11 +258,11 @@ def load_feed(value: bytes | None) -> FeedRow:
 # -- fields --------------------------------------------------------------------------------------------------
 
 
-def _given(fields: Fields) -> Fields:
+def _without_defaults(fields: Fields) -> Fields:
     return {name: value for name, value in fields.items() if value is not None and value is not False}
 
 
-def _dump_described(attributes: Attributes, tags: Tags, acl_: acl.Acl | None, checksum: Checksum | None) -> Fields:
+def _dump_attributes(attributes: Attributes, tags: Tags, acl_: acl.Acl | None, checksum: Checksum | None) -> Fields:
     return {
         "h": attributes.headers or None,
         "u": attributes.user_metadata or None,

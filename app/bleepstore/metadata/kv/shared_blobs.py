@@ -9,7 +9,7 @@ from collections.abc import Callable
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.feed import Feed
 from bleepstore.metadata.kv.keyspace import Conflict
-from bleepstore.metadata.kv.rows import Age, ContentRow, Hold, dump_content, load_content, load_hold
+from bleepstore.metadata.kv.rows import Age, ContentRow, Hold, dump_content, load_content, load_ref_count
 
 
 class Verdict(enum.Enum):
@@ -17,7 +17,7 @@ class Verdict(enum.Enum):
     IN_USE = enum.auto()  # a row refers to the content, or a newer garbage item exists for it
 
 
-class Contents(Feed):
+class SharedBlobs(Feed):
     def _content(self, content: bytes) -> ContentRow:
         value = self._value(layout.content_scope(content), content)
         return load_content(value) if value else ContentRow()
@@ -40,30 +40,30 @@ class Contents(Feed):
         if row.condemned_ms is not None:
             return Verdict.CONDEMNED
         for holder in row.holders:
-            self._fence_off(holder, content, age)
+            self._fence(holder, content, age)
         tx.put(content, dump_content(dataclasses.replace(row, condemned_ms=now_ms)))
         tx.put(layout.CONDEMNED + layout.number(now_ms) + content, b"")
         tx.commit()
         return Verdict.CONDEMNED
 
     def _is_in_use(self, row: ContentRow, content: bytes, age: Age | None) -> bool:
-        return any(_is_used(self._hold(holder, content), age) for holder in row.holders)
+        return any(_is_used(self._ref_count(holder, content), age) for holder in row.holders)
 
-    def _hold(self, bucket_id: int, content: bytes) -> Hold:
-        return load_hold(self._value(layout.bucket_scope(bucket_id), layout.HOLD + content))
+    def _ref_count(self, bucket_id: int, content: bytes) -> Hold:
+        return load_ref_count(self._value(layout.bucket_scope(bucket_id), layout.HOLD + content))
 
-    def _fence_off(self, bucket_id: int, content: bytes, age: Age | None) -> None:
+    def _fence(self, bucket_id: int, content: bytes, age: Age | None) -> None:
         tx = self._in(layout.bucket_scope(bucket_id))
-        hold = load_hold(tx.get(layout.HOLD + content))
-        if _is_used(hold, age):
+        ref_count = load_ref_count(tx.get(layout.HOLD + content))
+        if _is_used(ref_count, age):
             raise Conflict
-        if not hold.is_fenced:
-            self._put_hold(tx, content, dataclasses.replace(hold, is_fenced=True))
+        if not ref_count.is_fenced:
+            self._put_ref_count(tx, content, dataclasses.replace(ref_count, is_fenced=True))
             tx.commit()
 
     def _lift_fences(self, content: bytes, row: ContentRow) -> None:
         """Lift the fences of an earlier attempt to condemn that was interrupted or found the content in use."""
-        fenced = [holder for holder in row.holders if self._hold(holder, content).is_fenced]
+        fenced = [holder for holder in row.holders if self._ref_count(holder, content).is_fenced]
         if not fenced:
             return
         tx = self._in(layout.content_scope(content))
@@ -74,23 +74,23 @@ class Contents(Feed):
         tx.put(content, dump_content(dataclasses.replace(row, epoch=row.epoch + 1)))
         tx.commit()
         for holder in fenced:
-            self._change_hold(holder, content, lambda hold: dataclasses.replace(hold, is_fenced=False))
+            self._change_ref_count(holder, content, lambda ref_count: dataclasses.replace(ref_count, is_fenced=False))
 
-    def _change_hold(self, bucket_id: int, content: bytes, change: Callable[[Hold], Hold]) -> None:
+    def _change_ref_count(self, bucket_id: int, content: bytes, change: Callable[[Hold], Hold]) -> None:
         def attempt() -> None:
             tx = self._in(layout.bucket_scope(bucket_id))
-            hold = load_hold(tx.get(layout.HOLD + content))
-            self._put_hold(tx, content, change(hold))
+            ref_count = load_ref_count(tx.get(layout.HOLD + content))
+            self._put_ref_count(tx, content, change(ref_count))
             tx.commit()
 
         self._retried(attempt)
 
 
-def _is_used(hold: Hold, age: Age | None) -> bool:
+def _is_used(ref_count: Hold, age: Age | None) -> bool:
     """Return whether rows refer to the content, or a garbage item newer than `age` exists for it.
 
     If `age` is None (an orphan), any garbage item counts.
     """
-    if hold.count or hold.garbage is None:
-        return bool(hold.count)
-    return age is None or hold.garbage > age
+    if ref_count.count or ref_count.garbage is None:
+        return bool(ref_count.count)
+    return age is None or ref_count.garbage > age

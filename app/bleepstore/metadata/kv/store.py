@@ -14,10 +14,10 @@ from bleepstore.metadata.kv.annotations import KeyedAnnotations
 from bleepstore.metadata.kv.append import Appends
 from bleepstore.metadata.kv.buckets import Buckets
 from bleepstore.metadata.kv.identities import KeyedIdentities
-from bleepstore.metadata.kv.lifecycle import Aging
+from bleepstore.metadata.kv.lifecycle import KeyedLifecycle
 from bleepstore.metadata.kv.listing import Listings
 from bleepstore.metadata.kv.move import Moving
-from bleepstore.metadata.kv.properties import Notes
+from bleepstore.metadata.kv.properties import KeyedProperties
 from bleepstore.metadata.kv.rows import dump, load
 from bleepstore.metadata.kv.sweeping import Sweeping
 from bleepstore.metadata.kv.uploads import Uploads
@@ -31,8 +31,8 @@ class KeyValueStore(
     Uploads,
     Sweeping,
     Moving,
-    Notes,
-    Aging,
+    KeyedProperties,
+    KeyedLifecycle,
     KeyedAnnotations,
     KeyedIdentities,
     MetadataStore,

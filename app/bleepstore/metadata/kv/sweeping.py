@@ -15,14 +15,14 @@ from itertools import islice
 from bleepstore.domain.types import BlobRef, Garbage, GarbageKind, UploadState
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.garbage_check import Sparing
+from bleepstore.metadata.kv.garbage_check import GarbageCheck
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import (
     Age,
     load,
     load_content,
-    load_hold,
     load_part,
+    load_ref_count,
     load_upload,
 )
 from bleepstore.metadata.kv.shared_blobs import Verdict
@@ -32,7 +32,7 @@ PARTS_SLICE = min(25, GARBAGE_SLICE_MAX)
 
 
 @dataclass(frozen=True, slots=True)
-class Piece:
+class GarbageItem:
     """A garbage item. If it covers an upload's parts, `home` is the bucket whose scope contains them."""
 
     kind: GarbageKind
@@ -45,14 +45,14 @@ class Piece:
         return self.age[1]
 
 
-class Sweeping(Sparing):
+class Sweeping(GarbageCheck):
     def garbage(self, before_ms: int, limit: int) -> Sequence[Garbage]:
         lists = [self._garbage_in(bucket_id, before_ms, limit) for bucket_id in self._scope_ids()]
         found = []
         for _, id_ in islice(merge(*lists), max(limit, 0)):
-            piece = self._piece(id_)
-            if piece is not None:
-                found.append(Garbage(id_, piece.kind, piece.ref, piece.age[0]))
+            item = self._item(id_)
+            if item is not None:
+                found.append(Garbage(id_, item.kind, item.ref, item.age[0]))
         return found
 
     def _garbage_in(self, bucket_id: int, before_ms: int, limit: int) -> list[Age]:
@@ -61,7 +61,7 @@ class Sweeping(Sparing):
         rows = self._keyspace.scan(layout.bucket_scope(bucket_id), tag, end, limit)
         return [(int.from_bytes(key[1:9], "big"), int.from_bytes(key[9:], "big")) for key, _ in rows]
 
-    def _piece(self, garbage_id: int) -> Piece | None:
+    def _item(self, garbage_id: int) -> GarbageItem | None:
         bucket_id = layout.bucket_of(garbage_id)
         value = self._value(layout.bucket_scope(bucket_id), layout.GARBAGE + layout.number(garbage_id))
         if value is None:
@@ -70,7 +70,7 @@ class Sweeping(Sparing):
         home = bucket_id
         if kind in (GarbageKind.MANIFEST, GarbageKind.UNLISTED):
             home = self._content(layout.upload_content(ref)).home or bucket_id
-        return Piece(GarbageKind(kind), ref, (created_ms, garbage_id), home)
+        return GarbageItem(GarbageKind(kind), ref, (created_ms, garbage_id), home)
 
     # -- one garbage item ----------------------------------------------------------------------------------------
 
@@ -80,156 +80,156 @@ class Sweeping(Sparing):
             return self._spare_content(layout.blob_content(piece.ref), bucket_id)
         if piece.kind is GarbageKind.MANIFEST:
             return self._spare_content(layout.upload_content(piece.ref), bucket_id)
-        found = self._piece(piece.id) if piece.kind is GarbageKind.UNLISTED else None
+        found = self._item(piece.id) if piece.kind is GarbageKind.UNLISTED else None
         if found is None or not self._uses_unlisted(found.ref, found.home, self._listed(found)):
             return False
-        self._done(found)  # any parts that really are unlisted are deleted with the upload's last version
+        self._finish(found)  # any parts that really are unlisted are deleted with the upload's last version
         return True
 
     def condemn(self, garbage_id: int, now_ms: int) -> Sequence[BlobRef]:
-        piece = self._piece(garbage_id)
-        if piece is None:
+        item = self._item(garbage_id)
+        if item is None:
             return []
-        if piece.kind is GarbageKind.BLOB:
-            return self._condemn_blob(piece, now_ms)
-        if piece.kind is GarbageKind.MANIFEST:
-            verdict = self._condemn_content(layout.upload_content(piece.ref), piece.age, now_ms)
+        if item.kind is GarbageKind.BLOB:
+            return self._condemn_blob(item, now_ms)
+        if item.kind is GarbageKind.MANIFEST:
+            verdict = self._condemn_content(layout.upload_content(item.ref), item.age, now_ms)
             if verdict is Verdict.IN_USE:
-                self._done(piece)
+                self._finish(item)
                 return []
-        return self._condemn_parts(piece, now_ms)
+        return self._condemn_parts(item, now_ms)
 
-    def _condemn_blob(self, piece: Piece, now_ms: int) -> list[BlobRef]:
-        if self._condemn_content(layout.blob_content(piece.ref), piece.age, now_ms) is Verdict.CONDEMNED:
-            return [BlobRef(piece.ref)]
-        self._done(piece)
+    def _condemn_blob(self, item: GarbageItem, now_ms: int) -> list[BlobRef]:
+        if self._condemn_content(layout.blob_content(item.ref), item.age, now_ms) is Verdict.CONDEMNED:
+            return [BlobRef(item.ref)]
+        self._finish(item)
         return []
 
-    def _condemn_parts(self, piece: Piece, now_ms: int) -> list[BlobRef]:
+    def _condemn_parts(self, item: GarbageItem, now_ms: int) -> list[BlobRef]:
         """Condemn and return the next blobs to delete: the current slice, or a new slice of the remaining parts."""
         while True:
-            blobs = self._slice(piece, now_ms)
+            blobs = self._condemn_slice(item, now_ms)
             if blobs:
                 return blobs
-            upload_id = self._next_upload(piece, now_ms)
+            upload_id = self._next_upload(item, now_ms)
             if upload_id is None:
-                self._done(piece)
+                self._finish(item)
                 return []
-            self._retried(partial(self._cut, piece, upload_id))
+            self._retried(partial(self._start_slice, item, upload_id))
 
-    def _slice(self, piece: Piece, now_ms: int) -> list[BlobRef]:
-        scope, tag = layout.bucket_scope(piece.home), layout.SLICE + layout.number(piece.id)
+    def _condemn_slice(self, item: GarbageItem, now_ms: int) -> list[BlobRef]:
+        scope, tag = layout.bucket_scope(item.home), layout.SLICE + layout.number(item.id)
         blobs: list[BlobRef] = []
         for key, _ in self._keyspace.scan(scope, tag, layout.behind(tag), GARBAGE_SLICE_MAX):
             ref = key[len(tag) :].decode()
-            if self._condemn_content(layout.blob_content(ref), piece.age, now_ms) is Verdict.CONDEMNED:
+            if self._condemn_content(layout.blob_content(ref), item.age, now_ms) is Verdict.CONDEMNED:
                 blobs.append(BlobRef(ref))
             else:
-                self._let_go(piece, ref)
+                self._remove_from_slice(item, ref)
         return blobs
 
-    def _next_upload(self, piece: Piece, now_ms: int) -> str | None:
+    def _next_upload(self, item: GarbageItem, now_ms: int) -> str | None:
         """Return the id of the upload whose parts should be deleted next, or None if no parts are left."""
-        if piece.kind is not GarbageKind.BUCKET:
-            return piece.ref if self._parts_left(piece, piece.ref, 1) else None
-        scope = layout.bucket_scope(piece.home)
+        if item.kind is not GarbageKind.BUCKET:
+            return item.ref if self._parts_left(item, item.ref, 1) else None
+        scope = layout.bucket_scope(item.home)
         for _, entry in self._under(scope, layout.OPEN_BY_KEY, page=PARTS_SLICE):
             upload_id = entry.value.decode()
-            self._condemn_content(layout.upload_content(upload_id), piece.age, now_ms)
-            if self._parts_left(piece, upload_id, 1):
+            self._condemn_content(layout.upload_content(upload_id), item.age, now_ms)
+            if self._parts_left(item, upload_id, 1):
                 return upload_id
-            self._remove_upload(piece.home, upload_id)
+            self._remove_upload(item.home, upload_id)
         return None
 
-    def _parts_left(self, piece: Piece, upload_id: str, limit: int) -> list[tuple[bytes, bytes]]:
+    def _parts_left(self, item: GarbageItem, upload_id: str, limit: int) -> list[tuple[bytes, bytes]]:
         """Return up to `limit` of the garbage item's remaining parts, as (row key, value)."""
-        scope = layout.bucket_scope(piece.home)
+        scope = layout.bucket_scope(item.home)
         rows: Iterator[tuple[bytes, bytes]] = (
             (key, entry.value)
             for key, entry in self._walk(scope, *layout.parts_between(upload_id, 1, layout.PART_NUMBER_MAX))
         )
-        if piece.kind is GarbageKind.UNLISTED:
-            listed = self._listed(piece)
+        if item.kind is GarbageKind.UNLISTED:
+            listed = self._listed(item)
             rows = (row for row in rows if load_part(row[1]).number not in listed)
         return list(islice(rows, limit))
 
-    def _listed(self, piece: Piece) -> frozenset[int]:
-        value = self._value(layout.bucket_scope(piece.home), layout.UPLOAD + piece.ref.encode())
+    def _listed(self, item: GarbageItem) -> frozenset[int]:
+        value = self._value(layout.bucket_scope(item.home), layout.UPLOAD + item.ref.encode())
         completed = load_upload(value, "").upload.completed if value else None
         runs = completed.runs if completed else ()
         return frozenset(n for run in runs for n in range(run.first_number, run.first_number + run.count))
 
-    def _cut(self, piece: Piece, upload_id: str) -> None:
+    def _start_slice(self, item: GarbageItem, upload_id: str) -> None:
         """Start a new slice: delete the rows of the next parts, and record their blobs in slice rows.
 
         The caller then condemns the blobs one at a time.
         """
-        tx = self._in(layout.bucket_scope(piece.home))
-        for key, value in self._parts_left(piece, upload_id, PARTS_SLICE):
+        tx = self._in(layout.bucket_scope(item.home))
+        for key, value in self._parts_left(item, upload_id, PARTS_SLICE):
             if tx.get(key) != value:
                 raise Conflict
             tx.delete(key)
             content = layout.blob_content(load_part(value).blob)
-            hold = load_hold(tx.get(layout.HOLD + content))
-            garbage = hold.garbage
-            if hold.count == 1:
-                garbage = piece.age
-                tx.put(layout.SLICE + layout.number(piece.id) + content[1:], b"")
-            self._put_hold(tx, content, dataclasses.replace(hold, count=hold.count - 1, garbage=garbage))
+            ref_count = load_ref_count(tx.get(layout.HOLD + content))
+            garbage = ref_count.garbage
+            if ref_count.count == 1:
+                garbage = item.age
+                tx.put(layout.SLICE + layout.number(item.id) + content[1:], b"")
+            self._put_ref_count(tx, content, dataclasses.replace(ref_count, count=ref_count.count - 1, garbage=garbage))
         tx.commit()
 
     # -- finished garbage ----------------------------------------------------------------------------------------
 
     def forget(self, garbage_id: int, blobs: Sequence[BlobRef]) -> None:
-        piece = self._piece(garbage_id)
-        if piece is None:
+        item = self._item(garbage_id)
+        if item is None:
             return
-        if piece.kind is GarbageKind.BLOB:
-            if piece.ref in blobs:
-                self._done(piece)
+        if item.kind is GarbageKind.BLOB:
+            if item.ref in blobs:
+                self._finish(item)
             return
         for blob in blobs:
-            self._let_go(piece, blob)
+            self._remove_from_slice(item, blob)
 
-    def _let_go(self, piece: Piece, ref: str) -> None:
+    def _remove_from_slice(self, item: GarbageItem, ref: str) -> None:
         """Remove a blob from its slice, because it has been deleted or has turned out to be in use."""
 
         def attempt() -> None:
-            tx = self._in(layout.bucket_scope(piece.home))
-            self._leave_hold(tx, layout.blob_content(ref), piece.age)
-            tx.delete(layout.SLICE + layout.number(piece.id) + ref.encode())
+            tx = self._in(layout.bucket_scope(item.home))
+            self._clear_garbage(tx, layout.blob_content(ref), item.age)
+            tx.delete(layout.SLICE + layout.number(item.id) + ref.encode())
             tx.commit()
 
         self._retried(attempt)
 
-    def _done(self, piece: Piece) -> None:
+    def _finish(self, item: GarbageItem) -> None:
         """Delete a finished garbage item. Also delete its upload if nothing uses the upload's parts any more."""
 
         def attempt() -> None:
-            tx = self._in(layout.bucket_scope(layout.bucket_of(piece.id)))
-            self._drop_garbage(tx, piece.age)
-            if piece.kind is GarbageKind.BLOB:
-                self._leave_hold(tx, layout.blob_content(piece.ref), piece.age)
-            if piece.kind is GarbageKind.MANIFEST:
-                self._leave_hold(tx, layout.upload_content(piece.ref), piece.age)
+            tx = self._in(layout.bucket_scope(layout.bucket_of(item.id)))
+            self._drop_garbage(tx, item.age)
+            if item.kind is GarbageKind.BLOB:
+                self._clear_garbage(tx, layout.blob_content(item.ref), item.age)
+            if item.kind is GarbageKind.MANIFEST:
+                self._clear_garbage(tx, layout.upload_content(item.ref), item.age)
             tx.commit()
 
-        if piece.kind is GarbageKind.MANIFEST:
-            content = self._content(layout.upload_content(piece.ref))
+        if item.kind is GarbageKind.MANIFEST:
+            content = self._content(layout.upload_content(item.ref))
             if content.condemned_ms is not None:
-                self._remove_upload(piece.home, piece.ref)
+                self._remove_upload(item.home, item.ref)
         self._retried(attempt)
-        for bucket_id in {piece.home, layout.bucket_of(piece.id)}:
-            self._retired(bucket_id)
+        for bucket_id in {item.home, layout.bucket_of(item.id)}:
+            self._retire_with_retries(bucket_id)
 
-    def _retired(self, bucket_id: int) -> None:
+    def _retire_with_retries(self, bucket_id: int) -> None:
         self._retried(lambda: self._retire(bucket_id))
 
-    def _leave_hold(self, tx: Transaction, content: bytes, age: Age) -> None:
+    def _clear_garbage(self, tx: Transaction, content: bytes, age: Age) -> None:
         """Clear `garbage` in the content's reference count if it equals `age`. A newer garbage item is kept."""
-        hold = load_hold(tx.get(layout.HOLD + content))
-        if hold.garbage == age:
-            self._put_hold(tx, content, dataclasses.replace(hold, garbage=None))
+        ref_count = load_ref_count(tx.get(layout.HOLD + content))
+        if ref_count.garbage == age:
+            self._put_ref_count(tx, content, dataclasses.replace(ref_count, garbage=None))
 
     def _remove_upload(self, bucket_id: int, upload_id: str) -> None:
         def attempt() -> None:
@@ -272,7 +272,7 @@ class Sweeping(Sparing):
         tx = self._in(scope)
         value = tx.get(content)
         for holder in load_content(value).holders if value else ():
-            self._change_hold(holder, content, lambda hold: dataclasses.replace(hold, is_fenced=False))
+            self._change_ref_count(holder, content, lambda ref_count: dataclasses.replace(ref_count, is_fenced=False))
         tx.delete(content)
         tx.delete(key)
         tx.commit()

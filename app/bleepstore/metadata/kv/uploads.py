@@ -19,8 +19,8 @@ from bleepstore.metadata.kv.rows import (
     dump_upload,
     load_bucket,
     load_content,
-    load_hold,
     load_part,
+    load_ref_count,
     load_upload,
 )
 
@@ -56,21 +56,21 @@ class Uploads(Plumbing):
         value = self._value(layout.content_scope(content), content)
         holders = load_content(value).holders if value else ()
         return any(
-            load_hold(self._value(layout.bucket_scope(holder), layout.HOLD + content)).count for holder in holders
+            load_ref_count(self._value(layout.bucket_scope(holder), layout.HOLD + content)).count for holder in holders
         )
 
     def put_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
         def attempt() -> None:
             tx, row = self._change_in(bucket)
             upload = self._open_upload(tx, bucket, key, upload_id)
-            place, content = layout.part(upload_id, part.number), layout.blob_content(part.blob)
-            old = tx.get(place)
+            row_key, content = layout.part(upload_id, part.number), layout.blob_content(part.blob)
+            old = tx.get(row_key)
             self._register(content, row.bucket.id)
             counts = Counter({content: 1})
             if old is not None:
                 counts[layout.blob_content(load_part(old).blob)] -= 1
             self._count(tx, row.bucket, counts, part.modified_ms)
-            tx.put(place, dump_part(part))
+            tx.put(row_key, dump_part(part))
             changed = dataclasses.replace(upload, revision=upload.revision + 1)
             tx.put(layout.UPLOAD + upload_id.encode(), dump_upload(UploadRow(changed)))
             self._log(tx, row, op_id, "put_part", key)
@@ -104,9 +104,9 @@ class Uploads(Plumbing):
             # Leave a reference count of 0 with a garbage item, as if the last object using these parts had been
             # deleted.
             content = layout.upload_content(upload_id)
-            hold = load_hold(tx.get(layout.HOLD + content))
+            ref_count = load_ref_count(tx.get(layout.HOLD + content))
             garbage = self._add_garbage(tx, row.bucket, "manifest", upload_id, now_ms)
-            self._put_hold(tx, content, dataclasses.replace(hold, garbage=garbage))
+            self._put_ref_count(tx, content, dataclasses.replace(ref_count, garbage=garbage))
             self._log(tx, row, op_id, "abort_upload", key)
             tx.commit()
 

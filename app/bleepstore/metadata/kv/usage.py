@@ -77,9 +77,9 @@ class Counters(Plumbing, MetadataStore):
 
         def attempt() -> None:
             tx = self._in(layout.QUOTAS)
-            place = layout.WRITES + layout.ended(user_id) + layout.number(bucket_id)
-            if tx.get(place) is None:
-                tx.put(place, b"")
+            row_key = layout.WRITES + layout.ended(user_id) + layout.number(bucket_id)
+            if tx.get(row_key) is None:
+                tx.put(row_key, b"")
                 tx.commit()
 
         self._retried(attempt)
@@ -108,11 +108,11 @@ class Counters(Plumbing, MetadataStore):
 
     def _recount(self, bucket_id: int) -> None:
         counted = self._counted(bucket_id)
-        for place, used in counted.items():
+        for row_key, used in counted.items():
             tx = self._in(layout.bucket_scope(bucket_id))
-            tx.put(place, dump(used))
+            tx.put(row_key, dump(used))
             tx.commit()
-        for user_id in {layout.split_text(place[1:])[0] for place in counted} - {EVERYBODY}:
+        for user_id in {layout.split_text(row_key[1:])[0] for row_key in counted} - {EVERYBODY}:
             self._register_writer(user_id, bucket_id)
 
     def _counted(self, bucket_id: int) -> dict[bytes, Used]:
@@ -127,45 +127,45 @@ class Counters(Plumbing, MetadataStore):
                 tally.count_current(version, 1)
             previous = version.key
             for user_id, change in tally.changes.items():
-                place = _place(user_id, tally.shard)
-                found[place] = total(found.get(place, NOTHING), change)
+                row_key = _counter_key(user_id, tally.shard)
+                found[row_key] = total(found.get(row_key, NOTHING), change)
         return found
 
     def _miscounted(self, bucket_id: int) -> Iterator[str]:
         """Yield a message for each usage counter that is wrong. Used by `verify`."""
         counted = self._counted(bucket_id)
-        there = {key: _load(entry.value) for key, entry in self._under(layout.bucket_scope(bucket_id), layout.USED)}
-        for place in sorted(counted.keys() | there.keys()):
-            if counted.get(place) != there.get(place):
-                user_id = layout.split_text(place[1:])[0]
+        stored = {key: _load(entry.value) for key, entry in self._under(layout.bucket_scope(bucket_id), layout.USED)}
+        for row_key in sorted(counted.keys() | stored.keys()):
+            if counted.get(row_key) != stored.get(row_key):
+                user_id = layout.split_text(row_key[1:])[0]
                 yield f"bucket {bucket_id}: the usage counters of {user_id or 'the bucket'} are wrong"
 
 
 def counters_of(new: NewVersion) -> list[bytes]:
     """Return the row keys of the usage counters that a new version changes."""
     users = (EVERYBODY, quotas.counted(new.writer, new.owner_id))
-    return [_place(user_id, Tally(new.key).shard) for user_id in users if user_id is not None]
+    return [_counter_key(user_id, Tally(new.key).shard) for user_id in users if user_id is not None]
 
 
 def read_counters(tx: Transaction, user_id: str) -> Used:
     """Return a user's usage in the transaction's bucket. The commit checks that it has not changed."""
-    places = [_place(user_id, shard) for shard in range(SHARDS)]
-    tx.read_ahead(*places)
-    return total(*(_load(tx.get(place)) for place in places))
+    row_keys = [_counter_key(user_id, shard) for shard in range(SHARDS)]
+    tx.read_ahead(*row_keys)
+    return total(*(_load(tx.get(row_key)) for row_key in row_keys))
 
 
 def add_to_counters(tx: Transaction, tally: Tally) -> None:
     for user_id, change in tally.changes.items():
         if change != NOTHING:
-            place = _place(user_id, tally.shard)
-            used = total(_load(tx.get(place)), change)
+            row_key = _counter_key(user_id, tally.shard)
+            used = total(_load(tx.get(row_key)), change)
             if used == NOTHING:
-                tx.delete(place)
+                tx.delete(row_key)
             else:
-                tx.put(place, dump(used))
+                tx.put(row_key, dump(used))
 
 
-def _place(user_id: str, shard: int) -> bytes:
+def _counter_key(user_id: str, shard: int) -> bytes:
     return layout.USED + layout.ended(user_id) + bytes([shard])
 
 

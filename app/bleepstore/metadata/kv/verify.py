@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.key_rows import content_of
 from bleepstore.metadata.kv.keyspace import Entry, Keyspace
-from bleepstore.metadata.kv.rows import load, load_content, load_hold, load_part, load_version
+from bleepstore.metadata.kv.rows import load, load_content, load_part, load_ref_count, load_version
 
 PAGE = 1_000
 PROBLEMS_MAX = 1_000  # per bucket
@@ -39,7 +39,7 @@ class _Verification:
         yield from self._versions()
         yield from self._heads()
         yield from self._parts()
-        yield from self._holds()
+        yield from self._ref_counts()
 
     def _rows(self, tag: bytes) -> Iterator[tuple[bytes, Entry]]:
         start, end = tag, layout.behind(tag)
@@ -52,8 +52,8 @@ class _Verification:
 
     def _versions(self) -> Iterator[str]:
         previous = b""
-        for place, entry in self._rows(layout.VERSION):
-            key, version = place[1:-8], load_version(entry.value, "", is_current=False)
+        for row_key, entry in self._rows(layout.VERSION):
+            key, version = row_key[1:-8], load_version(entry.value, "", is_current=False)
             name, sequence = f"version {version.version_id} of {version.key!r}", layout.number(version.sequence)
             if key != previous:
                 tag = layout.MARKER if version.is_delete_marker else layout.CURRENT
@@ -74,27 +74,27 @@ class _Verification:
 
     def _heads(self) -> Iterator[str]:
         for tag in (layout.CURRENT, layout.MARKER):
-            for place, entry in self._rows(tag):
+            for row_key, entry in self._rows(tag):
                 version = load_version(entry.value, "", is_current=True)
-                if not self._has(layout.VERSION + place[1:] + layout.newest_first(version.sequence)):
+                if not self._has(layout.VERSION + row_key[1:] + layout.newest_first(version.sequence)):
                     yield f"{version.key!r} has a current version that is not among its versions"
 
     def _parts(self) -> Iterator[str]:
-        for place, entry in self._rows(layout.PART):
-            upload_id, _ = layout.split_text(place[1:])
+        for row_key, entry in self._rows(layout.PART):
+            upload_id, _ = layout.split_text(row_key[1:])
             self._counts[layout.blob_content(load_part(entry.value).blob)] += 1
             if not self._has(layout.UPLOAD + upload_id.encode()):
                 yield f"part {load_part(entry.value).number} of upload {upload_id} has no upload"
 
-    def _holds(self) -> Iterator[str]:
-        for place, entry in self._rows(layout.HOLD):
-            content, hold = place[1:], load_hold(entry.value)
+    def _ref_counts(self) -> Iterator[str]:
+        for row_key, entry in self._rows(layout.HOLD):
+            content, ref_count = row_key[1:], load_ref_count(entry.value)
             count = self._counts.pop(content, 0)
-            if hold.count != count:
-                yield f"{count} rows refer to {_name(content)}, but its hold counts {hold.count}"
-            if hold.count and hold.is_fenced and self._is_condemned(content):
+            if ref_count.count != count:
+                yield f"{count} rows refer to {_name(content)}, but its hold counts {ref_count.count}"
+            if ref_count.count and ref_count.is_fenced and self._is_condemned(content):
                 yield f"{_name(content)} is condemned, but rows refer to it"
-            if hold.count and not self._is_registered(content):
+            if ref_count.count and not self._is_registered(content):
                 yield f"the record of {_name(content)} does not list this bucket, which refers to it"
         for content, count in self._counts.items():
             yield f"{count} rows refer to {_name(content)}, which has no hold"
