@@ -191,8 +191,8 @@ class CosmosKeyspace(Keyspace):
         level = consistency.get("defaultConsistencyLevel") if consistency else None
         if level != "Strong":
             raise MetadataUnavailable(
-                f"Cosmos DB: the account's default consistency is {level}. Set it to Strong: otherwise a server may read what "
-                "another one has already replaced."
+                f"Cosmos DB: the account's default consistency is {level}. Set it to Strong: otherwise a server "
+                "may read data that another server has already replaced."
             )
         database = client.create_database_if_not_exists(self._database)
         container = database.create_container_if_not_exists(
@@ -333,8 +333,8 @@ def _rejection(error: CosmosHttpResponseError) -> Exception:
         return Conflict()
     if _status(error) == TOO_LARGE:
         return MetadataTooLarge(
-            "With the metadata engine cosmos, a change may have 1.5 MB together with all settings of its bucket. Make them "
-            "shorter."
+            "With the metadata engine cosmos, a change and all settings of its bucket are limited to 1.5 MB in total. "
+            "Make them smaller."
         )
     return SlowDown() if _is_throttled(error) else _unavailable(error)
 

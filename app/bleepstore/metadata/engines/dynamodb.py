@@ -168,7 +168,7 @@ class DynamoKeyspace(Keyspace):
 
     def commit(self, scope: bytes, batch: Batch) -> None:
         if any(len(key) > SORT_KEY_MAX_BYTES for key in batch.writes):
-            raise KeyTooLongError("With the metadata engine dynamodb, keys may have 970 bytes.")
+            raise KeyTooLongError("With the metadata engine dynamodb, keys are limited to 970 bytes.")
         sent = guards.with_guards(batch)
         try:
             self._transact(scope, sent, guards.guarded_token())
@@ -275,11 +275,13 @@ def _check_size(scope: bytes, batch: Batch, token: str) -> None:
     sizes = [shared_bytes + len(key) + len(value) for key, value in batch.writes.items() if value is not None]
     if max(sizes, default=0) > ITEM_MAX_BYTES:
         raise MetadataTooLarge(
-            "With the metadata engine dynamodb, a record may have 400 KB. All settings of a bucket are one record, and so "
-            "is a user, a role, or a policy with its versions. Make them shorter."
+            "With the metadata engine dynamodb, a record is limited to 400 KB. All settings of a bucket are one "
+            "record, and so is a user, a role, or a policy with its versions. Make them smaller."
         )
     if sum(sizes) > TRANSACTION_MAX_BYTES or len(batch.checks.keys() | batch.writes.keys()) > BATCH_MAX:
-        raise MetadataTooLarge(f"With the metadata engine dynamodb, one change may have 4 MB in {BATCH_MAX} records.")
+        raise MetadataTooLarge(
+            f"With the metadata engine dynamodb, a change is limited to 4 MB in {BATCH_MAX} records."
+        )
 
 
 def _resend(send: Callable[[], object], expected: Sequence[int | str | None], lost: Exception) -> None:
@@ -346,7 +348,7 @@ def _unavailable(error: Exception) -> MetadataUnavailable:
 
 @in_threads()
 class DynamoStore(ServerStore):
-    backup_advice = "Use `bleepstore export`. DynamoDB's own backups may hold half a commit: see docs/metadata.md before you rely on them."
+    backup_advice = "Use `bleepstore export`. DynamoDB's own backups may contain partial commits: see docs/metadata.md before you rely on them."
 
     @classmethod
     def from_config(cls, config: Config) -> Self:

@@ -122,15 +122,14 @@ class FirestoreKeyspace(Keyspace):
 
     def commit(self, scope: bytes, batch: Batch) -> None:
         if any(len(key) > KEY_MAX_BYTES for key in batch.writes):
-            raise KeyTooLongError("With the metadata engine firestore, keys may have 1,040 bytes.")
+            raise KeyTooLongError("With the metadata engine firestore, keys are limited to 1,040 bytes.")
         only_checked = {self._name(scope, key): token for key, token in batch.checks.items() if key not in batch.writes}
         body: dict[str, Any] = {}
         if only_checked:
             body["transaction"] = self._begin_checked(only_checked)
         commit_token = f"{self._root}/{self._collection}-marks/{secrets.token_hex(16)}"
-        body["writes"] = [self._write(scope, key, batch) for key in batch.writes] + [
-            _commit_token_write(commit_token, "done")
-        ]
+        writes = [self._write(scope, key, batch) for key in batch.writes]
+        body["writes"] = [*writes, _commit_token_write(commit_token, "done")]
         try:
             self._call("commit", body)
         except FirestoreError as error:

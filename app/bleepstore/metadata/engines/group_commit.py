@@ -74,7 +74,7 @@ class GroupedKeyspace(Keyspace):
             return Health(False, self._broken or "not open")
         try:
             if not os.statvfs(self._directory).f_bavail:
-                return Health(False, "the disk of the metadata is full")
+                return Health(False, "the metadata disk is full")
             if self._trouble and not self._thread.probe(_Work(layout.CATALOGUE, Batch()), CHECK_MAX_S):
                 return Health(False, "a write takes longer than a second")
         except (S3Error, OSError) as error:
@@ -134,7 +134,7 @@ def _fail_all(tickets: Sequence[runtime.Ticket[_Work, None]], error: Exception) 
 class FileStore(KeyValueStore):
     """A key-value store in local files."""
 
-    backup_advice = "Stop the server and copy the folder of the metadata, or use a snapshot of the file system."
+    backup_advice = "Stop the server and copy the metadata directory, or use a file system snapshot."
 
     def migrate(self) -> None:
         """Do nothing, because no earlier release had these engines. This saves reading the files an extra time."""

@@ -239,7 +239,7 @@ class CommitFiles:
                     except ValueError as error:
                         if not is_last or file.read(1):
                             raise MetadataUnavailable(
-                                f"{path}, line {row}, is damaged: {error}. Restore the folder from a backup."
+                                f"{path}, line {row}, is damaged: {error}. Restore the directory from a backup."
                             ) from None
                         file.truncate(at)
                         os.fsync(file.fileno())

@@ -234,9 +234,8 @@ class PostgresKeyspace(Keyspace):
             with self._prober.connection() as connection:
                 return self._find_problem(connection)
         except psycopg.Error as error:
-            if (
-                not _is_lost(error) or time.monotonic() - began_s > CHECK_MAX_S / 2
-            ):  # do not wait twice for an unresponsive server
+            # Do not wait twice for an unresponsive server.
+            if not _is_lost(error) or time.monotonic() - began_s > CHECK_MAX_S / 2:
                 raise
         with self._prober.connection() as connection:
             return self._find_problem(connection)
@@ -251,7 +250,7 @@ class PostgresKeyspace(Keyspace):
             return f"PostgreSQL {int(version) // 10_000} is too old: 14 or newer is needed."
         if fsync != "on" and self._requires_persistence:
             return (
-                "PostgreSQL may lose what it has acknowledged, because fsync is off. Turn it on, or set "
+                "PostgreSQL may lose acknowledged writes, because fsync is off. Turn it on, or set "
                 "metadata.postgres.require_persistence to false for a store that may be lost."
             )
         if read_only == "on":

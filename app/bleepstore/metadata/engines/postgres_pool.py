@@ -23,7 +23,7 @@ CONNECT_MAX_S: Final = 5
 ANSWER_MAX_S: Final = 10
 LIFETIME_S: Final = 3_600.0
 READERS_SHARE: Final = 5  # one in this many connections, and at least one, is reserved for reads
-NO_STANDBY: Final = "commits wait for a synchronous standby that does not answer. See synchronous_standby_names."
+NO_STANDBY: Final = "commits wait for a synchronous standby that does not respond. See synchronous_standby_names."
 
 T = TypeVar("T")
 

@@ -287,7 +287,7 @@ def _client(url: str, timeout_s: float) -> redis.Redis:
         )
     except (ValueError, TypeError):  # these errors' messages may quote the password
         raise ConfigError(
-            "metadata.redis.url: expected a URL such as redis://:password@host:6379/0, with valid options behind a ?. "
+            "metadata.redis.url: expected a URL such as redis://:password@host:6379/0, with valid options after the ?. "
             "In the password, percent-encode special characters: / is %2F"
         ) from None
 
@@ -297,19 +297,19 @@ def _persistence_problem(client: redis.Redis, info: dict[str, Any]) -> str:
     if not info.get("aof_enabled"):
         return f"Redis keeps nothing when it stops. {_ADVICE}"
     if info.get("aof_last_write_status", "ok") != "ok":
-        return "Redis cannot write its file: aof_last_write_status is not ok."
+        return "Redis cannot write its append-only file: aof_last_write_status is not ok."
     try:
         if client.config_get("appendfsync").get("appendfsync") not in ("always", b"always"):
-            return f"Redis may lose the last second when it stops. {_ADVICE}"
+            return f"Redis may lose the last second of writes when it stops. {_ADVICE}"
         if client.config_get(_SKIPS_FSYNC).get(_SKIPS_FSYNC) in ("yes", b"yes"):
-            return f"Redis may lose what it acknowledges while it rewrites its file or saves a snapshot. {_ADVICE}"
+            return f"Redis may lose acknowledged writes while it rewrites its AOF or saves a snapshot. {_ADVICE}"
     except redis.ResponseError:
         pass  # managed services often disable CONFIG; their documentation must state what they persist
     return ""
 
 
 _SKIPS_FSYNC: Final = "no-appendfsync-on-rewrite"
-_IS_REPLICA: Final = "Redis is a replica and accepts no writes. Let metadata.redis.url name the primary."
+_IS_REPLICA: Final = "Redis is a replica and accepts no writes. metadata.redis.url must name the primary."
 _ADVICE: Final = (
     f"Start it with --appendonly yes --appendfsync always --{_SKIPS_FSYNC} no, or set "
     "metadata.redis.require_persistence to false for a store that may be lost."

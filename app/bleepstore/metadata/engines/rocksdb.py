@@ -146,9 +146,7 @@ class RocksKeyspace(GroupedKeyspace):
                 if "Write stall" not in str(error):
                     raise
             if time.monotonic() > until_s:
-                raise SlowDown(
-                    "The disk of the metadata cannot keep up with the writes. Please reduce your request rate."
-                )
+                raise SlowDown("The metadata disk cannot keep up with the writes. Please reduce your request rate.")
             time.sleep(STALL_PAUSE_S)
 
     def _wait_for(self, unsynced: _Unsynced) -> None:

@@ -76,7 +76,8 @@ class RqliteStore(RemoteSqlStore):
             version = int(found[0][0]) if found else 0
         if version > SCHEMA_VERSION:
             raise MetadataUnavailable(
-                f"The metadata in rqlite have schema {version}, and this version knows up to {SCHEMA_VERSION}. Use a newer one."
+                f"The metadata in rqlite has schema {version}, but this release supports only up to {SCHEMA_VERSION}. "
+                "Use a newer release."
             )
         try:
             if version < SCHEMA_VERSION:
@@ -142,7 +143,7 @@ class RqliteStore(RemoteSqlStore):
                 raise OutcomeUnknown from failure
             name = refusal_in(message)
             if name is None:
-                raise InternalError(f"rqlite refused: {message}") from None
+                raise InternalError(f"rqlite rejected a statement: {message}") from None
             raise Refused(name) from None
         row: Sequence[Any] = results[-1]["values"][0]
         return row

@@ -103,7 +103,7 @@ class RqliteClient:
         try:
             (result,), _ = self._request(path, [(sql, named)])
         except OutcomeUnknown as error:
-            raise MetadataUnavailable("rqlite does not answer.") from error
+            raise MetadataUnavailable("rqlite does not respond.") from error
         if "error" in result:
             raise MetadataUnavailable(f"rqlite cannot read the metadata: {result['error']}")
         return result.get("values") or []
@@ -256,7 +256,7 @@ def _body(statements: Sequence[Query]) -> bytes:
 def _results(reply: _Response) -> tuple[str, list[dict[str, Any]] | None]:
     """Parse a response into ("", results), or into (reason, None) if it has no results."""
     if reply.status in (401, 403):
-        raise MetadataUnavailable("rqlite refuses the user of metadata.raft.username.")
+        raise MetadataUnavailable("rqlite rejects the user in metadata.raft.username.")
     try:
         parsed = json.loads(reply.body)
     except ValueError:

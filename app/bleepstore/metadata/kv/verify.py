@@ -91,13 +91,13 @@ class _Verification:
             content, ref_count = row_key[1:], load_ref_count(entry.value)
             count = self._counts.pop(content, 0)
             if ref_count.count != count:
-                yield f"{count} rows refer to {_name(content)}, but its hold counts {ref_count.count}"
+                yield f"{count} rows refer to {_name(content)}, but its reference count is {ref_count.count}"
             if ref_count.count and ref_count.is_fenced and self._is_condemned(content):
                 yield f"{_name(content)} is condemned, but rows refer to it"
             if ref_count.count and not self._is_registered(content):
                 yield f"the record of {_name(content)} does not list this bucket, which refers to it"
         for content, count in self._counts.items():
-            yield f"{count} rows refer to {_name(content)}, which has no hold"
+            yield f"{count} rows refer to {_name(content)}, which has no reference count"
 
     def _record(self, content: bytes) -> Entry | None:
         return self._keyspace.get(layout.content_scope(content), content)

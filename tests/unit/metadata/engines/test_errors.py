@@ -107,7 +107,7 @@ class TestRqlite:
                 yield Scene(store), proxy
 
     def test_a_refusal_after_an_attempt_without_answer_is_unknown(self, behind: tuple[Scene, FaultProxy]) -> None:
-        """The first attempt may arrive later, when its condition holds. Fails if `StatementFailed.is_in_doubt` is ignored."""
+        """The first attempt may arrive later, when its condition holds. Fails if `is_in_doubt` is ignored."""
         scene, proxy = behind
         bucket, if_absent = scene.bucket(), Condition(if_none_match_any=True)
         scene.put(bucket, "k")
