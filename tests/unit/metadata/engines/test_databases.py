@@ -36,8 +36,8 @@ def patient(server: Database, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(f"{engine}.ANSWER_MAX_S", PATIENCE_S)
     else:
         monkeypatch.setattr(f"{engine}.FREE_MAX_S", NEVER_S)
-        monkeypatch.setattr(f"{engine}_connections.CONNECT_MAX_S", int(PATIENCE_S))
-        monkeypatch.setattr(f"{engine}_connections.Pool.__init__.__defaults__", (int(PATIENCE_S),))
+        monkeypatch.setattr(f"{engine}_pool.CONNECT_MAX_S", int(PATIENCE_S))
+        monkeypatch.setattr(f"{engine}_pool.Pool.__init__.__defaults__", (int(PATIENCE_S),))
 
 
 def keyspace_of(server: Database, place: str = "", *, requires_persistence: bool = True) -> Keyspace:
