@@ -1,7 +1,8 @@
-"""The canonical forms that Signature Version 4 signs, for verifying and for making signatures.
+"""The canonical request and string to sign of Signature Version 4, for both signing and verification.
 
-Texts are latin-1, one character for each byte, so that exactly the received bytes are hashed. S3 decodes the path once
-and does not normalise dot segments.
+Strings are decoded as latin-1, one character per byte, so that exactly the received bytes are hashed. S3 decodes the
+path once and does not normalise dot segments.
+
 Source: "Signature Calculations for the Authorization Header", AWS S3 API reference.
 """
 
@@ -29,8 +30,8 @@ QUERY_PARAMETERS_MAX = 1000
 
 _UNRESERVED = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~"
 
-# Text as a correct encoder writes it, which is already in canonical form. The quantifiers are possessive, so that
-# hostile input takes one pass and no backtracking.
+# These patterns match input that is already in canonical form, as a correct encoder writes it. The quantifiers are
+# possessive, so hostile input cannot cause backtracking.
 _ESCAPED_ANY = r"%(?:[0189A-F][0-9A-F]|2[0-9A-C]|3[A-F]|40|5[B-E]|60|7[BCDF])"
 _CANONICAL_PATH = re.compile(rf"(?:[A-Za-z0-9\-._~/]++|{_ESCAPED_ANY})*+").fullmatch
 _CANONICAL_PART = re.compile(rf"(?:[A-Za-z0-9\-._~]++|{_ESCAPED_ANY}|%2F)*+").fullmatch
@@ -40,7 +41,7 @@ _PART_ENCODING = tuple(chr(octet) if chr(octet) in _UNRESERVED else f"%{octet:02
 _PATH_ENCODING = tuple("/" if octet == 0x2F else _PART_ENCODING[octet] for octet in range(256))
 
 
-_KEYS_MAX = 16_384  # more than the maximum number of users; about 1,000 bytes each
+_KEYS_MAX = 16_384  # cached signing keys, about 1,000 bytes each; exceeds the maximum number of users
 _BLOCK_BYTES = 64  # SHA-256's block size, to which an HMAC pads its key
 _INNER, _OUTER = (bytes(octet ^ mask for octet in range(256)) for mask in (0x36, 0x5C))
 
@@ -53,7 +54,7 @@ def canonical_path(raw_path: str) -> str:
 
 
 def encode_path(key: str) -> str:
-    """Return a key as written in a path: UTF-8, with everything but unreserved characters and slashes escaped."""
+    """Encode an object key for a URL path, as UTF-8 with all but unreserved characters and slashes escaped."""
     return "".join(map(_PATH_ENCODING.__getitem__, key.encode()))
 
 
@@ -63,14 +64,14 @@ def encode_part(text: str) -> str:
 
 
 def decode_part(encoded: str) -> str:
-    """Return the latin-1 text of a name or value from `query_pairs`."""
+    """Decode a name or value from `query_pairs` into a latin-1 string."""
     return unquote_to_bytes(encoded).decode("latin-1") if "%" in encoded else encoded
 
 
 def query_pairs(raw_query: str) -> list[tuple[str, str]]:
-    """Return (name, value) of each parameter in its canonical encoding, in the order received, without empty pairs.
+    """Return the canonically encoded (name, value) of each parameter, in the order received, skipping empty pairs.
 
-    Differently encoded spellings of a name become equal, so names can be compared directly. Raises: InvalidURI.
+    Different encodings of a name become equal, so names can be compared directly. Raises: InvalidURI.
     """
     if raw_query.count("&") >= QUERY_PARAMETERS_MAX:
         raise InvalidURI("The query has too many parameters.")
@@ -90,7 +91,7 @@ def canonical_query(pairs: Iterable[tuple[str, str]]) -> str:
 def joined_headers(headers: Iterable[tuple[str, str]]) -> dict[str, str]:
     """Return header values by name, with repeated headers joined by commas in the order received.
 
-    `canonical_request` reduces the blanks in them.
+    Whitespace inside the values is collapsed later, by `canonical_request`.
     """
     values: dict[str, str] = {}
     repeated: dict[str, list[str]] = {}
@@ -111,17 +112,17 @@ def canonical_request(
 ) -> bytes:
     """Return the canonical request. `path` and `query` must be canonical. A missing signed header counts as empty."""
     lines = "".join([f"{name}:{headers.get(name, '')}\n" for name in signed])
-    if "  " in lines or "\t" in lines or ": " in lines or " \n" in lines:  # else no value has a blank too many
-        lines = "".join([f"{name}:{_with_single_blanks(headers.get(name, ''))}\n" for name in signed])
+    if "  " in lines or "\t" in lines or ": " in lines or " \n" in lines:  # some value may have extra whitespace
+        lines = "".join([f"{name}:{_collapse_whitespace(headers.get(name, ''))}\n" for name in signed])
     return f"{method}\n{path}\n{query}\n{lines}\n{';'.join(signed)}\n{payload_hash}".encode("latin-1")
 
 
-def _with_single_blanks(value: str) -> str:
+def _collapse_whitespace(value: str) -> str:
     return " ".join([word for word in value.replace("\t", " ").split(" ") if word])
 
 
 def string_to_sign(timestamp: str, scope: str, request: bytes) -> bytes:
-    """`scope` is "date/region/service/aws4_request"."""
+    """Return the string to sign for a canonical request. `scope` is "date/region/service/aws4_request"."""
     return f"{ALGORITHM}\n{timestamp}\n{scope}\n{hashlib.sha256(request).hexdigest()}".encode("latin-1")
 
 
@@ -143,10 +144,10 @@ def sign(key: bytes, text: bytes) -> str:
 
 @lru_cache(maxsize=_KEYS_MAX)
 def _keyed(key: bytes) -> tuple[Callable[[], Hash], Callable[[], Hash]]:
-    """Return the `copy` methods of an HMAC's two hashes (RFC 2104) that have already processed the key.
+    """Return the `copy` methods of HMAC's inner and outer hashes (RFC 2104), after they have processed the key.
 
-    For a short text that saves half the work. Copies of an object from `hmac.new` would do the same, but take three
-    times as long to make.
+    For a short message this saves half the work. Copying an `hmac.new` object would do the same, but takes three times
+    as long.
     """
     block = key.ljust(_BLOCK_BYTES, b"\0")
     return hashlib.sha256(block.translate(_INNER)).copy, hashlib.sha256(block.translate(_OUTER)).copy
@@ -172,11 +173,11 @@ _HEADER_NAMES = re.compile(r"[!#$%&'*+\-.^_`|~0-9a-z]++(?:;[!#$%&'*+\-.^_`|~0-9a
 
 def signed_header_names(text: str) -> tuple[str, ...] | None:
     """Return the names in a SignedHeaders list, or None unless they are lower-case, in ascending order and unique."""
-    return _remembered_names(text) if len(text) <= _NAMES_REMEMBERED_CHARS else _split_names(text)
+    return _cached_names(text) if len(text) <= _CACHED_NAMES_MAX_CHARS else _split_names(text)
 
 
-# Clients send the same few lists again and again. Long lists are not cached, because strangers could fill the memory.
-_NAMES_REMEMBERED_CHARS = 512
+# Clients repeat the same few lists. Long lists are not cached, because unauthenticated clients could fill memory.
+_CACHED_NAMES_MAX_CHARS = 512
 
 
 def _split_names(text: str) -> tuple[str, ...] | None:
@@ -186,4 +187,4 @@ def _split_names(text: str) -> tuple[str, ...] | None:
     return names if all(first < second for first, second in pairwise(names)) else None
 
 
-_remembered_names = lru_cache(maxsize=256)(_split_names)
+_cached_names = lru_cache(maxsize=256)(_split_names)

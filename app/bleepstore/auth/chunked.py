@@ -6,10 +6,12 @@
              x-amz-trailer-signature:<64 hex> CRLF                         only if trailers are signed
     end      CRLF
 
-minio-go ends a trailer's line with LF alone and adds an empty line after the last one. AWS accepts that, and so does
-this decoder: github.com/minio/minio-go/pull/1705. As at AWS, broken framing raises IncompleteBody, and a missing
-trailer MalformedTrailerError: github.com/versity/versitygw/issues/1666 and 1600.
-Nothing here does I/O, and only an unfinished line is buffered.
+minio-go ends trailer lines with a bare LF and adds an empty line after the last one. AWS accepts that, and so does this
+decoder (github.com/minio/minio-go/pull/1705). As at AWS, invalid framing raises IncompleteBody, and a missing trailer
+raises MalformedTrailerError (github.com/versity/versitygw/issues/1666 and 1600).
+
+The decoder does no I/O and buffers at most one partial line.
+
 Source: "Transferring Payload in Multiple Chunks" and "Including Trailing Headers", AWS S3 API reference.
 """
 
@@ -26,7 +28,7 @@ from bleepstore.domain.errors import IncompleteBody, MalformedTrailerError, Sign
 from bleepstore.runtime import Pace
 
 CHUNK_MAX_BYTES = 5 << 30  # the largest object that one request can upload
-LINE_MAX_BYTES = 256  # a signed chunk's header takes 99 bytes, the longest checksum trailer 112
+LINE_MAX_BYTES = 256  # a signed chunk header is 99 bytes long, and the longest checksum trailer is 112
 
 _EMPTY_SHA256 = hashlib.sha256().hexdigest()
 _SIZE = re.compile(rb"[0-9a-fA-F]{1,16}").fullmatch
@@ -35,29 +37,29 @@ _SIGNATURE_TRAILER = "x-amz-trailer-signature"
 
 
 class ChunkSigner:
-    """The chain of signatures of one request. Each one signs its chunk and the previous signature."""
+    """The signature chain of one request. Each signature covers its chunk and the previous signature."""
 
     __slots__ = ("_context", "_key", "signature")
 
     def __init__(self, key: bytes, timestamp: str, scope: str, seed: str) -> None:
-        """`seed` is the signature of the request's headers."""
+        """Start the chain from `seed`, the signature of the request's headers."""
         self._key = key
         self._context = f"\n{timestamp}\n{scope}\n"
         self.signature = seed
 
     def chunk(self, sha256_hex: str) -> str:
-        """Return the next chunk's signature, given the hash of its bytes. The signature after it will build on it."""
+        """Return the next chunk's signature, given the hash of its bytes, and advance the chain."""
         return self._next(f"AWS4-HMAC-SHA256-PAYLOAD{self._context}{self.signature}\n{_EMPTY_SHA256}\n{sha256_hex}")
 
     def trailer(self, sha256_hex: str) -> str:
-        """Return the trailers' signature, given the hash of their "name:value" lines, each with a line feed."""
+        """Return the trailer signature, given the hash of the "name:value" lines, each ending in a line feed."""
         return self._next(f"AWS4-HMAC-SHA256-TRAILER{self._context}{self.signature}\n{sha256_hex}")
 
-    def accepts_chunk(self, sha256_hex: str, promised: bytes) -> bool:
-        return _same(self.chunk(sha256_hex), promised)
+    def accepts_chunk(self, sha256_hex: str, claimed: bytes) -> bool:
+        return _same(self.chunk(sha256_hex), claimed)
 
-    def accepts_trailer(self, sha256_hex: str, promised: bytes) -> bool:
-        return _same(self.trailer(sha256_hex), promised)
+    def accepts_trailer(self, sha256_hex: str, claimed: bytes) -> bool:
+        return _same(self.trailer(sha256_hex), claimed)
 
     def _next(self, text: str) -> str:
         self.signature = sign(self._key, text.encode("latin-1"))
@@ -65,34 +67,34 @@ class ChunkSigner:
 
 
 class UncheckedSigner(ChunkSigner):
-    """Accepts every signature, for a server with disabled authentication."""
+    """Accepts every signature. Used when authentication is disabled."""
 
     __slots__ = ()
 
     def __init__(self) -> None:
         super().__init__(b"", "", "", "")
 
-    def accepts_chunk(self, sha256_hex: str, promised: bytes) -> bool:
+    def accepts_chunk(self, sha256_hex: str, claimed: bytes) -> bool:
         return True
 
-    def accepts_trailer(self, sha256_hex: str, promised: bytes) -> bool:
+    def accepts_trailer(self, sha256_hex: str, claimed: bytes) -> bool:
         return True
 
 
 class _State(enum.Enum):
-    SIZE = enum.auto()  # in the line before a chunk
-    DATA = enum.auto()  # in a chunk's bytes
-    DATA_END = enum.auto()  # in the line end after a chunk's bytes
-    TRAILER = enum.auto()  # in a line after the last chunk
+    SIZE = enum.auto()  # reading the header line of a chunk
+    DATA = enum.auto()  # reading a chunk's data
+    DATA_END = enum.auto()  # reading the line ending after a chunk's data
+    TRAILER = enum.auto()  # reading the lines after the last chunk
     END = enum.auto()
-    BROKEN = enum.auto()  # after an error, when no further input can be decoded
+    BROKEN = enum.auto()  # an error occurred, and no further input can be decoded
 
 
 class ChunkedDecoder:
-    """Decodes one body.
+    """An incremental decoder for one aws-chunked body.
 
     `feed` may return a chunk's first bytes before the chunk has been verified, so callers must not publish anything
-    before `finish` has returned.
+    until `finish` has returned.
     """
 
     def __init__(
@@ -102,22 +104,23 @@ class ChunkedDecoder:
         expected_trailers: frozenset[str],
         decoded_length: int | None,
     ) -> None:
-        """`signer` verifies the chunks; it is None if they are not signed. `expected_trailers` are lower-case names.
+        """Create a decoder. `signer` verifies the chunks, and is None if they are not signed.
 
-        `decoded_length` is the payload's declared length in bytes, or None if the client declared none.
+        `expected_trailers` holds lower-case names. `decoded_length` is the payload's declared length in bytes, or None
+        if the client declared none.
         """
         self._signer = signer
         self._trailer_signed = trailer_signed
         self._expected_trailers = expected_trailers
         self._decoded_length = decoded_length
         self._state = _State.SIZE
-        self._held = b""  # an unfinished line
+        self._partial_line = b""
         self._left = 0  # bytes of this chunk that have not arrived yet
         self._decoded = 0
-        self._promised = b""  # this chunk's signature as the client sent it
+        self._claimed = b""  # the current chunk's signature, as sent by the client
         self._hash = hashlib.sha256()
         self._trailers: dict[str, str] = {}
-        self._skips_blank = False  # true after a trailer's line that ended with LF alone
+        self._skips_blank = False  # true after a trailer line that ended with a bare LF
 
     @property
     def is_ended(self) -> bool:
@@ -133,17 +136,17 @@ class ChunkedDecoder:
         if state is _State.BROKEN:
             raise IncompleteBody(_FRAMING)
         payload = []
-        pace = Pace()  # tiny chunks take many steps
+        pace = Pace()  # a body of tiny chunks needs many iterations
         at, end = 0, len(received)
         while at < end:
             if state is _State.DATA:
-                piece = received[at : at + self._left]
-                at += len(piece)
-                payload.append(piece)
-                state = self._data(piece)
+                data = received[at : at + self._left]
+                at += len(data)
+                payload.append(data)
+                state = self._read_data(data)
                 continue
             if state is _State.END:
-                raise IncompleteBody("There are bytes behind the last chunk.")
+                raise IncompleteBody("The body has extra bytes after the last chunk.")
             line, at = self._line(received, at)
             if line is None:
                 break
@@ -161,18 +164,17 @@ class ChunkedDecoder:
     def _line(self, received: bytes, at: int) -> tuple[bytes | None, int]:
         """Return the next line, including its LF, and the position after it. Raises: IncompleteBody (line too long).
 
-        If `received` ends before the line does, the beginning is buffered, and None and the end of `received` are
-        returned.
+        If `received` ends in the middle of the line, buffer the partial line and return (None, len(received)).
         """
         line_feed = received.find(b"\n", at, at + LINE_MAX_BYTES)
         after = line_feed + 1 if line_feed >= 0 else min(len(received), at + LINE_MAX_BYTES)
-        line = self._held + received[at:after]
+        line = self._partial_line + received[at:after]
         if len(line) > LINE_MAX_BYTES or (line_feed < 0 and after < len(received)):
             raise IncompleteBody("A line of the chunked body is too long.")
         if line_feed < 0:
-            self._held = line
+            self._partial_line = line
             return None, after
-        self._held = b""
+        self._partial_line = b""
         return line, after
 
     def _read_line(self, state: _State, line: bytes) -> _State:
@@ -194,7 +196,7 @@ class ChunkedDecoder:
     def _chunk_header(self, line: bytes) -> _State:
         size_text = line
         if self._signer is not None:
-            size_text, extension, self._promised = line.partition(b";chunk-signature=")
+            size_text, extension, self._claimed = line.partition(b";chunk-signature=")
             if not extension:
                 raise IncompleteBody("A chunk has no signature.")
         if not _SIZE(size_text):
@@ -213,18 +215,18 @@ class ChunkedDecoder:
         self._verify(_EMPTY_SHA256)
         return _State.TRAILER
 
-    def _data(self, piece: bytes) -> _State:
-        """Count and hash bytes of a chunk, and check the chunk's signature after the last one."""
-        self._left -= len(piece)
+    def _read_data(self, data: bytes) -> _State:
+        """Count and hash part of a chunk's data. Verify the chunk's signature once the chunk is complete."""
+        self._left -= len(data)
         if self._signer is not None:
-            self._hash.update(piece)
+            self._hash.update(data)
             if not self._left:
                 self._verify(self._hash.hexdigest())
                 self._hash = hashlib.sha256()
         return _State.DATA if self._left else _State.DATA_END
 
     def _verify(self, sha256_hex: str) -> None:
-        if self._signer is not None and not self._signer.accepts_chunk(sha256_hex, self._promised):
+        if self._signer is not None and not self._signer.accepts_chunk(sha256_hex, self._claimed):
             raise SignatureDoesNotMatch(_SIGNATURE)
 
     def _trailer_line(self, line: bytes) -> _State:
@@ -235,29 +237,29 @@ class ChunkedDecoder:
             raise MalformedTrailerError
         name = match[1].decode("ascii").lower()
         is_known = name in self._expected_trailers or (self._trailer_signed and name == _SIGNATURE_TRAILER)
-        # Repeated trailers are refused, so there are never more lines than expected names.
+        # Rejecting repeated trailers bounds the number of lines by the number of expected names.
         if not is_known or name in self._trailers:
             raise MalformedTrailerError
         self._trailers[name] = match[2].decode("ascii")
         return _State.TRAILER
 
     def _end(self) -> _State:
-        promised = self._trailers.pop(_SIGNATURE_TRAILER, "")
+        claimed = self._trailers.pop(_SIGNATURE_TRAILER, "")
         if self._trailer_signed and self._signer is not None:
             lines = "".join([f"{name}:{value}\n" for name, value in self._trailers.items()])
             hashed = hashlib.sha256(lines.encode("ascii")).hexdigest()
-            if not self._signer.accepts_trailer(hashed, promised.encode("ascii")):
+            if not self._signer.accepts_trailer(hashed, claimed.encode("ascii")):
                 raise SignatureDoesNotMatch(_SIGNATURE)
         missing = self._expected_trailers - self._trailers.keys()
         if missing:
-            raise MalformedTrailerError(f"The trailer {min(missing)} was announced but did not come.")
+            raise MalformedTrailerError(f"The trailer {min(missing)} was announced but not sent.")
         return _State.END
 
 
-def _same(expected: str, promised: bytes) -> bool:
-    return hmac.compare_digest(expected.encode("ascii"), promised)
+def _same(expected: str, claimed: bytes) -> bool:
+    return hmac.compare_digest(expected.encode("ascii"), claimed)
 
 
 _FRAMING = "The aws-chunked encoding of the body is broken."
-_LENGTH = "The body is not as long as x-amz-decoded-content-length says."
+_LENGTH = "The body's length does not match x-amz-decoded-content-length."
 _SIGNATURE = "The signature of a chunk or trailer does not match the one we calculated."

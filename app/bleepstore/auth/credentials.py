@@ -1,4 +1,4 @@
-"""A user's key pair, the scope of a signature, and the time at which it was made."""
+"""Credentials, credential scopes and the timestamp format of Signature Version 4."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ CREDENTIAL_MAX_CHARS = 256
 
 @dataclass(frozen=True, slots=True)
 class Credential:
-    """`generation` changes with the secret key, so that signing keys derived from an old one are never used again."""
+    """An access key, its secret and its principal.
+
+    `generation` changes with the secret key, so that cached signing keys derived from an old secret are never reused.
+    """
 
     access_key: str
     secret_key: str = field(repr=False)
@@ -25,7 +28,7 @@ class Credential:
 
 
 class Scope(NamedTuple):
-    """The unchecked parts of a credential parameter, "access key/date/region/service/aws4_request"."""
+    """The parts of a credential parameter, "access key/date/region/service/aws4_request", before validation."""
 
     access_key: str
     date: str
@@ -35,15 +38,15 @@ class Scope(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The scope as in the string to sign, which does not name the access key."""
+        """The scope as it appears in the string to sign, without the access key."""
         return f"{self.date}/{self.region}/{self.service}/{self.terminal}"
 
 
 def read_scope(text: str) -> Scope | None:
     """Return the parsed scope, or None unless `text` has five parts and is printable ASCII of bounded length.
 
-    The access key may contain slashes. The region may be empty, as some clients of other servers send it; like any
-    other region, it is compared with the server's later.
+    The access key may contain slashes. The region may be empty, because some clients written for other servers send it
+    that way. It is compared with the server's region later, like any other region.
     """
     if len(text) > CREDENTIAL_MAX_CHARS or not text.isascii() or not text.isprintable():
         return None
@@ -59,7 +62,7 @@ def scope_of(credential: Credential, timestamp: str, region: str) -> Scope:
 
 
 def read_timestamp(text: str) -> int | None:
-    """Return the seconds since the epoch for "YYYYMMDDTHHMMSSZ", or None for any other text."""
+    """Parse "YYYYMMDDTHHMMSSZ" into seconds since the epoch. Return None if the string is invalid."""
     return _read_timestamp(text) if len(text) == 16 else None
 
 

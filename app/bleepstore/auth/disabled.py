@@ -1,4 +1,4 @@
-"""Disabled authentication (`auth.enabled: false`): all callers are the same principal, whether they sign or not."""
+"""Disabled authentication (`auth.enabled: false`): every request, signed or not, has the same principal."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.domain.principals import Principal
 
 
 class Unchecked:
-    """Replaces an `Authenticator`. Bodies are still decoded and compared with the hash that the client declares."""
+    """An `Authenticator` that checks no signatures. Bodies are still decoded and checked against their hash."""
 
     def __init__(self, principal: Principal) -> None:
         self._principal = principal
@@ -35,15 +35,15 @@ class Unchecked:
         return self._principal
 
     def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Proof | None:
-        """Return a proof that only says how the body is framed, or None if its chunks are signed.
+        """Return a parsed signature that describes only the body's framing, or None if the chunks are signed.
 
-        Raises: what `authenticate` raises.
+        Raises: the same errors as `authenticate`.
         """
         _, payload, seed, in_query = self.authenticate(method, raw_path, raw_query, headers)
         return Proof(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
 
     def alike(self, _method: str, _headers: Mapping[str, str], _proof: Proof) -> None:
-        """Return None: without signatures there is nothing to prepare."""
+        """Return None, because no template is needed when signatures are not checked."""
 
     def verify(self, proof: Proof) -> Authenticated:
         return Authenticated(self._principal, proof.payload, None, proof.is_presigned)

@@ -1,4 +1,4 @@
-"""What is known of a request's signature, before and after it was verified."""
+"""Parsed request signatures that can be reused, and the result of authentication."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from bleepstore.domain.principals import Principal
 
 
 class Authenticated(NamedTuple):
-    """`seed` starts the chain of chunk signatures. It is None unless `payload.has_signatures`."""
+    """The result of authentication: the caller, and how to read the body.
+
+    `seed` starts the chain of chunk signatures. It is None unless `payload.has_signatures`.
+    """
 
     principal: Principal
     payload: PayloadMode
@@ -25,10 +28,11 @@ class Authenticated(NamedTuple):
 
 
 class Proof(NamedTuple):
-    """What a request signed, parsed once for requests that repeat byte for byte.
+    """A request's signature and string to sign, parsed once and reused for byte-identical requests.
 
-    Each of them is still verified (`Authenticator.verify`). The signature can be valid from `since_s` to `until_s`, in
-    seconds since the epoch. `claim` is None if there is no signature to verify. `token` is the session token.
+    Each request is still verified by `Authenticator.verify`. The signature is valid from `since_s` to `until_s`, in
+    seconds since the epoch. `claim` is None if there is no signature to verify. `token` is the session token. Variables
+    and methods called `proof` hold or return a parsed signature.
     """
 
     claim: Claim | None
@@ -40,14 +44,15 @@ class Proof(NamedTuple):
     token: str | None = None
 
 
-INVOCATION_ID = "amz-sdk-invocation-id"  # AWS's SDKs send another one with each request, and some sign it
-_MARK = "\0"  # no header can hold it
+INVOCATION_ID = "amz-sdk-invocation-id"  # a new value in each AWS SDK request; some SDKs sign it
+_MARK = "\0"  # a placeholder for the invocation ID; no header can contain it
 
 
 class SignedAlike:
-    """Makes the proofs of requests that differ from a known one only in target, x-amz-date, invocation id and signature.
+    """Builds parsed signatures cheaply for requests that resemble a known request.
 
-    They are signed in a header, x-amz-date included.
+    The requests may differ only in their target, x-amz-date, invocation ID and signature. They must be signed in the
+    Authorization header, and the signature must cover x-amz-date.
     """
 
     __slots__ = (
@@ -72,10 +77,10 @@ class SignedAlike:
         mode: PayloadMode,
         is_timed: Callable[[], bool],
     ) -> None:
-        """The known request must have been found correct by `Authenticator.proof`.
+        """Create a template from a request that `Authenticator.proof` has accepted.
 
-        `is_timed` counts a request, and returns whether `Authenticator.authenticate` will report how long it takes. Such
-        a request must be authenticated without its proof.
+        `is_timed` counts a request and returns whether it was sampled for stage timing. A sampled request must go
+        through `Authenticator.authenticate` instead of this template.
         """
         self.is_timed = is_timed
         self._method = method
@@ -88,7 +93,7 @@ class SignedAlike:
         self._set_time(claim.timestamp)
 
     def proof(self, path: str, query: str, timestamp: str, invocation_id: str, signature: str) -> Proof | None:
-        """Return the proof of a request, or None if its time is malformed or on another day than the known one's.
+        """Return a request's parsed signature, or None if its timestamp is malformed or not on the template's day.
 
         `path` and `query` must be canonical.
         """
@@ -102,7 +107,7 @@ class SignedAlike:
         return Proof(claim, text, self._mode, moment_s - SKEW_MAX_S, moment_s + SKEW_MAX_S, False, self._token)
 
     def _set_time(self, timestamp: str) -> bool:
-        """Prepare what all requests of this second sign. Return whether the time is valid."""
+        """Precompute the signed text shared by all requests with this timestamp. Return whether it is valid."""
         claim, moment_s = self._claim, read_timestamp(timestamp)
         if moment_s is None or timestamp[:8] != claim.scope.date:
             return False

@@ -14,8 +14,9 @@ EMPTY_SHA256 = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855
 
 @dataclass(frozen=True, slots=True)
 class PayloadMode:
-    """`sha256` is the hash that the whole payload must have, in lower case; None if the client declared none.
+    """The signing and framing of a request body.
 
+    `sha256` is the lower-case hash that the whole payload must have, or None if the client declared none.
     `is_streaming` means that the body is aws-chunked, `has_signatures` that its chunks and trailer are signed, and
     `has_trailer` that trailing headers follow the last chunk.
     """
@@ -42,9 +43,10 @@ _SHA256 = re.compile(r"[0-9a-fA-F]{64}").fullmatch
 
 
 class PayloadHashMissing(InvalidRequest):
-    """A signed request does not tell the hash of its body, which is part of its signature.
+    """A signed request has no x-amz-content-sha256 header, although its signature covers the body's hash.
 
-    AWS refuses such requests. Here the body can be received first, and the request authenticated with its hash.
+    AWS rejects such requests. BleepStore can receive the body first, and then authenticate the request with the
+    computed hash.
     """
 
     default = f"Missing required header for this request: {HEADER}"

@@ -1,11 +1,12 @@
-"""The policy of a browser's form: when it expires, and which values the form's fields may have.
+"""Checks the POST policy of a browser upload: its expiry, and its conditions on the form's fields.
 
     {"expiration": "2030-01-01T00:00:00Z",
      "conditions": [{"bucket": "photos"}, ["starts-with", "$key", "user/"], ["content-length-range", 1, 1048576]]}
 
-A condition must name every field except the file, the policy itself, the fields of the signature and x-ignore-*. A
-condition must also name the bucket, although the form needs no field for it. Otherwise a form for one bucket could be
-used for all.
+Every field must appear in a condition, except the file, the policy itself, the signature fields and x-ignore-*. The
+bucket must also appear in a condition, although the form needs no field for it. Otherwise a form signed for one bucket
+would work for any bucket.
+
 Source: "POST policy" in "Browser-based uploads using POST", AWS S3 API reference.
 """
 
@@ -28,7 +29,7 @@ _RANGE = "content-length-range"
 
 
 class LengthRange(NamedTuple):
-    """The allowed length of the file in bytes, both ends included."""
+    """The allowed length of the file in bytes. Both bounds are inclusive."""
 
     min_bytes: int = 0
     max_bytes: int | None = None
@@ -95,7 +96,7 @@ def _expiration(document: Mapping[str, Any]) -> float:
 
 
 def _tests(condition: Any) -> list[tuple[str, str, str]]:
-    """Return (operator, field name, expected text) for each test in a condition, which is a mapping or a list."""
+    """Return (operator, field name, expected value) for each test in a condition, which is a mapping or a list."""
     if isinstance(condition, dict):
         pairs = [("eq", f"${name}", wanted) for name, wanted in condition.items()]
     elif isinstance(condition, list) and len(condition) == 3:

@@ -1,7 +1,8 @@
-"""Reads what a request claims about its signature, in the Authorization header, a presigned query or a form.
+"""Parses Signature Version 4 parameters from the Authorization header, a presigned query or a POST form.
 
-A claim that is returned is well-formed, names this server's region and is within its time limits. The signature itself
-is verified by `sigv4`.
+The result is a `Claim`. A returned claim is well-formed, names this server's region and is within its time limits.
+`sigv4` verifies the signature itself.
+
 Source: "Authenticating Requests: Using the Authorization Header" and "Authenticating Requests: Using Query Parameters",
 AWS S3 API reference.
 """
@@ -46,9 +47,10 @@ Pairs = Sequence[tuple[str, str]]
 
 
 class Claim(NamedTuple):
-    """`signed` are the names of the signed headers, `query` is the canonical query that is signed.
+    """The signature parameters of a request, parsed but not yet verified.
 
-    `payload_hash` is the last line of the canonical request.
+    `signed` holds the names of the signed headers, and `query` is the canonical query. `payload_hash` is the last line
+    of the canonical request.
     """
 
     scope: Scope
@@ -70,9 +72,9 @@ def header_claim(
     now_s: float,
     services: Collection[str] = (SERVICE,),
 ) -> Claim:
-    """Return the claim of an Authorization header. `services` are those that its scope may name.
+    """Parse and validate an Authorization header. `services` lists the services that its scope may name.
 
-    Raises: the S3 error for what is missing, malformed, for another region or outside of the time limits.
+    Raises: the matching S3 error if a part is missing or malformed, or if the region or time is wrong.
     """
     scope, signed, signature = read_authorization(authorization)
     timestamp, moment_s = header_time(headers)
@@ -98,7 +100,7 @@ def read_authorization(authorization: str) -> tuple[Scope, tuple[str, ...], str]
         raise _malformed('the Credential is mal-formed; expecting "<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request".')
     signed = signed_header_names(fields["SignedHeaders"])
     if signed is None:
-        raise _malformed("SignedHeaders must be lower-case header names in order, each once.")
+        raise _malformed("SignedHeaders must be lower-case header names, sorted and without duplicates.")
     return scope, signed, fields["Signature"]
 
 
@@ -107,7 +109,7 @@ def _authorization_fields(authorization: str) -> dict[str, str]:
     if scheme != ALGORITHM:
         raise _other_scheme(scheme)
     if len(rest) > AUTHORIZATION_MAX_CHARS or not rest.isascii():
-        raise _malformed("it is too long or holds characters that are not ASCII.")
+        raise _malformed("it is too long or contains non-ASCII characters.")
     fields = {}
     parts = rest.split(",")
     for part in parts:
@@ -124,7 +126,7 @@ _COMPONENTS = {"Credential", "SignedHeaders", "Signature"}
 
 
 def _other_scheme(scheme: str) -> S3Error:
-    """Return the error for a scheme other than Version 4. It does not show the value, which may be a password."""
+    """Return the error for a scheme other than Version 4. The error omits the header, which may contain a password."""
     if scheme == "AWS":
         return signature_v2()
     if scheme == ECDSA:
@@ -134,13 +136,13 @@ def _other_scheme(scheme: str) -> S3Error:
 
 def signature_v2() -> S3Error:
     return InvalidRequest(
-        f"The authorization mechanism you have provided is not supported. Please use {ALGORITHM}. This server takes Signature "
-        "Version 2 after `auth: {allow_v2: true}` has been added to its configuration."
+        f"The authorization mechanism you have provided is not supported. Please use {ALGORITHM}. To accept Signature "
+        "Version 2, add `auth: {allow_v2: true}` to the server's configuration."
     )
 
 
 def header_time(headers: Mapping[str, str]) -> tuple[str, int]:
-    """Return the time of signing, as in the string to sign and in seconds since the epoch. Raises: AccessDenied.
+    """Return the signing time, both as a timestamp string and in seconds since the epoch. Raises: AccessDenied.
 
     x-amz-date takes precedence over Date.
     """
@@ -157,15 +159,15 @@ def header_time(headers: Mapping[str, str]) -> tuple[str, int]:
 
 
 def read_moment(text: str) -> int | None:
-    """Return the seconds since the epoch for a timestamp of Version 4 or an HTTP date, or None for any other text."""
+    """Parse a Version 4 timestamp or an HTTP date into seconds since the epoch. Return None if it is neither."""
     moment_s = read_timestamp(text)
     return parse_date(text) if moment_s is None else moment_s
 
 
 def require_no_skew(timestamp: str, moment_s: int, now_s: float) -> None:
-    """Refuse a time that differs from `now_s` by more than SKEW_MAX_S. Raises: RequestTimeTooSkewed.
+    """Check that `moment_s` is within SKEW_MAX_S of `now_s`. Raises: RequestTimeTooSkewed.
 
-    `timestamp` is the time as it was sent, for the error.
+    `timestamp` is the time as the client sent it, and is included in the error.
     """
     if abs(now_s - moment_s) > SKEW_MAX_S:
         raise RequestTimeTooSkewed(
@@ -203,7 +205,7 @@ def form_claim(fields: Mapping[str, str], region: str) -> tuple[Scope, str]:
     scope = read_scope(fields["x-amz-credential"])
     if algorithm != ALGORITHM or scope is None or read_timestamp(timestamp) is None:
         raise InvalidArgument(
-            f"A form is signed by {ALGORITHM}, with x-amz-credential as "
+            f"A form must be signed with {ALGORITHM}, with x-amz-credential as "
             '"<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request" and x-amz-date as "YYYYMMDDTHHMMSSZ".',
             ArgumentName="x-amz-credential",
         )
@@ -223,9 +225,10 @@ _OF_SIGNATURE_V2 = frozenset({"AWSAccessKeyId", "Signature"})
 
 
 def presigned_version(query: Pairs) -> int:
-    """Return the version of the signature in a query: 4, 2, or 0 if there is none.
+    """Return the signature version of a query: 4, 2, or 0 if it is not signed.
 
-    A single parameter of a signature is enough, so that an incomplete one is refused and not treated as anonymous.
+    A single signature parameter is enough, so that an incomplete signature is rejected rather than treated as
+    anonymous.
     """
     is_v2 = False
     for name, _ in query:
@@ -236,7 +239,7 @@ def presigned_version(query: Pairs) -> int:
 
 
 class Form(NamedTuple):
-    """A parsed presigned query without its signature. It depends on neither time nor headers, so it can be cached."""
+    """A parsed presigned query without its signature. It is cacheable: it depends on neither time nor headers."""
 
     scope: Scope
     timestamp: str
@@ -255,44 +258,44 @@ class Form(NamedTuple):
 
 
 def presigned_claim(query: Pairs, headers: Mapping[str, str], region: str, now_s: float) -> Claim:
-    """Return the claim of any presigned query.
+    """Parse and validate a presigned query, with its parameters in any order.
 
     Raises: AuthorizationQueryParametersError, AccessDenied (expired, not yet valid), NotImplemented.
     """
     amz = _amz_parameters(query)
-    return _read_form(amz, query, region).claim(amz["x-amz-signature"], headers, now_s)
+    return _read_query(amz, query, region).claim(amz["x-amz-signature"], headers, now_s)
 
 
-def usual_claim(raw_query: str, headers: Mapping[str, str], region: str, now_s: float) -> Claim | None:
-    """Return the claim of a presigned query that ends with its signature, as signers write it.
+def cached_presigned_claim(raw_query: str, headers: Mapping[str, str], region: str, now_s: float) -> Claim | None:
+    """Return the claim of a presigned query that ends with its signature, as signers usually write it.
 
-    This is a faster way than `presigned_claim`, which has to read the query if the result is None.
-    Raises: AccessDenied (expired, not yet valid).
+    This is a cached shortcut for `presigned_claim`, which the caller must use if the result is None. Raises:
+    AccessDenied (expired, not yet valid).
     """
-    form, signature = usual_form(raw_query, region)
-    return None if form is None or form.has_token else form.claim(signature, headers, now_s)
+    presigned, signature = usual_form(raw_query, region)
+    return None if presigned is None or presigned.has_token else presigned.claim(signature, headers, now_s)
 
 
 def usual_form(raw_query: str, region: str) -> tuple[Form | None, str]:
-    """Return the parsed form and the signature of a presigned query that ends with its signature.
+    """Return the parsed query and the signature of a presigned query that ends with its signature.
 
-    The form is None for other queries and for invalid ones. What precedes the signature is the same for all URLs that
-    one signer makes in one second for one kind of request, so its parsed form is cached. Whether a signature was right
-    is not cached.
+    The parsed query is None if the query is invalid or has another layout. It is cached, because the text before the
+    signature is the same in all URLs that one signer creates in one second for one kind of request. The result of
+    verifying a signature is never cached.
     """
     before, signature = split_signature(raw_query, _SIGNATURE)
-    return (_remembered_form(before, region), signature) if signature else (None, "")
+    return (_cached_query(before, region), signature) if signature else (None, "")
 
 
 def split_signature(text: str, mark: str) -> tuple[str, str]:
-    """Return what precedes `mark`, and the signature after it at the end of the text.
+    """Split `text` into the part before `mark` and the signature that follows `mark` at the end.
 
-    The signature is empty if it is missing or malformed, or if what precedes it is too long to be remembered.
+    The signature is empty if it is missing or malformed, or if the part before it is too long to cache.
     """
     before, _, signature = text.rpartition(mark)
     if (
         len(signature) == SIGNATURE_CHARS
-        and len(before) <= _REMEMBERED_CHARS
+        and len(before) <= _CACHED_MAX_CHARS
         and before
         and signature.isascii()
         and signature.isalnum()
@@ -302,29 +305,28 @@ def split_signature(text: str, mark: str) -> tuple[str, str]:
 
 
 _SIGNATURE = "&X-Amz-Signature="
-_REMEMBERED_CHARS = 512
+_CACHED_MAX_CHARS = 512
 SIGNATURE_CHARS = 64
 
 
 @lru_cache(maxsize=256)
-def _remembered_form(before: str, region: str) -> Form | None:
+def _cached_query(before: str, region: str) -> Form | None:
     """Parse a presigned query up to its signature.
 
-    Returns None if it is invalid. The caller then parses the whole query, which raises the error.
+    Return None if it is invalid. The caller then parses the whole query, which raises the error.
     """
     plain = _PLAIN_FORM(before)
     try:
         if plain is not None:
-            return _read_plain_form(plain, region)
+            return _read_plain_query(plain, region)
         query = query_pairs(f"{before}{_SIGNATURE}{'0' * SIGNATURE_CHARS}")
-        return _read_form(_amz_parameters(query), query, region)
+        return _read_query(_amz_parameters(query), query, region)
     except S3Error:
         return None
 
 
-# The query that signers write if it has no other parameters than those of the signature. It is already in canonical
-# form. With many users or many signing times the cache is too small, and this pattern takes a quarter of the time of
-# `_read_form`.
+# Matches a query that has only the signature parameters, as signers write it. Such a query is already canonical. With
+# many users or signing times the cache misses often, and this pattern takes a quarter of the time of `_read_query`.
 _PLAIN_FORM = re.compile(
     f"X-Amz-Algorithm={ALGORITHM}"
     r"&X-Amz-Credential=([A-Za-z0-9._~-]++)%2F([0-9]{8})%2F([A-Za-z0-9-]++)%2F([a-z0-9]++)%2F([a-z0-9_]++)"
@@ -332,8 +334,8 @@ _PLAIN_FORM = re.compile(
 ).fullmatch
 
 
-def _read_plain_form(plain: re.Match[str], region: str) -> Form | None:
-    """Read a query that matches _PLAIN_FORM like `_read_form` does. If it is invalid, return None or raise S3Error."""
+def _read_plain_query(plain: re.Match[str], region: str) -> Form | None:
+    """Parse a match of _PLAIN_QUERY, as `_read_query` would. If it is invalid, return None or raise S3Error."""
     access_key, date, scope_region, service, terminal, timestamp, expires, names = plain.groups()
     scope = Scope(access_key, date, scope_region, service, terminal)
     moment_s, signed = read_timestamp(timestamp), signed_header_names(names.replace("%3B", ";"))
@@ -344,7 +346,7 @@ def _read_plain_form(plain: re.Match[str], region: str) -> Form | None:
     return Form(scope, timestamp, moment_s, expires_s, signed, None, plain.string, False)
 
 
-def _read_form(amz: Mapping[str, str], query: Pairs, region: str) -> Form:
+def _read_query(amz: Mapping[str, str], query: Pairs, region: str) -> Form:
     algorithm = amz["x-amz-algorithm"]
     if algorithm == ECDSA:
         raise S3NotImplemented(f"{ECDSA} is not supported. Please use {ALGORITHM}.", Header="X-Amz-Algorithm")
@@ -366,7 +368,7 @@ def _read_form(amz: Mapping[str, str], query: Pairs, region: str) -> Form:
     signed = signed_header_names(decode_part(amz["x-amz-signedheaders"]))
     if signed is None:
         raise AuthorizationQueryParametersError(
-            "X-Amz-SignedHeaders must be lower-case header names in order, each once."
+            "X-Amz-SignedHeaders must be lower-case header names, sorted and without duplicates."
         )
     where = "Error parsing the X-Amz-Credential parameter"
     check_scope(scope, timestamp, region, AuthorizationQueryParametersError, where)
@@ -378,8 +380,8 @@ def _read_form(amz: Mapping[str, str], query: Pairs, region: str) -> Form:
 def _amz_parameters(query: Pairs) -> dict[str, str]:
     """Return the encoded values of the X-Amz-* parameters, by lower-case name.
 
-    Raises: AuthorizationQueryParametersError, if a parameter of the signature is missing or written in another case, or
-    if one is repeated and therefore ambiguous.
+    Raises: AuthorizationQueryParametersError if a signature parameter is missing or has the wrong letter case, or if a
+    parameter is repeated and therefore ambiguous.
     """
     amz: dict[str, str] = {}
     for name, value in query:
@@ -407,18 +409,18 @@ def _expires(text: str) -> int:
 
 
 def _check_validity(timestamp: str, moment_s: int, expires_s: int, now_s: float) -> None:
-    """Refuse a presigned URL outside of its time limits. Raises: AccessDenied.
+    """Check that a presigned URL is within its validity period. Raises: AccessDenied.
 
-    It is valid from 15 minutes before its date, because clocks differ, until exactly date + expires.
+    The period starts 15 minutes before the URL's date, to allow for clock skew, and ends at exactly date + expires.
     """
     if moment_s - now_s > SKEW_MAX_S:
-        raise untimely("Request is not yet valid", now_s, {"X-Amz-Date": timestamp})
+        raise time_limit_error("Request is not yet valid", now_s, {"X-Amz-Date": timestamp})
     if now_s > moment_s + expires_s:
         expired = {"X-Amz-Expires": str(expires_s), "Expires": iso_date((moment_s + expires_s) * 1000)}
-        raise untimely("Request has expired", now_s, expired)
+        raise time_limit_error("Request has expired", now_s, expired)
 
 
-def untimely(message: str, now_s: float, fields: Mapping[str, str]) -> S3Error:
+def time_limit_error(message: str, now_s: float, fields: Mapping[str, str]) -> S3Error:
     error = AccessDenied(message)
     error.fields.update(fields, ServerTime=iso_date(int(now_s * 1000)))
     return error
@@ -446,9 +448,9 @@ def check_scope(
     where: str,
     services: Collection[str] = (SERVICE,),
 ) -> None:
-    """Refuse a scope with a wrong region, service, terminal or date. If `region` is empty, any region is accepted.
+    """Check the scope's region, service, terminal and date. If `region` is empty, any region is accepted.
 
-    Raises: `error`, whose message begins with `where`.
+    Raises: `error`, with a message that begins with `where`.
     """
     if (
         scope.service in services
@@ -458,17 +460,17 @@ def check_scope(
     ):
         return
     if region and scope.region != region:
-        refusal = error(f"{where}; the region '{scope.region}' is wrong; expecting '{region}'")
+        rejection = error(f"{where}; the region '{scope.region}' is wrong; expecting '{region}'")
     elif scope.service not in services:
         expected = '" or "'.join(services)
-        refusal = error(f'{where}; incorrect service "{scope.service}". This endpoint belongs to "{expected}".')
+        rejection = error(f'{where}; incorrect service "{scope.service}". This endpoint belongs to "{expected}".')
     elif scope.terminal != TERMINAL:
-        refusal = error(f'{where}; incorrect terminal "{scope.terminal}". This endpoint uses "{TERMINAL}".')
+        rejection = error(f'{where}; incorrect terminal "{scope.terminal}". This endpoint uses "{TERMINAL}".')
     else:
         raise error(
             f'{where}; Invalid credential date "{scope.date}". '
             f'This date is not the same as X-Amz-Date: "{timestamp[:8]}".'
         )
     if region:
-        refusal.fields["Region"] = region
-    raise refusal
+        rejection.fields["Region"] = region
+    raise rejection

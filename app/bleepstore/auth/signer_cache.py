@@ -1,7 +1,8 @@
-"""Verifies Authorization headers that differ from earlier ones only in their signature.
+"""Caches the parsing of Authorization headers that differ only in their signature.
 
-A client signs almost all its requests of a day with the same key and for the same headers. What follows from these is
-found out once, for the first of them. Time, credential and signature are checked for each request.
+On a given day, a client signs almost all its requests with the same key and the same list of headers. The work that
+depends only on those is done once, for the first request. The time, credential and signature are still checked for
+every request.
 """
 
 from __future__ import annotations
@@ -25,14 +26,14 @@ from bleepstore.auth.signature_parser import (
 from bleepstore.domain.errors import AccessDenied, S3Error
 
 TOKEN = "x-amz-security-token"
-NAMES_MAX = 256  # of headers that a signer is known to send
+NAMES_MAX = 256  # header names cached per SignedHeaders instance
 
 
 def unsigned_headers(names: Iterable[str], signed: Sequence[str]) -> list[str]:
-    """Return those of the names that must be signed and are not: x-amz-* and host.
+    """Return the header names that must be signed but are not. This applies to host and x-amz-*.
 
-    Otherwise anyone who holds a URL could add a copy source or an ACL. x-amz-content-sha256 may be missing from the
-    list of signed headers, because its value is part of the signature anyway.
+    If they could be unsigned, anyone with a presigned URL could add a copy source or an ACL. x-amz-content-sha256 is
+    exempt, because its value is part of the signature anyway.
     """
     unsigned = []
     for name in names:
@@ -44,20 +45,20 @@ def unsigned_headers(names: Iterable[str], signed: Sequence[str]) -> list[str]:
 
 
 class SignedHeaders:
-    """What requests have in common that sign the same headers. Usually all that one kind of client sends."""
+    """Precomputed state for one list of signed headers. One kind of client usually sends only one list."""
 
     __slots__ = ("_names", "_signed", "lines", "values")
 
     def __init__(self, signed: tuple[str, ...]) -> None:
-        """`signed` are at least two names."""
+        """Create the state for `signed`, which must have at least two names."""
         self._signed = signed
-        self._names: frozenset[str] = frozenset()  # headers that are signed or need not be
+        self._names: frozenset[str] = frozenset()  # headers known to be signed or exempt from signing
         self.values: Callable[[Mapping[str, str]], tuple[Any, ...]] = itemgetter(*signed)
         lines = "".join([f"{name.replace('%', '%%')}:%s\n" for name in signed])
         self.lines = f"{lines}\n{';'.join(signed).replace('%', '%%')}\n"
 
-    def are_enough(self, headers: Mapping[str, str]) -> bool:
-        """Return whether all these headers are signed or need not be, and remember it."""
+    def covers(self, headers: Mapping[str, str]) -> bool:
+        """Return whether every header in `headers` is signed or exempt from signing. A positive result is cached."""
         if headers.keys() <= self._names:
             return True
         if unsigned_headers(headers, self._signed):
@@ -69,7 +70,7 @@ class SignedHeaders:
 
 
 class KnownSigner:
-    """What the requests have in common that a client signs on one day, with one key and for the same headers."""
+    """Precomputed state for the requests that a client signs on one day with one key and one list of headers."""
 
     __slots__ = ("_headers", "_text", "scope")
 
@@ -81,37 +82,37 @@ class KnownSigner:
     def string_to_sign(
         self, method: str, path: str, query: str, headers: Mapping[str, str], timestamp: str, payload_hash: str
     ) -> bytes | None:
-        """Return the string to sign of a request, or None if it has to be examined fully.
+        """Return the request's string to sign, or None if the request needs full parsing.
 
         `path` and `query` must be canonical.
         """
         signed = self._headers
-        if not signed.are_enough(headers):
+        if not signed.covers(headers):
             return None
         try:
             lines = signed.lines % signed.values(headers)
         except KeyError:
             return None
         if "  " in lines or "\t" in lines or ": " in lines or " \n" in lines:
-            return None  # a value has a blank too many
+            return None  # a value may have extra whitespace
         request = f"{method}\n{path}\n{query}\n{lines}{payload_hash}".encode("latin-1")
         return (self._text % (timestamp, sha256(request).hexdigest())).encode("latin-1")
 
 
 def known_signer(authorization: str, region: str) -> tuple[KnownSigner | None, str]:
-    """Return who signed a request with this Authorization header, and the signature.
+    """Return the cached signer for an Authorization header, and the header's signature.
 
-    The signer is None if the header is unusual or invalid, or names another region than `region`.
+    The signer is None if the header is unusual or invalid, or names a region other than `region`.
     """
     before, signature = split_signature(authorization, "Signature=")
-    return (_remembered_signer(before, region), signature) if signature else (None, "")
+    return (_cached_signer(before, region), signature) if signature else (None, "")
 
 
-_REMEMBERED_CHARS = 512  # of a query
+_CACHED_MAX_CHARS = 512  # longer queries are not cached
 
 
-@lru_cache(maxsize=16_384)  # about 1,000 bytes each: as many as there are users whom a process remembers
-def _remembered_signer(before: str, region: str) -> KnownSigner | None:
+@lru_cache(maxsize=16_384)  # one entry of about 1,000 bytes for each user that a process can cache
+def _cached_signer(before: str, region: str) -> KnownSigner | None:
     try:
         scope, signed, _ = read_authorization(f"{before}Signature={'0' * SIGNATURE_CHARS}")
         check_scope(scope, scope.date, region, AccessDenied, "")
@@ -124,12 +125,12 @@ _signed_headers = lru_cache(maxsize=1_024)(SignedHeaders)  # about 1,000 bytes e
 
 
 def query_signed_in_header(raw_query: str) -> str | None:
-    """Return the canonical query of a request that is signed in its header, or None if it has to be examined fully."""
-    return _remembered_query(raw_query) if len(raw_query) <= _REMEMBERED_CHARS else None
+    """Return the canonical query of a header-signed request, or None if the request needs full parsing."""
+    return _cached_query(raw_query) if len(raw_query) <= _CACHED_MAX_CHARS else None
 
 
 @lru_cache(maxsize=256)
-def _remembered_query(raw_query: str) -> str | None:
+def _cached_query(raw_query: str) -> str | None:
     try:
         pairs = query_pairs(raw_query)
     except S3Error:

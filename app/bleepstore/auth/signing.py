@@ -27,7 +27,7 @@ Pairs = Sequence[tuple[str, str]]
 
 
 class Signed(NamedTuple):
-    """`headers` are all headers to send, with lower-case names. `seed` signs the chunks of an aws-chunked body."""
+    """A signed request. `headers` holds all headers to send, in lower case. `seed` signs aws-chunked bodies."""
 
     headers: list[tuple[str, str]]
     seed: ChunkSigner
@@ -43,10 +43,10 @@ def sign_headers(
     now_s: float,
     payload_hash: str = payload_mode.UNSIGNED_PAYLOAD,
 ) -> Signed:
-    """Sign a request in its headers. All `headers` are signed and included in the result.
+    """Sign a request with an Authorization header. All `headers` are signed and included in the result.
 
-    Added are host (from the URL, unless given), x-amz-date, x-amz-content-sha256 and Authorization. The path and the
-    query of `url` must be percent-encoded.
+    The result also has host (from the URL, unless given), x-amz-date, x-amz-content-sha256 and Authorization. The path
+    and the query of `url` must be percent-encoded.
     """
     parts = urlsplit(url)
     sent = [(name.lower(), value) for name, value in headers]
@@ -79,14 +79,14 @@ def presign(
     query: Pairs = (),
     headers: Mapping[str, str] | None = None,
 ) -> str:
-    """Return a URL that allows anyone who has it to send `method`, for `expires_s` seconds.
+    """Return a presigned URL that lets anyone send a `method` request for `expires_s` seconds.
 
-    The path and the query of `url` must be percent-encoded; `query` has further parameters as plain text. `headers`
-    (lower-case names) are those that the request must have. "X-Amz-Content-Sha256" in `query` binds the URL to a
-    payload. Raises: ValueError, if no server would accept `expires_s`.
+    The path and the query of `url` must be percent-encoded. `query` holds additional, unencoded parameters. `headers`
+    holds the headers that the request must send, with lower-case names. "X-Amz-Content-Sha256" in `query` binds the URL
+    to a payload. Raises: ValueError if `expires_s` is outside the range that S3 allows.
     """
     if not 1 <= expires_s <= EXPIRES_MAX_S:
-        raise ValueError(f"a presigned URL lives for 1 to {EXPIRES_MAX_S} seconds, not {expires_s}")
+        raise ValueError(f"a presigned URL must be valid for 1 to {EXPIRES_MAX_S} seconds, not {expires_s}")
     parts = urlsplit(url)
     values = {"host": parts.netloc, **(headers or {})}
     signed = tuple(sorted(values))

@@ -18,7 +18,7 @@ from bleepstore.auth.canonical import ALGORITHM
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadMode, read_mode
-from bleepstore.auth.signature_parser import read_moment, require_no_skew, untimely
+from bleepstore.auth.signature_parser import read_moment, require_no_skew, time_limit_error
 from bleepstore.auth.signer_cache import TOKEN
 from bleepstore.auth.sigv4 import Authenticator, FindSession
 from bleepstore.domain.dates import iso_date
@@ -51,12 +51,12 @@ Pairs = Sequence[tuple[str, str | None]]  # decoded; the value is None if there 
 
 
 class EitherVersion(Authenticator):
-    """Accepts requests signed with Version 2 as well as those signed with Version 4.
+    """Accepts both Signature Version 2 and Version 4.
 
-    `domains` are the base domains of virtual-hosted requests. `subresources` are all sub-resources that the server has.
-    Version 2 signs only some of them, and anyone who holds a URL could add the others to it. Requests with Version 2
-    and an unsigned sub-resource are therefore refused. If `takes_headers` is false, Version 2 is accepted in presigned
-    URLs and forms only.
+    `domains` lists the base domains of virtual-hosted requests. `subresources` lists all the sub-resources that the
+    server supports. Version 2 signs only some of them, so anyone with a URL could add the others. A Version 2 request
+    with an unsigned sub-resource is therefore rejected. If `takes_headers` is false, Version 2 is accepted only in
+    presigned URLs and forms.
     """
 
     def __init__(
@@ -77,7 +77,7 @@ class EitherVersion(Authenticator):
         self._takes_headers = takes_headers
 
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated:
-        """See `Authenticator.authenticate`, which raises the same errors."""
+        """Authenticate a request of either version. The result and errors are those of `Authenticator.authenticate`."""
         authorization = headers.get("authorization")
         in_query = "AWSAccessKeyId=" in raw_query and "Signature=" in raw_query and "X-Amz-Algorithm=" not in raw_query
         in_header = self._takes_headers and authorization is not None and authorization.startswith(SCHEME)
@@ -96,7 +96,7 @@ class EitherVersion(Authenticator):
         mode = _mode(headers)
         token = headers.get(TOKEN) or next((value for name, value in query if name.lower() == TOKEN), None)
         if authorization is not None:
-            access_key, signature = _of_header(authorization)
+            access_key, signature = _parse_header(authorization)
             date = self._header_date(headers)
         else:
             access_key, expires, signature = (_single(query, name) for name in PARAMETERS)
@@ -120,7 +120,7 @@ class EitherVersion(Authenticator):
         Raises: SignatureDoesNotMatch, InvalidAccessKeyId.
         """
         credential = self._credential(access_key, token)
-        secret = (credential or self._nobody).secret_key.encode()
+        secret = (credential or self._dummy_credential).secret_key.encode()
         is_signed = False
         for text in texts:
             is_right = hmac.compare_digest(_sign(secret, text), signature.encode("utf-8", "replace"))
@@ -137,9 +137,10 @@ class EitherVersion(Authenticator):
         return credential.principal
 
     def _header_date(self, headers: Mapping[str, str]) -> str:
-        """Check the date and return it as the string to sign contains it. Raises: AccessDenied, RequestTimeTooSkewed.
+        """Check the request's date and return its value for the string to sign.
 
-        The result is empty if the request has an x-amz-date, because that is signed with the other x-amz-* headers.
+        The result is empty if the request has x-amz-date, which is signed with the other x-amz-* headers. Raises:
+        AccessDenied, RequestTimeTooSkewed.
         """
         amz_date = headers.get("x-amz-date")
         text = headers.get("date", "") if amz_date is None else amz_date
@@ -150,16 +151,16 @@ class EitherVersion(Authenticator):
         return text if amz_date is None else ""
 
     def _expiry(self, expires: str) -> str:
-        """Return `expires` if it is valid and not over yet. Raises: AccessDenied."""
+        """Return `expires` if it is a valid time that has not passed. Raises: AccessDenied."""
         if not (expires.isascii() and expires.isdigit() and len(expires) <= EXPIRES_CHARS_MAX):
             raise AccessDenied("Invalid date (should be seconds since epoch): Expires")
         now_s = self._now_s()
         if now_s > int(expires):
-            raise untimely("Request has expired", now_s, {"Expires": iso_date(int(expires) * 1_000)})
+            raise time_limit_error("Request has expired", now_s, {"Expires": iso_date(int(expires) * 1_000)})
         return expires
 
 
-def _of_header(authorization: str) -> tuple[str, str]:
+def _parse_header(authorization: str) -> tuple[str, str]:
     access_key, colon, signature = authorization.removeprefix(SCHEME).strip(" \t").rpartition(":")
     if not (colon and access_key and signature):
         raise InvalidArgument(
@@ -178,9 +179,11 @@ def _single(query: Pairs, name: str) -> str:
 
 
 def _mode(headers: Mapping[str, str]) -> PayloadMode:
-    """Return how the body is framed. It is not signed, but it can still be aws-chunked with a checksum in the trailer.
+    """Return how the body is framed.
 
-    Raises: InvalidRequest, if the header announces chunk signatures.
+    Version 2 does not sign the body, but it can be aws-chunked with a checksum trailer.
+
+    Raises: InvalidRequest if the header announces chunk signatures.
     """
     value = headers.get(payload_mode.HEADER)
     mode = payload_mode.UNSIGNED if value is None else read_mode(value.strip(" \t"))
@@ -192,9 +195,9 @@ def _mode(headers: Mapping[str, str]) -> PayloadMode:
 
 
 def _with_query(headers: Mapping[str, str], query: Pairs) -> dict[str, str]:
-    """Return the headers, together with those that signers move into a presigned query.
+    """Return the request's headers, plus the headers that signers move into a presigned query.
 
-    If a header is sent as well, its value takes precedence.
+    A header takes precedence over a query parameter of the same name.
     """
     moved = {
         name.lower(): value or ""
@@ -212,21 +215,21 @@ def _string_to_sign(method: str, date: str, headers: Mapping[str, str], resource
 
 
 def _resources(path: str, query: Pairs) -> list[str]:
-    """Return the resource in each form that a client may have signed.
+    """Return every variant of the canonical resource that a client may have signed.
 
-    Some clients drop the "=" of an empty value, others keep it. Some sign a bucket without a key with a slash at the
-    end, although the request has none.
+    Some clients drop the "=" of an empty value, and others keep it. Some sign a bucket's path with a trailing slash,
+    although the request has none.
     """
     paths = [path, f"{path}/"] if path.count("/") == 1 and len(path) > 1 else [path]
     named = sorted(((name, value) for name, value in query if name in _SUBRESOURCES), key=lambda pair: pair[0])
-    made = ["&".join(name if value is None else f"{name}={value}" for name, value in named)]
+    variants = ["&".join(name if value is None else f"{name}={value}" for name, value in named)]
     if any(value == "" for _, value in named):
-        made.append("&".join(name if not value else f"{name}={value}" for name, value in named))
-    return [f"{each}?{text}" if text else each for each in paths for text in made]
+        variants.append("&".join(name if not value else f"{name}={value}" for name, value in named))
+    return [f"{each}?{text}" if text else each for each in paths for text in variants]
 
 
 def _pairs(raw_query: str) -> list[tuple[str, str | None]]:
-    """Return the decoded parameters. Unlike in HTML forms, a plus sign stands for itself."""
+    """Return the decoded query parameters. Unlike in HTML forms, "+" is not decoded as a space."""
     pairs = []
     for each in raw_query.split("&") if raw_query else ():
         name, mark, value = each.partition("=")

@@ -1,7 +1,8 @@
-"""Finds out who sent a request, by Signature Version 4 in the Authorization header, a presigned query or a form.
+"""Authenticates requests by Signature Version 4, in the Authorization header, a presigned query or a POST form.
 
-Requests without a signature are anonymous. Nothing here does I/O: credentials and time are passed in, and the body is
-not read.
+Requests without a signature are anonymous. This module does no I/O: credentials and the time are passed in, and the
+body is not read.
+
 Source: "Authenticating Requests (AWS Signature Version 4)", AWS S3 API reference.
 """
 
@@ -33,13 +34,13 @@ from bleepstore.auth.signature_parser import (
     SKEW_MAX_S,
     Claim,
     Pairs,
+    cached_presigned_claim,
     form_claim,
     header_claim,
     header_time,
     presigned_claim,
     presigned_version,
     signature_v2,
-    usual_claim,
     usual_form,
 )
 from bleepstore.auth.signer_cache import TOKEN, known_signer, query_signed_in_header, unsigned_headers
@@ -54,9 +55,11 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.principals import ANONYMOUS, Principal
 
-SIGNING_KEYS_MAX = 16_384  # more than the maximum number of users; about 400 bytes each
+SIGNING_KEYS_MAX = 16_384  # cached keys, about 400 bytes each; exceeds the maximum number of users
 
-TellStage = Callable[[str, float], object]  # takes a stage (parse, key, canonical, compare) and its duration in seconds
+ReportStage = Callable[
+    [str, float], object
+]  # takes a stage (parse, key, canonical, compare) and its duration in seconds
 
 
 # Takes an access key and a session token. Raises: InvalidToken, ExpiredToken.
@@ -64,25 +67,25 @@ FindSession = Callable[[str, str], Credential | None]
 
 
 def no_sessions(_access_key: str, _token: str) -> None:
-    """Serve as `FindSession` where nobody issues session tokens. Raises: InvalidToken."""
+    """Reject every session token. This is the `FindSession` of a server that issues none. Raises: InvalidToken."""
     raise InvalidToken
 
 
 class Stopwatch:
     """Reports how long each stage of one request took. Call `passed` at the end of each stage."""
 
-    def __init__(self, tell: TellStage) -> None:
-        self._tell = tell
+    def __init__(self, report: ReportStage) -> None:
+        self._report = report
         self._before_s = time.perf_counter()
 
     def passed(self, stage: str) -> None:
         now_s = time.perf_counter()
-        self._tell(stage, now_s - self._before_s)
+        self._report(stage, now_s - self._before_s)
         self._before_s = now_s
 
 
 class Authenticator:
-    """Authenticates the requests of one server. Several threads may use it at once if `find_credential` allows that."""
+    """Authenticates the requests of one server. It is thread-safe if `find_credential` is."""
 
     def __init__(
         self,
@@ -92,28 +95,27 @@ class Authenticator:
         now_s: Callable[[], float],
         find_session: FindSession = no_sessions,
     ) -> None:
-        """`find_session` finds the credential of an access key that comes with a session token.
+        """Create an authenticator. `find_session` looks up an access key that is sent with a session token.
 
-        `region` is the only one accepted in a scope; if it is empty, any region is.
-
-        `signing_hosts` are names that clients may have signed instead of the Host header that the server receives, such
-        as the name of a proxy or a name in a container's network.
+        `region` is the only region accepted in a scope. If it is empty, any region is accepted. `signing_hosts` lists
+        host names that clients may have signed instead of the Host header that the server receives, such as a proxy's
+        name or a name in a container network.
         """
         self._find_credential = find_credential
         self._find_session = find_session
         self._region = region
         self._signing_hosts = tuple(signing_hosts)
         self._now_s = now_s
-        # Requests with an unknown access key are checked against this secret, so that the response takes as long.
-        self._nobody = Credential("", secrets.token_hex(20), ANONYMOUS)
+        # An unknown access key is checked against this random secret, so that it takes as long as a wrong signature.
+        self._dummy_credential = Credential("", secrets.token_hex(20), ANONYMOUS)
         self._signing_key = lru_cache(maxsize=SIGNING_KEYS_MAX)(_derive)
-        self._tell_stage: TellStage | None = None
-        self._timed_of = self._until_timed = 1
+        self._report_stage: ReportStage | None = None
+        self._timing_interval = self._until_timed = 1
 
-    def tell_stages(self, tell: TellStage, one_of: int) -> None:
-        """Report the duration of each stage for one in `one_of` requests. Those that come again byte for byte do not count."""
-        self._tell_stage = tell
-        self._timed_of = self._until_timed = one_of
+    def tell_stages(self, report: ReportStage, one_of: int) -> None:
+        """Report stage durations for one in `one_of` requests. Byte-identical repeats are not counted."""
+        self._report_stage = report
+        self._timing_interval = self._until_timed = one_of
 
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated:
         """Return the caller and how to read the body.
@@ -125,12 +127,14 @@ class Authenticator:
         authorization = headers.get("authorization")
         if authorization is None and not raw_query:
             return _anonymous(headers)
-        watch = None if self._tell_stage is None else self._watch(self._tell_stage)
+        watch = None if self._report_stage is None else self._watch(self._report_stage)
         if authorization is not None and watch is None:
-            usual = self._authenticate_known(method, raw_path, raw_query, headers, authorization)
-            if usual is not None:
-                return usual
-        claim = usual_claim(raw_query, headers, self._region, self._now_s()) if authorization is None else None
+            authenticated = self._authenticate_known(method, raw_path, raw_query, headers, authorization)
+            if authenticated is not None:
+                return authenticated
+        claim = (
+            cached_presigned_claim(raw_query, headers, self._region, self._now_s()) if authorization is None else None
+        )
         in_query = claim is not None
         query: list[tuple[str, str]] = []
         if claim is None:
@@ -143,7 +147,7 @@ class Authenticator:
                 return _anonymous(headers)
             if not in_query:
                 if payload_mode.HEADER not in headers:
-                    raise self._unhashed(authorization or "", headers, query)
+                    raise self._missing_hash_error(authorization or "", headers, query)
                 claim = header_claim(authorization or "", headers, query, self._region, self._now_s())
             elif authorization is None:
                 claim = presigned_claim(query, headers, self._region, self._now_s())
@@ -166,26 +170,27 @@ class Authenticator:
     def authenticate_for(
         self, services: Collection[str], method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
     ) -> Authenticated:
-        """Do as `authenticate` for another API than S3's.
+        """Authenticate a request to an API other than S3. Otherwise this works like `authenticate`.
 
-        Its requests are signed in a header, for one of these services and for any region.
+        The request must be signed in the Authorization header, for one of `services` and for any region.
         """
         authorization, query = headers.get("authorization"), query_pairs(raw_query) if raw_query else []
         if authorization is None:
             return _anonymous(headers)
         if payload_mode.HEADER not in headers:
-            raise self._unhashed(authorization, headers, query, services)
+            raise self._missing_hash_error(authorization, headers, query, services)
         claim = header_claim(authorization, headers, query, "", self._now_s(), services)
         _check_signed(headers, claim.signed)
         credential, _ = self._verify(method, raw_path, headers, claim, None, session_token(headers, query))
         return Authenticated(credential.principal, read_mode(claim.payload_hash))
 
-    def _unhashed(
+    def _missing_hash_error(
         self, authorization: str, headers: Mapping[str, str], query: Pairs, services: Collection[str] = ()
     ) -> PayloadHashMissing:
-        """Return the error for a request without the hash of its body, if nothing else is wrong except the signature.
+        """Run every check but the signature on a request that has no payload hash, and return PayloadHashMissing.
 
-        So bodies are received only from those who know an access key. Raises: as `authenticate`.
+        The server then receives the body, so this ensures that the client at least knows a valid access key. Raises:
+        the same errors as `authenticate`.
         """
         hashed = {**headers, payload_mode.HEADER: payload_mode.EMPTY_SHA256}
         region = "" if services else self._region
@@ -198,7 +203,7 @@ class Authenticator:
     def _authenticate_known(
         self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str], authorization: str
     ) -> Authenticated | None:
-        """Do as `authenticate` for a request that is signed like earlier ones. Return None for any other or wrong one."""
+        """Authenticate a request with the signer cache. Return None if it needs full parsing or is invalid."""
         signer, signature = known_signer(authorization, self._region)
         timestamp, payload_hash = headers.get("x-amz-date"), headers.get(payload_mode.HEADER)
         if signer is None or timestamp is None or payload_hash is None:
@@ -218,7 +223,7 @@ class Authenticator:
         if text is None:
             return None
         credential = self._credential(scope.access_key, headers.get(TOKEN))
-        checked = credential or self._nobody
+        checked = credential or self._dummy_credential
         key = self._signing_key(checked.access_key, checked.generation, checked.secret_key, scope.date, scope.region)
         if not hmac.compare_digest(sign(key, text), signature) or credential is None:
             return None
@@ -226,20 +231,20 @@ class Authenticator:
         return Authenticated(credential.principal, mode, seed)
 
     def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Proof | None:
-        """Return the proof of a request that is expected again byte for byte, or None if it must be parsed each time.
+        """Parse a request's signature for reuse by byte-identical requests. Return None if it cannot be reused.
 
-        The request must have no query parameters except those of a signature. There is no proof for signed chunks.
-        Raises: what `authenticate` raises, except for a wrong signature or an unknown access key.
+        The request must have no query parameters except those of a signature. A request with signed chunks cannot be
+        reused. Raises: the same errors as `authenticate`, except for a wrong signature or an unknown access key.
         """
         authorization, now_s = headers.get("authorization"), self._now_s()
         if authorization is None and not raw_query:
             return Proof(None, b"", _anonymous(headers).payload, -math.inf, math.inf, is_presigned=False)
         if authorization is None:
-            form, signature = usual_form(raw_query, self._region)
-            if form is None or form.has_token:
+            presigned, signature = usual_form(raw_query, self._region)
+            if presigned is None or presigned.has_token:
                 return None
-            claim = form.claim(signature, headers, now_s)
-            since_s, until_s = form.moment_s - SKEW_MAX_S, form.moment_s + form.expires_s
+            claim = presigned.claim(signature, headers, now_s)
+            since_s, until_s = presigned.moment_s - SKEW_MAX_S, presigned.moment_s + presigned.expires_s
         elif raw_query:
             return None
         else:
@@ -254,9 +259,10 @@ class Authenticator:
         return Proof(claim, text, mode, since_s, until_s, authorization is None, headers.get(TOKEN))
 
     def alike(self, method: str, headers: Mapping[str, str], proof: Proof) -> SignedAlike | None:
-        """Return a maker of proofs for requests like this one, which was signed in its header and had no query.
+        """Return a template for parsing the signatures of requests that resemble this one.
 
-        `proof` is this request's. Return None if it was signed in another way.
+        `proof` is this request's parsed signature, and the request must have no query. Return None unless it was signed
+        in the Authorization header and the signature covers x-amz-date.
         """
         claim = proof.claim
         if claim is None or proof.is_presigned or "x-amz-date" not in claim.signed:
@@ -264,9 +270,9 @@ class Authenticator:
         return SignedAlike(method, headers, claim, proof.payload, self._is_timed)
 
     def verify(self, proof: Proof) -> Authenticated | None:
-        """Return the caller if credential, time and signature are valid at present, otherwise None.
+        """Return the caller if the credential, time and signature are currently valid, otherwise None.
 
-        `authenticate` then raises the reason.
+        After None, call `authenticate` to get the specific error.
         """
         claim, text, mode, since_s, until_s, is_presigned, token = proof
         if claim is None:
@@ -282,14 +288,14 @@ class Authenticator:
         return Authenticated(credential.principal, mode, None, is_presigned)
 
     def authenticate_form(self, fields: Mapping[str, str]) -> Principal:
-        """Return the user who signed the policy of a browser's form. `fields` has lower-case names.
+        """Return the user who signed the policy of a POST form. `fields` has lower-case names.
 
-        The policy's expiration is not checked here but in `post_policy`. Raises: InvalidArgument (a field is missing),
+        `post_policy` checks the policy's expiration. Raises: InvalidArgument (a field is missing),
         SignatureDoesNotMatch, InvalidAccessKeyId, InvalidToken, and the errors of `form_claim`.
         """
         scope, signature = form_claim(fields, self._region)
         credential = self._credential(scope.access_key, session_token(fields, ()))
-        checked = credential or self._nobody
+        checked = credential or self._dummy_credential
         key = self._signing_key(checked.access_key, checked.generation, checked.secret_key, scope.date, scope.region)
         text = fields["policy"].encode()
         is_signed = hmac.compare_digest(sign(key, text), signature)
@@ -305,19 +311,19 @@ class Authenticator:
         return credential.principal
 
     def _is_timed(self) -> bool:
-        """Count a request, and return whether `authenticate` will time it. Then it must be called for this request."""
-        if self._tell_stage is None:
+        """Count a request and return whether it is sampled for timing. If so, the caller must use `authenticate`."""
+        if self._report_stage is None:
             return False
         if self._until_timed > 1:
             self._until_timed -= 1
             return False
         return True
 
-    def _watch(self, tell: TellStage) -> Stopwatch | None:
+    def _watch(self, report: ReportStage) -> Stopwatch | None:
         if not self._is_timed():
             return None
-        self._until_timed = self._timed_of
-        return Stopwatch(tell)
+        self._until_timed = self._timing_interval
+        return Stopwatch(report)
 
     def _verify(
         self,
@@ -334,7 +340,7 @@ class Authenticator:
         """
         scope = claim.scope
         credential = self._credential(scope.access_key, token)
-        checked = credential or self._nobody
+        checked = credential or self._dummy_credential
         key = self._key_of(checked, claim)
         if watch is not None:
             watch.passed("key")
@@ -346,7 +352,7 @@ class Authenticator:
         if watch is not None:
             watch.passed("compare")
         for host in () if is_signed else self._signing_hosts:
-            # A proxy may have changed the host; everything else must have been signed as it was received.
+            # A proxy may have changed the Host header. Everything else must match the request as received.
             _, other = _signed_texts(method, path, {**headers, "host": host}, claim)
             is_signed = is_signed or _is_signature(key, other, claim)
         if is_signed and credential is not None:
@@ -362,7 +368,7 @@ class Authenticator:
         )
 
     def _credential(self, access_key: str, token: str | None) -> Credential | None:
-        """Raises: InvalidToken, ExpiredToken."""
+        """Look up an access key, or return None if it is unknown. Raises: InvalidToken, ExpiredToken."""
         return self._find_credential(access_key) if token is None else self._find_session(access_key, token)
 
 
@@ -382,18 +388,18 @@ def _derive(
 def _anonymous(headers: Mapping[str, str]) -> Authenticated:
     value = headers.get(payload_mode.HEADER)
     if value is None:
-        return _NOBODY
+        return _ANONYMOUS_RESULT
     mode = read_mode(value.strip(" \t"))
     if mode.has_signatures:
-        raise InvalidRequest(f"{payload_mode.HEADER} promises chunk signatures, but the request is not signed.")
+        raise InvalidRequest(f"{payload_mode.HEADER} announces chunk signatures, but the request is not signed.")
     return Authenticated(ANONYMOUS, mode)
 
 
-_NOBODY = Authenticated(ANONYMOUS, payload_mode.UNSIGNED)
+_ANONYMOUS_RESULT = Authenticated(ANONYMOUS, payload_mode.UNSIGNED)
 
 
 def _check_signed(headers: Mapping[str, str], signed: Sequence[str]) -> None:
-    """Refuse requests with an unsigned host or x-amz-* header. Raises: AccessDenied."""
+    """Check that the host header and all x-amz-* headers are signed. Raises: AccessDenied."""
     unsigned = unsigned_headers(headers, signed)
     if unsigned:
         raise AccessDenied(
@@ -402,7 +408,7 @@ def _check_signed(headers: Mapping[str, str], signed: Sequence[str]) -> None:
 
 
 def session_token(headers: Mapping[str, str], query: Sequence[tuple[str, str]]) -> str | None:
-    """Return the session token in the headers, in a form's fields or in a query, whose values are still encoded."""
+    """Return the session token from the headers (or form fields) or the still-encoded query, or None."""
     token = headers.get(TOKEN)
     if token is not None or not query:
         return token

@@ -1,7 +1,7 @@
 """Decides whether an identity's policies allow an `admin:` action. See specs/identities.md.
 
-These actions have no resources. So a statement that was written for S3 or for "everything else" must not allow them by
-accident: it has to name them, or allow `*` on `*`.
+Admin actions have no resources, so a statement written for S3, or one that uses NotAction, could match them by
+accident. To allow an admin action, a statement must therefore name it with the `admin:` prefix, or allow `*` on `*`.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from bleepstore.domain.policy.model import Policy, Statement
 from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 
 _PREFIX: Final = "admin:"
-_ALL_OF_S3: Final = f"{S3_ARN}*"  # MinIO's policies give it as the resource of admin actions, if they give any
+_ALL_OF_S3: Final = f"{S3_ARN}*"  # the resource that MinIO's policies use for admin actions, if they name one
 
 
 def allow(rights: Rights, action: str, values: Values) -> bool:
-    """Return whether the identity's policies and each of its limits allow the action, and none denies it."""
+    """Return whether the identity's policies and each of its limits allow the action, and none of them denies it."""
     sets = rights.limits if rights.policies is None else (rights.policies, *rights.limits)
     return all(_allow(rights.each(policies), action.lower(), values) for policies in sets)
 
@@ -36,7 +36,10 @@ def _allow(policies: Iterable[Policy], action: str, values: Values) -> bool:
 
 
 def _covers(statement: Statement, action: str, values: Values) -> bool:
-    """Return whether a statement whose actions match is meant for an admin action. In doubt only a denial is."""
+    """Return whether a statement with a matching action applies to an admin action.
+
+    An ambiguous statement applies only if it is a Deny.
+    """
     actions, resources = statement.actions, statement.resources
     is_named = not actions.negated and any(
         text.startswith(_PREFIX) and Pattern(text).matches(action, no_values) for text in actions.texts

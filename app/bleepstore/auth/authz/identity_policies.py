@@ -1,4 +1,4 @@
-"""What an identity's own policies allow. `identity.py` puts this together with the policies of buckets.
+"""Evaluates an identity's own policies. `identity.py` combines the result with bucket policies.
 
 Source: "Policy evaluation logic", AWS IAM user guide; specs/identities.md.
 """
@@ -13,40 +13,44 @@ from bleepstore.domain.principals import Principal
 from bleepstore.runtime import paced
 
 S3_ARN = "arn:aws:s3:::"
-_KNOWN_MAX = 64  # of each identity, and a process may know thousands
-AT_ONCE_MAX_CHARS = 32_768  # of an identity's policies. If they are longer, other requests run between two of them
+_CACHE_MAX = 64  # cached decisions per identity; small, because a process may cache thousands of identities
+# If an identity's policies are longer than this in total, evaluation yields to other requests between policies.
+YIELD_ABOVE_CHARS = 32_768
 
-# From a resource's ARN, and the values of keys that were not known yet.
+# Takes a resource's ARN and the values of the late condition keys, which were unknown when the ruling was created.
 Decide = Callable[[str, Values | None], Verdict]
 
 
 class Rights:
-    """The policies of an identity, which add up, and limits.
+    """An identity's policies, whose permissions add up, and the limits that restrict them.
 
-    Without `policies` (None), the identity may do whatever its account may do. A limit is a set of policies: a session's,
-    an access key's, or the boundary of a user. What a limit does not allow is denied.
+    If `policies` is None, the identity has all the permissions of its account. A limit is a set of policies: session
+    policies, an access key's policy or a user's permissions boundary. Any action that a limit does not allow is denied.
     """
 
-    __slots__ = ("_known", "asks_request", "is_long", "limits", "policies")
+    __slots__ = ("_cache", "asks_request", "is_long", "limits", "policies")
 
     def __init__(self, policies: Sequence[Policy] | None, limits: Sequence[Sequence[Policy]] = ()) -> None:
         self.policies = policies
         self.limits = limits
-        every = [one for each in self._sets() for one in each]
-        self.is_long = sum(one.size_chars for one in every) > AT_ONCE_MAX_CHARS
-        self.asks_request = any(one.asks_request for one in every)
-        self._known: dict[tuple[str, str], bool] = {}
+        all_policies = [policy for each in self._sets() for policy in each]
+        self.is_long = sum(policy.size_chars for policy in all_policies) > YIELD_ABOVE_CHARS
+        self.asks_request = any(policy.asks_request for policy in all_policies)
+        self._cache: dict[tuple[str, str], bool] = {}
 
     def verdict(
         self, principal: Principal, action: str, arn: str, values: Values, late: tuple[str, ...] = ()
     ) -> Verdict:
-        """Return the verdict for one resource; with `late` keys, the most favourable that they could lead to."""
+        """Return the verdict for one resource.
+
+        `late` names condition keys whose values are not known yet. The verdict assumes their most favourable values.
+        """
         return self.ruling(principal, action, values, late)(arn, None)
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Decide:
-        """Return the verdicts on one action for any number of resources. The arguments are as for `policy.Ruling`."""
+        """Return a function that decides one action for any resource. The arguments are those of `Ruling`."""
 
-        rule = _RulingInTurns if self.is_long else _ruling
+        rule = _YieldingRuling if self.is_long else _ruling
         own = None if self.policies is None else rule(self.policies, principal, action, values, late)
         limits = [rule(limit, principal, action, values, late) for limit in self.limits]
 
@@ -61,45 +65,49 @@ class Rights:
         return decide
 
     def deny(self, principal: Principal, action: str, arn: str, values: Values, late: tuple[str, ...] = ()) -> bool:
-        """Return whether a statement denies the action. That a limit does not allow it is no denial in this sense."""
-        rule = _RulingInTurns if self.is_long else _ruling
+        """Return whether a statement explicitly denies the action. A limit that merely omits it does not count."""
+        rule = _YieldingRuling if self.is_long else _ruling
         return any(
             rule(policies, principal, action, values, late).verdict(arn) is Verdict.DENIED for policies in self._sets()
         )
 
     def allow_below(self, principal: Principal, action: str, bucket: str) -> bool:
-        """Return whether the action is certainly allowed on all objects of a bucket, whatever the request is like."""
-        known = self._known.get((action, bucket))
-        if known is None:
-            if len(self._known) >= _KNOWN_MAX:
-                self._known.clear()
-            known = self._known[action, bucket] = all(
+        """Return whether the action is certainly allowed on every object in the bucket, in any request context."""
+        cached = self._cache.get((action, bucket))
+        if cached is None:
+            if len(self._cache) >= _CACHE_MAX:
+                self._cache.clear()
+            cached = self._cache[action, bucket] = all(
                 _allow_below(self.each(policies), principal, action.lower(), f"{S3_ARN}{bucket}/")
                 for policies in self._sets()
             )
-        return known
+        return cached
 
     def might_deny(self, principal: Principal, action: str) -> bool:
-        """Return whether a statement denies the action on some resource. The action is not one of S3's."""
-        known = self._known.get((action, ""))
-        if known is None:
-            statements = (each for policies in self._sets() for one in self.each(policies) for each in one.statements)
+        """Return whether any statement denies a non-S3 action on any resource."""
+        cached = self._cache.get((action, ""))
+        if cached is None:
+            statements = (
+                each for policies in self._sets() for policy in self.each(policies) for each in policy.statements
+            )
             lower = action.lower()
-            known = self._known[action, ""] = any(
+            cached = self._cache[action, ""] = any(
                 each.denies and each.is_about(principal, lower) for each in statements
             )
-        return known
+        return cached
 
     def might_allow(self, principal: Principal, action: str) -> bool:
-        """Return whether the action could be allowed on some resource. For requests that name keys in the body."""
-        return all(any(one.might_allow(principal, action) for one in self.each(policies)) for policies in self._sets())
+        """Return whether the action could be allowed on some resource. Used for requests that list keys in the body."""
+        return all(
+            any(policy.might_allow(principal, action) for policy in self.each(policies)) for policies in self._sets()
+        )
 
     def each(self, policies: Sequence[Policy]) -> Iterable[Policy]:
-        """Return some of the identity's policies to iterate over. If it has long ones, other requests run in between."""
+        """Iterate over `policies`, yielding to other requests between them if the identity's policies are long."""
         return paced(policies) if self.is_long else policies
 
     def _sets(self) -> Sequence[Sequence[Policy]]:
-        """Return the identity's policies and each of its limits: all of them have to allow an action."""
+        """Return the policy sets that must all allow an action: the identity's policies and each of its limits."""
         return self.limits if self.policies is None else (self.policies, *self.limits)
 
 
@@ -107,17 +115,17 @@ def _ruling(
     policies: Sequence[Policy], principal: Principal, action: str, values: Values, late: tuple[str, ...]
 ) -> Ruling:
     lower = action.lower()
-    asked = [each for one in policies for each in one.statements if each.is_about(principal, lower)]
-    return Ruling(asked, values, late)
+    matching = [each for policy in policies for each in policy.statements if each.is_about(principal, lower)]
+    return Ruling(matching, values, late)
 
 
-class _RulingInTurns:
-    """Like `_ruling`, but other requests run between two policies."""
+class _YieldingRuling:
+    """A ruling over several policies, like the result of `_ruling`, that yields to other requests between policies."""
 
     def __init__(
         self, policies: Sequence[Policy], principal: Principal, action: str, values: Values, late: tuple[str, ...]
     ) -> None:
-        self._rulings = [one.ruling(principal, action, values, late) for one in paced(policies)]
+        self._rulings = [policy.ruling(principal, action, values, late) for policy in paced(policies)]
 
     def verdict(self, arn: str, late_values: Values | None = None) -> Verdict:
         found = {each.verdict(arn, late_values) for each in paced(self._rulings)}
@@ -126,8 +134,8 @@ class _RulingInTurns:
 
 def _allow_below(policies: Iterable[Policy], principal: Principal, action: str, arn: str) -> bool:
     allows = False
-    for one in policies:
-        for each in one.statements:
+    for policy in policies:
+        for each in policy.statements:
             if each.is_about(principal, action):
                 if each.denies:
                     return False

@@ -1,10 +1,11 @@
 """Decides whether a principal may perform an action on a bucket or an object.
 
-The bucket's policy is evaluated first: an action that it denies is refused, even to the bucket's owner. If no statement
-of the policy applies, ownership decides, then ACLs. The bucket's public access block can overrule public policies and
-public ACLs. With BucketOwnerEnforced, ACLs are ignored and the bucket's owner
-owns every object. A bucket without ownership controls is ObjectWriter: the writer of an object owns it, and the
-bucket's owner may delete the object but not read it.
+The bucket policy is evaluated first, and its Deny applies even to the bucket owner. If no statement applies, ownership
+decides, and then ACLs. The bucket's public access block can override public policies and public ACLs.
+
+With BucketOwnerEnforced, ACLs are ignored and the bucket owner owns every object. A bucket without ownership controls
+behaves as ObjectWriter: the writer of an object owns it, and the bucket owner may delete the object but not read it.
+
 Source: "Access control list (ACL) overview" and "Controlling ownership of objects", AWS S3 user guide; specs/access.md,
 specs/policies.md, specs/public-access.md.
 """
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 ACL_DOCUMENT = "acl"
 OWNERSHIP_DOCUMENT = "ownership_controls"
 POLICY_DOCUMENT = "policy"
-REQUEST_PAYMENT_DOCUMENT = "request_payment"  # only there while requesters pay
+REQUEST_PAYMENT_DOCUMENT = "request_payment"  # present only while Requester Pays is enabled
 
 BUCKET_OWNER_ENFORCED = "BucketOwnerEnforced"
 BUCKET_OWNER_PREFERRED = "BucketOwnerPreferred"
@@ -47,20 +48,20 @@ class Circumstances(Protocol):
     def policy_value(self, name: str, version: Version | None) -> tuple[str, ...] | None: ...
 
     def late_keys(self) -> tuple[str, ...]:
-        """Return lower-case name prefixes of condition keys that have no value yet, such as for tags in the body."""
+        """Return the lower-case prefixes of condition keys whose values are not known yet, such as tags in the body."""
 
     def bucket_name(self) -> str:
-        """Return the bucket that the request names, whether it exists or not; empty if it names none."""
+        """Return the bucket name in the request, whether or not the bucket exists, or "" if there is none."""
 
 
 class Grounds(enum.IntEnum):
-    """What a caller needs for an action when the bucket's policy does not decide.
+    """The ownership or ACL permission that an action requires when the bucket policy does not decide.
 
-    The bucket's owner has all BUCKET_* permissions, whatever the bucket's ACL says.
+    The bucket owner has all BUCKET_* permissions, regardless of the bucket's ACL.
     """
 
-    SIGNED_IN = enum.auto()  # any signed caller
-    BUCKET_OWNER = enum.auto()  # only the bucket's owner
+    SIGNED_IN = enum.auto()  # any authenticated caller
+    BUCKET_OWNER = enum.auto()  # only the bucket owner
     BUCKET_READ = enum.auto()
     BUCKET_WRITE = enum.auto()
     BUCKET_READ_ACP = enum.auto()
@@ -71,7 +72,7 @@ class Grounds(enum.IntEnum):
     OBJECT_OWNER = enum.auto()
 
 
-# Actions that are not listed need Grounds.BUCKET_OWNER.
+# Actions that are not listed require Requirement.BUCKET_OWNER.
 ACTIONS: dict[str, Grounds] = {
     "s3:ListAllMyBuckets": Grounds.SIGNED_IN,
     "s3:CreateBucket": Grounds.SIGNED_IN,
@@ -119,13 +120,13 @@ _OBJECT_PERMISSION = {
     Grounds.OBJECT_READ_ACP: Permission.READ_ACP,
     Grounds.OBJECT_WRITE_ACP: Permission.WRITE_ACP,
 }
-_OBJECT_GROUNDS = frozenset({*_OBJECT_PERMISSION, Grounds.OBJECT_OWNER})
+_OBJECT_REQUIREMENTS = frozenset({*_OBJECT_PERMISSION, Grounds.OBJECT_OWNER})
 
 
-# Anyone who can replace the policy controls the bucket, so a policy can neither grant these actions to other accounts nor
-# deny them to the owner. For users and roles of the owner's account it counts.
+# Anyone who can replace the policy controls the bucket, so a policy can neither grant these actions to other accounts
+# nor deny them to the owner. The policy does apply to the users and roles of the owner's account.
 OWNER_ONLY = frozenset({"s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"})
-# The first action returns part of what the second one returns, so it needs the permission for both.
+# The first action in each pair returns part of the data that the second returns, so it requires both permissions.
 ALSO_NEEDS = {
     "s3:GetObjectAttributes": "s3:GetObject",
     "s3:GetObjectVersionAttributes": "s3:GetObjectVersion",
@@ -138,159 +139,163 @@ def permits(
     bucket: Bucket | None,
     version: Version | None = None,
     key: str | None = None,
-    about: Circumstances | None = None,
+    context: Circumstances | None = None,
 ) -> bool:
     """Return whether `principal` may perform `action`.
 
-    `key` is the object's key, or None for the bucket itself. `version` is the object's current version, or the one that
-    the request names. An action on an existing object is refused if `version` is None; `may_list` says whether the
-    caller may learn that the object is absent. If `about` is None, a policy whose conditions need it refuses the
-    action.
+    `key` is the object key, or None for an action on the bucket. `version` is the requested or current version. If it
+    is None, actions on an existing object are denied, and `may_list` decides whether the caller may learn that the
+    object is missing. If `context` is None and a policy's conditions need it, the action is denied.
     """
     if principal.member is not None:
-        return principal.member.permits(principal, action, bucket, version, key, about)
-    grounds = ACTIONS.get(action, Grounds.BUCKET_OWNER)
-    if grounds is Grounds.SIGNED_IN:
+        return principal.member.permits(principal, action, bucket, version, key, context)
+    requirement = ACTIONS.get(action, Grounds.BUCKET_OWNER)
+    if requirement is Grounds.SIGNED_IN:
         return not principal.is_anonymous
     if bucket is None:
         return False
     owns_bucket = bucket.owner_id == principal.id
-    if not owns_bucket and not pays(principal, bucket, about):
+    if not owns_bucket and not pays(principal, bucket, context):
         return False
     if POLICY_DOCUMENT in bucket.documents:
-        answer = by_policy(principal, action, bucket, version, key, about)
-        if answer is not None:
-            return answer
-    if grounds in _OBJECT_GROUNDS:
+        decision = by_policy(principal, action, bucket, version, key, context)
+        if decision is not None:
+            return decision
+    if requirement in _OBJECT_REQUIREMENTS:
         if version is None:
             return False
-        # The ownership controls say which of the two owners decides. A caller who is both is always allowed.
+        # A caller who owns both the bucket and the object is allowed under any ownership controls.
         return (owns_bucket and version.owner_id == principal.id) or _permits_object(
-            principal, grounds, bucket, version
+            principal, requirement, bucket, version
         )
     if owns_bucket:
         return True
-    permission = _BUCKET_PERMISSION.get(grounds)
+    permission = _BUCKET_PERMISSION.get(requirement)
     if permission is None or is_enforced(bucket):
         return False
     return applied_acl(bucket, bucket_acl(bucket)).allows(principal.id, permission)
 
 
 def permits_on_keys(
-    principal: Principal, action: str, bucket: Bucket, about: Circumstances, late: tuple[str, ...] = ()
+    principal: Principal, action: str, bucket: Bucket, context: Circumstances, late: tuple[str, ...] = ()
 ) -> Callable[[str, Values], bool]:
-    """Return a function that answers `permits` for any key of the bucket, for one action on objects.
+    """Return a function that evaluates `permits` for one object action on any key in the bucket.
 
-    Everything that does not depend on the key is evaluated once. `late` are name prefixes of condition keys whose
-    values differ from object to object. The returned function takes the object's key and the values of all condition
-    keys.
+    Everything that does not depend on the key is evaluated once. `late` holds the prefixes of condition keys whose
+    values differ between objects. The returned function takes the object key and the values of all condition keys.
     """
     if principal.member is not None:
-        return principal.member.permits_on_keys(principal, action, bucket, about, late)
+        return principal.member.permits_on_keys(principal, action, bucket, context, late)
     by_acl = permits(principal, action, without_policy(bucket))
-    answer = policy_on_keys(principal, action, bucket, about, late)
-    return lambda key, values: by_acl if (found := answer(key, values)) is None else found
+    decision = policy_on_keys(principal, action, bucket, context, late)
+    return lambda key, values: by_acl if (found := decision(key, values)) is None else found
 
 
 def policy_on_keys(
-    principal: Principal, action: str, bucket: Bucket, about: Circumstances, late: tuple[str, ...] = ()
+    principal: Principal, action: str, bucket: Bucket, context: Circumstances, late: tuple[str, ...] = ()
 ) -> Callable[[str, Values], bool | None]:
-    """Do as `permits_on_keys` for what the bucket's policy says. The answer is None if it does not decide."""
+    """Return a function like that of `permits_on_keys`, which evaluates only the bucket policy.
+
+    The function returns None if the policy does not decide.
+    """
     policy = bucket_policy(bucket)
     if policy is None:
         return lambda _key, _values: None
-    if _is_shut_out(principal, bucket, policy):
+    if _is_blocked(principal, bucket, policy):
         return lambda _key, _values: False
     from bleepstore.domain.policy.model import Verdict
 
-    needs_version = ACTIONS.get(action) in _OBJECT_GROUNDS
-    answers = {Verdict.DENIED: False, Verdict.ALLOWED: not needs_version, Verdict.SILENT: None}
-    ruling = policy.ruling(principal, action, values_of(bucket, None, about), late)
-    return lambda key, values: answers[ruling.verdict(f"{bucket.name}/{key}", values)]
+    needs_version = ACTIONS.get(action) in _OBJECT_REQUIREMENTS
+    decisions = {Verdict.DENIED: False, Verdict.ALLOWED: not needs_version, Verdict.SILENT: None}
+    ruling = policy.ruling(principal, action, values_of(bucket, None, context), late)
+    return lambda key, values: decisions[ruling.verdict(f"{bucket.name}/{key}", values)]
 
 
-def may_list(principal: Principal, bucket: Bucket, key: str, about: Circumstances) -> bool:
-    """Return whether the caller may learn that `key` is absent, that is, may list the bucket with the key as prefix."""
-    return permits(principal, "s3:ListBucket", bucket, None, None, With(about, {"s3:prefix": (key,)}))
+def may_list(principal: Principal, bucket: Bucket, key: str, context: Circumstances) -> bool:
+    """Return whether the caller may list the bucket with `key` as the prefix, and thus learn that the key is absent."""
+    return permits(principal, "s3:ListBucket", bucket, None, None, With(context, {"s3:prefix": (key,)}))
 
 
 class With:
-    """The circumstances of a request, with different values for some condition keys.
+    """A request context that overrides the values of some condition keys.
 
-    It serves for checks whose values are not in the request's own parameters, such as the version id of a copy's
-    source. `values` has lower-case names; None stands for an absent key.
+    It is used for checks whose values differ from the request's own parameters, such as the version ID of a copy
+    source. `values` has lower-case names, and None means that the key is absent.
     """
 
-    def __init__(self, about: Circumstances, values: Mapping[str, tuple[str, ...] | None]) -> None:
-        self._about, self._values = about, values
+    def __init__(self, context: Circumstances, values: Mapping[str, tuple[str, ...] | None]) -> None:
+        self._context, self._values = context, values
 
     def policy_value(self, name: str, version: Version | None) -> tuple[str, ...] | None:
         lower = name.lower()
-        return self._values[lower] if lower in self._values else self._about.policy_value(name, version)
+        return self._values[lower] if lower in self._values else self._context.policy_value(name, version)
 
     def late_keys(self) -> tuple[str, ...]:
         return ()
 
     def bucket_name(self) -> str:
-        return self._about.bucket_name()
+        return self._context.bucket_name()
 
 
 def permits_beside(
-    principal: Principal, action: str, write: str, bucket: Bucket, key: str, about: Circumstances
+    principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: Circumstances
 ) -> bool:
-    """Return whether a caller who may `write` an object may also perform `action` with it: set tags or an ACL.
+    """Return whether a caller who may `write` an object may also perform `action` (set tags or an ACL) in that write.
 
-    Callers who may write because of ownership or the bucket's ACL also may perform `action`, unless the policy denies
-    it. Callers who may write only because of the policy need it to allow `action` as well, and so do users of the
-    account.
+    If ownership or the bucket's ACL permits the write, `action` is allowed unless a policy denies it. If only a policy
+    permits the write, or the caller is an IAM identity, a policy must allow `action` too.
     """
-    if denies(principal, action, bucket, key, about):
+    if denies(principal, action, bucket, key, context):
         return False
     if principal.member is not None:
-        return principal.member.permits_beside(principal, action, write, bucket, key, about)
-    return permits(principal, write, without_policy(bucket), None, key) or allows(principal, action, bucket, key, about)
+        return principal.member.permits_beside(principal, action, write, bucket, key, context)
+    return permits(principal, write, without_policy(bucket), None, key) or allows(
+        principal, action, bucket, key, context
+    )
 
 
-def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, about: Circumstances) -> bool:
-    """Return whether a statement denies `action`, in the bucket's policy or in one of the caller's own.
+def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, context: Circumstances) -> bool:
+    """Return whether a statement in the bucket policy or in the caller's own policies denies `action`.
 
-    A denial overrides everything. A public policy counts as denying everything to callers whom the public access block
-    shuts out.
+    A Deny overrides every other permission. A public policy counts as a Deny of all actions for callers that the public
+    access block excludes.
     """
     from bleepstore.domain.policy.model import Verdict
 
-    if principal.member is not None and principal.member.denies(principal, action, bucket, key, about):
+    if principal.member is not None and principal.member.denies(principal, action, bucket, key, context):
         return True
-    return policy_verdict(principal, action, bucket, key, about) is Verdict.DENIED
+    return policy_verdict(principal, action, bucket, key, context) is Verdict.DENIED
 
 
-def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, about: Circumstances) -> bool:
-    """Return whether policies alone allow `action`, without ownership and ACLs: the bucket's, or the caller's own."""
+def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, context: Circumstances) -> bool:
+    """Return whether the bucket policy or the caller's own policies allow `action`, ignoring ownership and ACLs."""
     from bleepstore.domain.policy.model import Verdict
 
     if principal.member is not None:
-        return principal.member.allows(principal, action, bucket, key, about)
-    return policy_verdict(principal, action, bucket, key, about) is Verdict.ALLOWED
+        return principal.member.allows(principal, action, bucket, key, context)
+    return policy_verdict(principal, action, bucket, key, context) is Verdict.ALLOWED
 
 
-def initiator_may(principal: Principal, action: str, bucket: Bucket, key: str, about: Circumstances) -> bool:
-    """Return whether a caller may do `action` to an upload because he began it: list its parts, or abort it.
+def initiator_may(principal: Principal, action: str, bucket: Bucket, key: str, context: Circumstances) -> bool:
+    """Return whether the initiator of a multipart upload may perform `action` on it: list its parts or abort it.
 
-    He needs no permission for that, but a policy can deny it. An access key or a session that is limited to other things
-    than writing cannot do it either, although its user began the upload.
+    The initiator needs no permission, but a policy can deny the action. An access key or session whose limits do not
+    allow s3:PutObject is also denied, even if its user started the upload.
     """
-    if denies(principal, action, bucket, key, about):
+    if denies(principal, action, bucket, key, context):
         return False
-    return principal.member is None or principal.member.is_within_limits(principal, "s3:PutObject", bucket, key, about)
+    return principal.member is None or principal.member.is_within_limits(
+        principal, "s3:PutObject", bucket, key, context
+    )
 
 
 def might_permit(principal: Principal, action: str, bucket: Bucket) -> bool:
-    """Return whether the caller could be allowed an action on some object of the bucket.
+    """Return whether the caller could be allowed the action on some object in the bucket.
 
-    This is checked before the body is read, for requests that name their keys in it.
+    For requests that list their keys in the body, this is checked before the body is read.
     """
     policy = bucket_policy(bucket)
-    if policy is not None and _is_shut_out(principal, bucket, policy):
+    if policy is not None and _is_blocked(principal, bucket, policy):
         return False
     if principal.member is not None and principal.member.might_permit(principal, action, bucket):
         return True
@@ -299,28 +304,28 @@ def might_permit(principal: Principal, action: str, bucket: Bucket) -> bool:
     )
 
 
-def pays(principal: Principal, bucket: Bucket, about: Circumstances | None) -> bool:
-    """Return whether somebody else than the bucket's owner pays for the request, if requesters have to."""
-    return REQUEST_PAYMENT_DOCUMENT not in bucket.documents or agrees_to_pay(principal, about)
+def pays(principal: Principal, bucket: Bucket, context: Circumstances | None) -> bool:
+    """Return whether a non-owner satisfies Requester Pays: either it is disabled, or the caller agrees to pay."""
+    return REQUEST_PAYMENT_DOCUMENT not in bucket.documents or agrees_to_pay(principal, context)
 
 
-def agrees_to_pay(principal: Principal, about: Circumstances | None) -> bool:
-    """Return whether a request says that the caller pays for it. Anonymous callers cannot.
+def agrees_to_pay(principal: Principal, context: Circumstances | None) -> bool:
+    """Return whether the request states that the caller pays for it. Anonymous callers cannot pay.
 
     Source: "Using Requester Pays buckets for storage transfers and usage", AWS S3 user guide.
     """
-    if principal.is_anonymous or about is None:
+    if principal.is_anonymous or context is None:
         return False
-    return about.policy_value("s3:x-amz-request-payer", None) == ("requester",)
+    return context.policy_value("s3:x-amz-request-payer", None) == ("requester",)
 
 
 def owns(principal: Principal, bucket: Bucket) -> bool:
-    """Return whether the bucket is the caller's own. The users of an account do not own its buckets."""
+    """Return whether the caller owns the bucket. IAM identities do not own their account's buckets."""
     return principal.member is None and principal.id == bucket.owner_id
 
 
 def is_judged(principal: Principal, bucket: Bucket) -> bool:
-    """Return whether a policy may say more of the caller's requests than ownership and ACLs do."""
+    """Return whether an identity policy or a bucket policy may apply to the caller, besides ownership and ACLs."""
     return principal.member is not None or POLICY_DOCUMENT in bucket.documents
 
 
@@ -332,9 +337,10 @@ def bucket_policy(bucket: Bucket) -> Policy | None:
     text = bucket.documents.get(POLICY_DOCUMENT)
     if text is None:
         return None
-    from bleepstore.domain.policy import parser as policy_reading  # imported here, because most servers have no policy
+    # Imported lazily, because most servers have no policies.
+    from bleepstore.domain.policy import parser
 
-    return policy_reading.load(text)
+    return parser.load(text)
 
 
 def by_policy(
@@ -343,41 +349,43 @@ def by_policy(
     bucket: Bucket,
     version: Version | None,
     key: str | None,
-    about: Circumstances | None,
+    context: Circumstances | None,
 ) -> bool | None:
-    """Return the decision of the bucket's policy, or None if something else has to decide."""
+    """Return whether the bucket policy allows the action, or None if the policy does not decide."""
     from bleepstore.domain.policy.model import Verdict
 
     policy = None if _is_above_policy(principal, action, bucket) else bucket_policy(bucket)
     if policy is None:
         return None
-    if about is None and policy.asks_request:
+    if context is None and policy.asks_request:
         return False
-    verdict = _verdict(policy, principal, action, bucket, version, key, about)
+    verdict = _verdict(policy, principal, action, bucket, version, key, context)
     also = ALSO_NEEDS.get(action)
-    if also is not None and not permits(principal, also, bucket, version, key, about):
+    if also is not None and not permits(principal, also, bucket, version, key, context):
         return False
     if verdict is Verdict.DENIED:
         return False
     if verdict is Verdict.SILENT:
         return None
-    if ACTIONS.get(action) in _OBJECT_GROUNDS:
-        # A bucket's policy cannot grant access to objects that the bucket's owner does not own.
+    if ACTIONS.get(action) in _OBJECT_REQUIREMENTS:
+        # A bucket policy cannot grant access to objects that the bucket owner does not own.
         return None if version is None or not (is_enforced(bucket) or version.owner_id == bucket.owner_id) else True
     return True
 
 
 def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
-    """Return whether the bucket's policy has no say, because the action is about the policy itself."""
+    """Return whether the bucket policy is ignored for this caller because the action manages the policy itself."""
     return action in OWNER_ONLY and (principal.is_account or principal.id != bucket.owner_id)
 
 
-def policy_verdict(principal: Principal, action: str, bucket: Bucket, key: str | None, about: Circumstances) -> Verdict:
-    """Return what the bucket's policy says of an action, whatever version of the object it is about."""
+def policy_verdict(
+    principal: Principal, action: str, bucket: Bucket, key: str | None, context: Circumstances
+) -> Verdict:
+    """Return the bucket policy's verdict on an action, without considering a specific object version."""
     from bleepstore.domain.policy.model import Verdict
 
     policy = bucket_policy(bucket)
-    return Verdict.SILENT if policy is None else _verdict(policy, principal, action, bucket, None, key, about)
+    return Verdict.SILENT if policy is None else _verdict(policy, principal, action, bucket, None, key, context)
 
 
 def _verdict(
@@ -387,21 +395,21 @@ def _verdict(
     bucket: Bucket,
     version: Version | None,
     key: str | None,
-    about: Circumstances | None,
+    context: Circumstances | None,
 ) -> Verdict:
     from bleepstore.domain.policy.model import Verdict
     from bleepstore.domain.policy.patterns import no_values
 
-    if _is_shut_out(principal, bucket, policy):
+    if _is_blocked(principal, bucket, policy):
         return Verdict.DENIED
     resource = bucket.name if key is None else f"{bucket.name}/{key}"
-    if about is None or not policy.asks_request:
+    if context is None or not policy.asks_request:
         return policy.verdict(principal, action, resource, no_values)
-    return policy.verdict(principal, action, resource, values_of(bucket, version, about), about.late_keys())
+    return policy.verdict(principal, action, resource, values_of(bucket, version, context), context.late_keys())
 
 
-def _is_shut_out(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
-    """Return whether the public access block refuses the caller everything, because the bucket's policy is public."""
+def _is_blocked(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
+    """Return whether RestrictPublicBuckets denies the caller all access because the bucket policy is public."""
     return (
         BLOCK_DOCUMENT in bucket.documents
         and policy.is_public
@@ -410,38 +418,38 @@ def _is_shut_out(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
     )
 
 
-def values_of(bucket: Bucket | None, version: Version | None, about: Circumstances) -> Values:
-    """Return the function that gives a policy the values of condition keys, with the bucket's tags if it may test them."""
+def values_of(bucket: Bucket | None, version: Version | None, context: Circumstances) -> Values:
+    """Return the function that looks up condition keys for a policy. It includes bucket tags if ABAC is enabled."""
     from bleepstore.domain.policy import abac
 
     documents = {} if bucket is None else bucket.documents
     if abac.DOCUMENT not in documents:
-        return lambda name: about.policy_value(name, version)
+        return lambda name: context.policy_value(name, version)
     return lambda name: (
-        abac.bucket_tag(documents, name) if abac.is_bucket_tag(name) else about.policy_value(name, version)
+        abac.bucket_tag(documents, name) if abac.is_bucket_tag(name) else context.policy_value(name, version)
     )
 
 
 def without_policy(bucket: Bucket) -> Bucket:
-    """Return the bucket as it would be if only ownership and ACLs decided."""
+    """Return a copy of the bucket without its policy and Requester Pays, so that only ownership and ACLs apply."""
     others = {
         kind: text for kind, text in bucket.documents.items() if kind not in (POLICY_DOCUMENT, REQUEST_PAYMENT_DOCUMENT)
     }
     return replace(bucket, documents=others)
 
 
-def _permits_object(principal: Principal, grounds: Grounds, bucket: Bucket, version: Version) -> bool:
+def _permits_object(principal: Principal, requirement: Grounds, bucket: Bucket, version: Version) -> bool:
     if is_enforced(bucket):
         return bucket.owner_id == principal.id
     if version.owner_id == principal.id:
         return True
-    if grounds is Grounds.OBJECT_OWNER or version.acl is None:
+    if requirement is Grounds.OBJECT_OWNER or version.acl is None:
         return False
-    return applied_acl(bucket, version.acl).allows(principal.id, _OBJECT_PERMISSION[grounds])
+    return applied_acl(bucket, version.acl).allows(principal.id, _OBJECT_PERMISSION[requirement])
 
 
 def ownership(bucket: Bucket) -> str:
-    """Return the bucket's object ownership: ObjectWriter without ownership controls, as at AWS before April 2023."""
+    """Return the bucket's object ownership setting. The default is ObjectWriter, as at AWS before April 2023."""
     return bucket.documents.get(OWNERSHIP_DOCUMENT) or OBJECT_WRITER
 
 
@@ -455,7 +463,7 @@ def bucket_acl(bucket: Bucket) -> Acl:
 
 
 def applied_acl(bucket: Bucket, found: Acl) -> Acl:
-    """Return an ACL of the bucket, or of an object in it, without the public grants if the bucket ignores them."""
+    """Return the effective ACL of a bucket or object, without public grants if the bucket ignores public ACLs."""
     if BLOCK_DOCUMENT in bucket.documents and block_of(bucket.documents).ignores_public_acls:
         return found.without_public_grants()
     return found
