@@ -1,7 +1,7 @@
-"""The service's own paths as a Flask blueprint: health, metrics, and the description of the API.
+"""The Flask blueprint for the server's own endpoints: health checks, metrics and API documentation.
 
-s3/routing/service_paths.py decides which requests come here instead of going to S3, because a bucket may be called `health`.
-The responses are made by modules that do not depend on Flask.
+s3/routing/service_paths.py decides which requests are routed here rather than to S3, because a bucket may be called
+`health`. The response bodies come from modules that do not depend on Flask.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ ASSETS = Path(__file__).parent / "assets"
 ASSET_AGE_S = 3_600
 OPEN_METRICS = "application/openmetrics-text; version=1.0.0; charset=utf-8"
 
-# Only these files are served, by name.
+# Only these files are served. Each name maps to its directory.
 _DOCS_ASSETS = {
     "docs.css": ASSETS,
     "docs.js": ASSETS,
@@ -32,8 +32,8 @@ _DOCS_ASSETS = {
     "swagger-ui-bundle.js": ASSETS / "swagger-ui",
 }
 
-# In an installed package the schemas are beside the assets, in a checkout they are in schemas/.
-_SCHEMA_FOLDERS = (ASSETS, Path(__file__).parents[3] / "schemas")
+# The schemas are in the assets directory of an installed package, and in schemas/ in a checkout.
+_SCHEMA_DIRECTORIES = (ASSETS, Path(__file__).parents[3] / "schemas")
 S3_SCHEMA, ADMIN_SCHEMA = "s3-api.openapi.yaml", "admin-api.openapi.yaml"
 
 _TO_S3 = b'<nav><a href="/docs">The S3 API</a></nav>'
@@ -49,17 +49,17 @@ def service_blueprint(
     may_read: Callable[[str], bool] = ANYBODY,
     server: str = "",
 ) -> flask.Blueprint:
-    """Return the service's routes. What is switched off (`health` is None, `NoMetrics`) answers 404.
+    """Return the blueprint. Disabled endpoints (`health` is None, or `metrics` is `NoMetrics`) return 404.
 
-    `may_read` decides by a request's Authorization header whether it may read the metrics; see observe/metrics/token.py. `server` is
-    this server's address, for metrics that have it as a label.
+    `may_read` takes a request's Authorization header and returns whether the request may read the metrics (see
+    metrics/token.py). `server` is this server's address, for metrics that use it as a label.
     """
     blueprint = flask.Blueprint("observe", __name__)
-    description, of_admin = ApiDescription(S3_SCHEMA), ApiDescription(ADMIN_SCHEMA)
+    description, admin_description = ApiDescription(S3_SCHEMA), ApiDescription(ADMIN_SCHEMA)
     scrapes = Scrapes(server)
 
     def answer_probe() -> flask.Response:
-        return _off() if health is None else _json(*PROBES[flask.request.path](health))
+        return _not_found() if health is None else _json(*PROBES[flask.request.path](health))
 
     for path in PROBES:
         blueprint.add_url_rule(path, view_func=answer_probe)
@@ -69,10 +69,10 @@ def service_blueprint(
     @blueprint.get("/minio/v2/metrics/<any(cluster, node, bucket):page>")
     def render_metrics(page: str = "") -> flask.Response:
         if isinstance(metrics, NoMetrics):
-            return _off()
+            return _not_found()
         if not may_read(flask.request.headers.get("Authorization", "")):
-            return _refused()
-        return _answer(200, *scrapes.get(metrics, flask.request.headers.get("Accept", ""), page))
+            return _unauthorized()
+        return _response(200, *scrapes.get(metrics, flask.request.headers.get("Accept", ""), page))
 
     @blueprint.get("/openapi.json")
     def openapi() -> flask.Response:
@@ -80,51 +80,52 @@ def service_blueprint(
 
     @blueprint.get("/docs/admin.json")
     def admin_openapi() -> flask.Response:
-        return _json(200, of_admin.as_json())
+        return _json(200, admin_description.as_json())
 
-    # Only the listener of the administration API answers the second path and the description above.
+    # /docs/admin and /docs/admin.json are served only on the administration API's listener.
     @blueprint.get("/docs")
     @blueprint.get("/docs/<any(admin):api>")
     def docs(api: str = "") -> flask.Response:
         page = (ASSETS / "docs.html").read_bytes()
         if api:
             page = page.replace(b"<body>", b"<body>\n  " + _TO_S3)
-        answer = _answer(200, page, "text/html; charset=utf-8")
-        answer.headers["Content-Security-Policy"] = _DOCS_POLICY
-        return answer
+        response = _response(200, page, "text/html; charset=utf-8")
+        response.headers["Content-Security-Policy"] = _DOCS_POLICY
+        return response
 
     @blueprint.get("/.bleepstore/docs/<name>")
     def docs_asset(name: str) -> flask.Response:
         if name not in _DOCS_ASSETS:
-            return _off()
-        answer = flask.send_from_directory(_DOCS_ASSETS[name], name, max_age=ASSET_AGE_S)
-        answer.headers["X-Content-Type-Options"] = "nosniff"
-        return answer
+            return _not_found()
+        response = flask.send_from_directory(_DOCS_ASSETS[name], name, max_age=ASSET_AGE_S)
+        response.headers["X-Content-Type-Options"] = "nosniff"
+        return response
 
     return blueprint
 
 
 class Scrapes:
-    """Renders the metrics, each time with their content type. Requests that arrive meanwhile get the same result."""
+    """Renders the metrics. Scrapes that arrive during a rendering share its result."""
 
     def __init__(self, server: str) -> None:
         self._server = server
         self._shared: Shared[tuple[bytes, str]] = Shared()
 
     def get(self, metrics: Metrics, accept: str, page: str) -> tuple[bytes, str]:
-        """Return the metrics and their content type.
+        """Return the rendered metrics and their content type.
 
-        `page` is one of MinIO's pages, which are text whatever is accepted, or empty for our own.
+        `page` is the name of a MinIO metrics page, or empty for BleepStore's own metrics. MinIO's pages always use the
+        Prometheus text format, regardless of `accept`.
         """
         view = None if not page else partial(MinioCollector, page, server=self._server)
         kind = "openmetrics" if "openmetrics" in accept and not page else f"text {page}"
         accepted = OPEN_METRICS if kind == "openmetrics" else ""
-        # Reading every worker's files is a long loop in Python. In a thread, it shares the interpreter with requests.
+        # Reading every worker's file is a long Python loop, so it runs in a thread and does not block requests.
         return self._shared.get(kind, partial(runtime.offload_scan, metrics.render, accepted, view))
 
 
 class ApiDescription:
-    """An OpenAPI document as JSON. The YAML takes a while to parse, so this is done once, at the first request."""
+    """An OpenAPI document as JSON. Parsing the YAML is slow, so it is done once, on the first request."""
 
     def __init__(self, schema: str) -> None:
         self._schema = schema
@@ -139,26 +140,26 @@ class ApiDescription:
 def _read_schema(name: str) -> bytes:
     import yaml
 
-    path = next(folder / name for folder in _SCHEMA_FOLDERS if (folder / name).is_file())
+    path = next(directory / name for directory in _SCHEMA_DIRECTORIES if (directory / name).is_file())
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     return json.dumps(yaml.load(path.read_bytes(), loader), default=str).encode()  # noqa: S506  # safe loaders, both
 
 
 def _json(status: int, document: bytes) -> flask.Response:
-    return _answer(status, document, "application/json")
+    return _response(status, document, "application/json")
 
 
-def _refused() -> flask.Response:
-    answer = _json(401, b'{"status": "error", "detail": "the token in observability.metrics_token is required"}')
-    answer.headers.add(*CHALLENGE)
-    return answer
+def _unauthorized() -> flask.Response:
+    response = _json(401, b'{"status": "error", "detail": "the token in observability.metrics_token is required"}')
+    response.headers.add(*CHALLENGE)
+    return response
 
 
-def _off() -> flask.Response:
+def _not_found() -> flask.Response:
     return _json(404, NOTHING_HERE)
 
 
-def _answer(status: int, body: bytes, content_type: str) -> flask.Response:
-    answer = flask.Response(body, status, content_type=content_type)
-    answer.headers.extend(SERVICE_HEADERS)
-    return answer
+def _response(status: int, body: bytes, content_type: str) -> flask.Response:
+    response = flask.Response(body, status, content_type=content_type)
+    response.headers.extend(SERVICE_HEADERS)
+    return response

@@ -1,11 +1,12 @@
-"""Health checks of the server's parts.
+"""Health checks of the server's components.
 
-/healthz  the process answers; this checks nothing else
-/readyz   every part that all clients need would accept a write now; otherwise 503
-/health   the status of every part, and how long its check took; 503 if a part does not work
+    /healthz  the process responds; nothing else is checked
+    /readyz   every required component would accept a write; otherwise 503
+    /health   the status of every component and the duration of its check; 503 if any component fails
 
-Probes cannot overload the engines: a result is kept for a second, and only one check runs at a time, those of the parts
-that all clients need first. A part whose check takes longer than ANSWER_MAX_S is reported as failed until it ends.
+Probes cannot overload the engines, because results are cached for a second and only one check runs at a time. Required
+components are checked first. If a check takes longer than CHECK_MAX_S, its component is reported as failed until the
+check ends.
 """
 
 from __future__ import annotations
@@ -35,9 +36,10 @@ class Report:
 
 
 class HealthChecks:
-    """`checks` are the parts by name: {"metadata": store.metadata.check, "storage": store.storage.check}.
+    """Runs the components' health checks and caches the results.
 
-    The server counts as ready even if parts in `optional` fail.
+    `checks` maps component names to checks: {"metadata": store.metadata.check, "storage": store.storage.check}. The
+    server is ready even if the components in `optional` fail.
     """
 
     def __init__(
@@ -53,10 +55,10 @@ class HealthChecks:
         self._optional = frozenset(optional)
         self._clock = clock
         self._sleep = sleep or runtime.sleep
-        self._reports: dict[str, Report] = {}  # the latest of each part
-        self._asked: str | None = None  # the part that the present check asks
-        self._answered_s: float | None = None
-        self._began_s: float | None = None  # when the present check began, if one is running
+        self._reports: dict[str, Report] = {}  # the latest report for each component
+        self._checking: str | None = None  # the component being checked
+        self._finished_s: float | None = None
+        self._began_s: float | None = None  # start time of the running round of checks, if any
 
     def liveness(self) -> tuple[int, bytes]:
         """Return the status and the JSON for /healthz."""
@@ -74,48 +76,49 @@ class HealthChecks:
         reports = self._current()
         is_ok = all(report.health.ok for report in reports.values())
         components = {name: _described(reports[name]) for name in self._names}
-        # The parts have two names, because monitoring tools look for either.
+        # The components appear under two keys, because monitoring tools expect one or the other.
         document = {"status": _status(is_ok), "version": __version__, "checks": components, "components": components}
         return 200 if is_ok else 503, _json(document)
 
     def _current(self) -> Mapping[str, Report]:
         now = self._clock()
-        if self._answered_s is not None and now - self._answered_s < KEEP_S:
+        if self._finished_s is not None and now - self._finished_s < KEEP_S:
             return self._reports
         if self._began_s is not None:
             return self._while_running(self._began_s)
         self._began_s = now
         try:
             for name, check in self._checks:
-                self._asked = name
-                self._reports[name] = self._ask(check)
-            self._answered_s = self._clock()
+                self._checking = name
+                self._reports[name] = self._run_check(check)
+            self._finished_s = self._clock()
         finally:
-            self._began_s = self._asked = None
+            self._began_s = self._checking = None
         return self._reports
 
     def _while_running(self, began_s: float) -> Mapping[str, Report]:
-        """Return reports while another caller's check runs: the previous ones, or its own if there are none yet.
+        """Return the previous reports while another caller runs the checks. If there are none yet, wait for that run.
 
-        After ANSWER_MAX_S, report the part that does not answer as failed, and so each part that has never been asked.
+        After CHECK_MAX_S, report the unresponsive component as failed, along with any that has never been checked.
         """
         while self._began_s == began_s and self._clock() - began_s < ANSWER_MAX_S:
-            if self._answered_s is not None:
+            if self._finished_s is not None:
                 return self._reports
             self._sleep(WAIT_STEP_S)
-        if self._began_s != began_s and self._answered_s is not None:
+        if self._began_s != began_s and self._finished_s is not None:
             return self._reports
         running_s = self._clock() - began_s
-        silent = Health(ok=False, detail=f"no answer for {running_s:.1f} s")
-        failed = [name for name in self._names if name == self._asked or name not in self._reports]
-        return self._reports | dict.fromkeys(failed, Report(silent, round(running_s * 1000, 3)))
+        unresponsive = Health(ok=False, detail=f"no answer for {running_s:.1f} s")
+        failed = [name for name in self._names if name == self._checking or name not in self._reports]
+        return self._reports | dict.fromkeys(failed, Report(unresponsive, round(running_s * 1000, 3)))
 
-    def _ask(self, check: Check) -> Report:
+    def _run_check(self, check: Check) -> Report:
         began = self._clock()
         try:
             health = runtime.offload(check)
         except Exception as error:
-            # If a check raises, the part does not work. Only the error's type is shown: its text may contain a path.
+            # An exception means that the component failed. Report only its type, because its message may contain a
+            # path.
             health = Health(ok=False, detail=f"the check failed: {type(error).__name__}")
         return Report(health, round((self._clock() - began) * 1000, 3))
 

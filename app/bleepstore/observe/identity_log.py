@@ -1,10 +1,9 @@
-"""Log who changed which identity, and who was refused it: in the server's log, in the audit log and as a metric.
+"""Records identity changes and rejected attempts in the server log, the audit log and a metric.
 
     … info identity.changed action=CreateUser target=user/ann principal=root access_key=… remote_address=… request_id=…
     … info identity.refused action=DeleteUser target=user/ann code=AccessDenied principal=bob …
 
-The audit log gets the same fields as a line of JSON. Fields are names and addresses; secrets and policies are never
-among them.
+The audit log gets the same fields as a JSON line. The fields hold names and addresses, never secrets or policies.
 """
 
 from __future__ import annotations
@@ -22,9 +21,9 @@ _log = logging.getLogger("bleepstore.identities")
 
 class IdentityLog(Protocol):
     def __call__(self, by: Actor, action: str, target: str, code: str = "") -> None:
-        """Log a change, or with `code`, an error's, an attempt that was refused.
+        """Log a change, or a rejected attempt if `code` (the error code) is given.
 
-        `action` is the operation's name in the IAM API, `target` the name or ARN that it is about.
+        `action` is the name of the IAM operation, and `target` is the name or ARN that it applies to.
         """
 
 
@@ -33,7 +32,10 @@ def log_identity(by: Actor, action: str, target: str, code: str = "") -> None:
 
 
 def identity_log(audit_file: str, count: Callable[[str, str], object] | None) -> IdentityLog:
-    """Return the function that logs changes. `audit_file` is its path or empty; `count` takes the action and outcome."""
+    """Return the function that logs identity changes.
+
+    `audit_file` is the audit log's path, or empty if there is none. `count` takes the action and the outcome.
+    """
     from bleepstore.observe.audit import event_log
 
     audit = event_log(audit_file) if audit_file else None
@@ -53,6 +55,6 @@ def _event(code: str) -> str:
 
 
 def _fields(by: Actor, action: str, target: str, code: str) -> dict[str, str]:
-    target = target.removeprefix(ARN_PREFIX)[:TARGET_MAX_CHARS]  # that of a refused call may have any length
+    target = target.removeprefix(ARN_PREFIX)[:TARGET_MAX_CHARS]  # a rejected request's target can be of any length
     fields = {"action": action, "target": target, "code": code, "principal": by.name, "access_key": by.access_key}
     return {**fields, "remote_address": by.remote_address, "request_id": by.request_id}

@@ -1,12 +1,15 @@
-"""Log events: one line each on standard error, as text or JSON, with fields instead of prose.
+"""Structured logging: one line per event on standard error, as text or JSON.
 
     2026-02-22T12:00:00.000Z info request.finished request_id=4442587FB7D0A2F9 operation=PutObject bucket=b key=a.txt …
     {"time": "2026-02-22T12:00:00.000Z", "level": "info", "event": "request.finished", "request_id": …}
 
-`request_log` is a fast path for the one event that every request logs. Everything else uses the standard library:
-`logging.getLogger("bleepstore.core").info("sweep.finished", extra={"deleted": 3})`, where the message is the event's
-name and `extra` contains its fields. Text from clients is escaped, so a key cannot forge a line, a colour or a field.
-Query strings and headers are never fields, so no signature can get into the log.
+`request_log` is an optimised logger for the one event that every request logs. Everything else uses the standard
+library, with the event's name as the message and its fields in `extra`:
+
+    logging.getLogger("bleepstore.core").info("sweep.finished", extra={"deleted": 3})
+
+Client input is escaped, so an object key cannot inject a line, a field or a terminal colour code. Query strings and
+headers are never logged, so signatures cannot leak into the log.
 """
 
 from __future__ import annotations
@@ -24,13 +27,13 @@ from typing import IO, Protocol
 from bleepstore import runtime
 
 ROOT_LOGGER = "bleepstore"
-TEXT_CHARS_MAX = 1_024  # of one field, before it is cut
-BUCKET_CHARS_MAX = 128  # of a request's bucket name; the name of a real bucket is shorter
+TEXT_CHARS_MAX = 1_024  # longer field values are truncated
+BUCKET_CHARS_MAX = 128  # longer bucket names are truncated; valid names are always shorter
 
 _LEVELS = {"debug": logging.DEBUG, "info": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
 _STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 _encode = json.JSONEncoder(ensure_ascii=True, separators=(", ", ": "), default=str).encode
-# Matches most keys: plain ASCII that needs no quotes and is not cut.
+# Matches most keys: plain ASCII that needs neither quoting nor truncation.
 _PLAIN_KEY = re.compile(rf"[!#-<>-~]{{1,{TEXT_CHARS_MAX}}}").fullmatch
 
 Field = tuple[str, object]
@@ -52,11 +55,11 @@ class RequestLog(Protocol):
         principal: str,
         remote_address: str,
     ) -> None:
-        """Log a request that has ended. `code` is S3's error code or empty, `principal` a user's name or empty."""
+        """Log a finished request. `code` is the S3 error code and `principal` the user's name. Both may be empty."""
 
 
 def configure(level: str, log_format: str) -> None:
-    """Send our events, and those of the HTTP server, to standard error. Called once per process; safe to repeat."""
+    """Send BleepStore's and Gunicorn's log events to standard error. Called once per process, but safe to repeat."""
     handler = EventHandler(log_format)
     for name in (ROOT_LOGGER, "gunicorn.error"):
         logger = logging.getLogger(name)
@@ -66,10 +69,10 @@ def configure(level: str, log_format: str) -> None:
 
 
 def request_log(level: str, log_format: str, write: Callable[[bytes], None] | None = None) -> RequestLog:
-    """Return the function that logs a finished request: at info, or at error for a status of 500 and above.
+    """Return the function that logs a finished request: at info level, or at error level for a status of 500 and above.
 
-    It omits events below `level`. `write` takes one whole line. By default lines go to standard error, and those of one
-    turn of the hub are written together.
+    Events below `level` are omitted. `write` takes one whole line. By default, lines go to standard error, batched per
+    iteration of the event loop.
     """
     write = write or Lines(write_stderr)
     line = _request_json if log_format == "json" else _request_text
@@ -102,9 +105,9 @@ def request_log(level: str, log_format: str, write: Callable[[bytes], None] | No
 
 
 class Lines:
-    """Collects whole lines, and writes those of one turn of the hub together, at most PIPE_BUF bytes at a time.
+    """Buffers log lines and writes them once per event loop iteration, at most PIPE_BUF bytes at a time.
 
-    A pipe may mix larger writes of several workers. A single line that is longer is written as it is.
+    A pipe may interleave larger writes from several workers. A single line longer than PIPE_BUF is written whole.
     """
 
     def __init__(self, write: Callable[[bytes], None]) -> None:
@@ -118,16 +121,16 @@ class Lines:
 
     def _flush(self) -> None:
         lines, self._lines = self._lines, []
-        piece: list[bytes] = []
+        batch: list[bytes] = []
         size_bytes = 0
         for line in lines:
-            if size_bytes + len(line) > select.PIPE_BUF and piece:
-                self._write(b"".join(piece))
-                piece, size_bytes = [], 0
-            piece.append(line)
+            if size_bytes + len(line) > select.PIPE_BUF and batch:
+                self._write(b"".join(batch))
+                batch, size_bytes = [], 0
+            batch.append(line)
             size_bytes += len(line)
-        if piece:
-            self._write(b"".join(piece))
+        if batch:
+            self._write(b"".join(batch))
 
 
 Numbers = tuple[int, int, int, float]  # status, bytes in, bytes out, milliseconds
@@ -137,14 +140,11 @@ def _request_text(
     level: str, request_id: str, operation: str, bucket: str, key: str, code: str, principal: str, remote: str,
     numbers: Numbers,
 ) -> str:  # fmt: skip
-    """Return the line that `text_line` would make of these fields.
-
-    One f-string is faster, and every request needs a line.
-    """
+    """Return the same line as `text_line`, built with a single f-string because this runs for every request."""
     status, bytes_in, bytes_out, ms = numbers
     return (
         f"{timestamp()} {level} request.finished request_id={request_id} operation={operation}{_field('bucket', bucket)}"
-        f"{f' key={key if _PLAIN_KEY(key) else _shown(key)}' if key else ''} status={status}{_field('code', code)} "
+        f"{f' key={key if _PLAIN_KEY(key) else _quoted(key)}' if key else ''} status={status}{_field('code', code)} "
         f"bytes_in={bytes_in} bytes_out={bytes_out} ms={ms:.3f}{_field('principal', principal)}"
         f"{_field('remote_address', remote)}\n"
     )
@@ -154,39 +154,40 @@ def _request_json(
     level: str, request_id: str, operation: str, bucket: str, key: str, code: str, principal: str, remote: str,
     numbers: Numbers,
 ) -> str:  # fmt: skip
-    """Return the line that `json_line` would make of these fields, as a single f-string."""
+    """Return the same line as `json_line`, built with a single f-string because this runs for every request."""
     status, bytes_in, bytes_out, ms = numbers
     return (
         f'{{"time": "{timestamp()}", "level": "{level}", "event": "request.finished", "request_id": "{request_id}", '
-        f'"operation": "{operation}"{_member("bucket", bucket)}{_member.__wrapped__("key", key)}, '
-        f'"status": {status}{_member("code", code)}, "bytes_in": {bytes_in}, "bytes_out": {bytes_out}, "ms": {ms:.3f}'
-        f"{_member('principal', principal)}{_member('remote_address', remote)}}}\n"
+        f'"operation": "{operation}"{_json_field("bucket", bucket)}{_json_field.__wrapped__("key", key)}, '
+        f'"status": {status}{_json_field("code", code)}, "bytes_in": {bytes_in}, '
+        f'"bytes_out": {bytes_out}, "ms": {ms:.3f}'
+        f"{_json_field('principal', principal)}{_json_field('remote_address', remote)}}}\n"
     )
 
 
-# Buckets, users and addresses repeat, so their fields are cached. Clients may choose them, so the cache is small.
+# Buckets, users and addresses repeat, so their fields are cached. The cache is small because clients control them.
 @lru_cache(maxsize=256)
 def _field(name: str, value: str) -> str:
-    return f" {name}={_shown(value)}" if value else ""
+    return f" {name}={_quoted(value)}" if value else ""
 
 
 @lru_cache(maxsize=256)
-def _member(name: str, value: str) -> str:
-    return f', "{name}": {_encode(_cut(value))}' if value else ""
+def _json_field(name: str, value: str) -> str:
+    return f', "{name}": {_encode(_truncate(value))}' if value else ""
 
 
-def _shown(value: str) -> str:
-    return value if _is_plain(value) else _encode(_cut(value))
+def _quoted(value: str) -> str:
+    return value if _is_plain(value) else _encode(_truncate(value))
 
 
 def text_line(level: str, event: str, fields: Iterable[Field]) -> bytes:
-    """Return an event as text. Empty fields are omitted. Text that is not a single plain word is quoted as in JSON."""
+    """Format an event as text. Empty fields are omitted, and values other than plain words are quoted as in JSON."""
     parts = [timestamp(), level, event]
     for name, value in fields:
         if type(value) is not str:
             parts.append(f"{name}={value}")
         elif value:
-            parts.append(f"{name}={_shown(value)}")
+            parts.append(f"{name}={_quoted(value)}")
     return (" ".join(parts) + "\n").encode("utf-8", "backslashreplace")
 
 
@@ -194,14 +195,14 @@ def json_line(level: str, event: str, fields: Iterable[Field]) -> bytes:
     event_fields: dict[str, object] = {"time": timestamp(), "level": level, "event": event}
     for name, value in fields:
         if value != "":
-            event_fields[name] = _cut(value) if type(value) is str else value
+            event_fields[name] = _truncate(value) if type(value) is str else value
     return _encode(event_fields).encode() + b"\n"
 
 
 def write_stderr(line: bytes) -> None:
-    """Write in a single call, so that the lines of several workers do not mix.
+    """Write to standard error in a single call, so that lines from several workers do not interleave.
 
-    Errors are ignored: standard error may be closed.
+    Errors are ignored, because standard error may be closed.
     """
     try:
         os.write(2, line)
@@ -210,7 +211,7 @@ def write_stderr(line: bytes) -> None:
 
 
 class EventHandler(logging.Handler):
-    """Writes the standard library's log records in our format. A traceback is another field, escaped like the rest."""
+    """Writes standard library log records as events. A traceback becomes an escaped field like any other."""
 
     def __init__(self, log_format: str, stream: IO[bytes] | None = None) -> None:
         super().__init__()
@@ -225,9 +226,9 @@ class EventHandler(logging.Handler):
 
 
 def _event(record: logging.LogRecord) -> tuple[str, list[Field]]:
-    """Return the event's name and fields.
+    """Return a log record's event name and fields.
 
-    If the message is prose, as in libraries, it becomes a field of `log.message`.
+    A free-text message, such as one from a library, becomes a field of the event `log.message`.
     """
     message = record.getMessage()
     extra = [(name, _plain_value(value)) for name, value in vars(record).items() if name not in _STANDARD]
@@ -243,14 +244,14 @@ def _plain_value(value: object) -> object:
 
 
 def _is_plain(text: str) -> bool:
-    """Return whether a text needs no quotes: nothing in it ends a field or a line, or changes how a terminal shows it.
+    """Return whether a string needs no quoting: it cannot end a field or a line, or affect a terminal's display.
 
-    Marks of text direction are not printable either.
+    `isprintable` also excludes text direction marks.
     """
     return text.isprintable() and not (" " in text or '"' in text or "=" in text) and len(text) <= TEXT_CHARS_MAX
 
 
-def _cut(text: str) -> str:
+def _truncate(text: str) -> str:
     return text if len(text) <= TEXT_CHARS_MAX else text[:TEXT_CHARS_MAX] + "…"
 
 
@@ -259,9 +260,9 @@ _MILLISECONDS = tuple(f".{number:03d}Z" for number in range(1000))
 
 
 def timestamp() -> str:
-    """Return the time as in RFC 3339, with milliseconds.
+    """Return the current time in RFC 3339 format, with milliseconds.
 
-    The part up to the second is cached, because it takes most of the work.
+    The part up to the seconds is cached, because formatting it is most of the cost.
     """
     global _second  # noqa: PLW0603  # a cache of one immutable pair, safe to lose in a race
     now = time.time()

@@ -1,4 +1,4 @@
-"""Share expensive results: with callers that ask at the same time (`Shared`), and for some time after (`Kept`)."""
+"""Shares expensive results between concurrent callers (`SingleFlight`), and caches them briefly (`CachedReading`)."""
 
 from __future__ import annotations
 
@@ -13,41 +13,41 @@ from bleepstore import runtime
 T = TypeVar("T")
 
 WAIT_STEP_S = 0.005
-WAIT_MAX_S = 10.0  # for another caller's result; after that, a caller makes its own
-KEPT_FOR = 20  # an expensive reading is kept for this many times the time that it took
+WAIT_MAX_S = 10.0  # a caller waits this long for another caller's result, and then computes its own
+KEPT_FOR = 20  # an expensive reading is cached for this multiple of its CPU time
 CHEAP_S = 0.01
 
 
 class Shared(Generic[T]):
-    """Makes one result at a time for each kind, and gives it to all callers that ask meanwhile. Only on the hub.
+    """Runs one computation at a time per `kind`, and shares its result with all callers that arrive meanwhile.
 
-    So a result is from after the caller asked, or from the moment before. There must be few kinds.
+    A result may therefore date from just before the call. Use it only on the gevent hub, and with few kinds.
     """
 
     def __init__(self) -> None:
-        self._under_way: dict[str, _Making[T]] = {}
+        self._in_flight: dict[str, _Call[T]] = {}
 
     def get(self, kind: str, make: Callable[[], T]) -> T:
-        """Return what `make` returns, or what it is returning to another caller. Raises: what `make` raises."""
-        making = self._under_way.get(kind)
-        if making is not None:
-            outcome = _outcome_of(making)
+        """Return the result of `make`, or of the call in progress for `kind`. Its exceptions reach every caller."""
+        call = self._in_flight.get(kind)
+        if call is not None:
+            outcome = _outcome_of(call)
             if outcome is not None:
-                return outcome.given()
-        making = self._under_way[kind] = _Making()
+                return outcome.unwrap()
+        call = self._in_flight[kind] = _Call()
         try:
             result = make()
-            making.outcome = _Outcome(result, None)
+            call.outcome = _Outcome(result, None)
             return result
         except Exception as error:
-            making.outcome = _Outcome(None, error)
+            call.outcome = _Outcome(None, error)
             raise
         finally:
-            if self._under_way.get(kind) is making:
-                del self._under_way[kind]
+            if self._in_flight.get(kind) is call:
+                del self._in_flight[kind]
 
 
-class _Making(Generic[T]):
+class _Call(Generic[T]):
     outcome: _Outcome[T] | None = None
 
 
@@ -56,25 +56,24 @@ class _Outcome(Generic[T]):
     result: T | None
     error: Exception | None
 
-    def given(self) -> T:
+    def unwrap(self) -> T:
         if self.error is not None:
             raise self.error
         return cast("T", self.result)
 
 
-def _outcome_of(making: _Making[T]) -> _Outcome[T] | None:
-    """Wait for another caller's outcome, and return it, or None after WAIT_MAX_S."""
+def _outcome_of(call: _Call[T]) -> _Outcome[T] | None:
+    """Wait for another caller's outcome and return it. Return None after WAIT_MAX_S."""
     until_s = time.monotonic() + WAIT_MAX_S
-    while making.outcome is None and time.monotonic() < until_s:
+    while call.outcome is None and time.monotonic() < until_s:
         runtime.sleep(WAIT_STEP_S)
-    return making.outcome
+    return call.outcome
 
 
 class Kept(Generic[T]):
-    """A reading for callers in threads. A cheap one is repeated for each call.
+    """A thread-safe wrapper that caches the result of `read` only when it was expensive to compute.
 
-    An expensive one is kept for KEPT_FOR times the processor time that it took, so readings take at most a twentieth of
-    one processor's time.
+    The result is cached for KEPT_FOR times its CPU time, so expensive readings use at most a twentieth of one CPU.
     """
 
     def __init__(
@@ -83,7 +82,7 @@ class Kept(Generic[T]):
         clock_s: Callable[[], float] = time.monotonic,
         cost_s: Callable[[], float] = time.thread_time,
     ) -> None:
-        """`cost_s` returns the calling thread's processor time, which does not include waiting for other threads."""
+        """Wrap `read`. `cost_s` returns the calling thread's CPU time, which excludes waiting for other threads."""
         self._read = read
         self._clock_s = clock_s
         self._cost_s = cost_s
@@ -92,7 +91,7 @@ class Kept(Generic[T]):
         self._value: tuple[T] | tuple[()] = ()
 
     def __call__(self) -> T:
-        """Return the reading. Raises: what `read` raises; errors are not kept."""
+        """Return the cached or a new reading. Exceptions from `read` propagate and are not cached."""
         with self._lock:
             if self._value and self._clock_s() < self._until_s:
                 return self._value[0]

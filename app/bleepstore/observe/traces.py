@@ -1,9 +1,10 @@
-"""Traces: a span for every request, sent to a collector by OpenTelemetry's library. Off unless one is configured.
+"""OpenTelemetry tracing, with one span per request. It is disabled unless a collector is configured.
 
-A span begins with the request's head and ends with the last byte of its answer. If the request has a `traceparent`,
-this is the span's parent and decides whether the span is kept. Otherwise the share `sample_ratio` of all spans is kept.
-Spans wait in the worker's memory, where their number is bounded, and a thread sends them. If no collector answers,
-spans are dropped and requests continue.
+A span starts with the request head and ends with the last byte of the response. A `traceparent` header sets the span's
+parent and decides whether the span is sampled. Other spans are sampled at the rate `sample_ratio`.
+
+Spans wait in a bounded queue in the worker's memory until a thread exports them. If the collector is unavailable, spans
+are dropped and requests are unaffected.
 
 Source: OpenTelemetry's semantic conventions for HTTP, RPC and AWS S3 spans; "Trace Context", W3C.
 """
@@ -36,8 +37,8 @@ TRACEPARENT = "traceparent"
 _NS = 1_000_000_000
 
 
-class Ended(Protocol):
-    """What is known of a request when it has ended."""
+class FinishedRequest(Protocol):
+    """The fields of a finished request that a span records."""
 
     request_id: str
     method: str
@@ -53,15 +54,12 @@ class Ended(Protocol):
 
 
 class Traces:
-    """Records the spans of a process, and of those that it forks.
-
-    Each worker starts its sending thread with its first span.
-    """
+    """Records request spans. It can be created before the fork: each worker starts its export thread on first use."""
 
     def __init__(self, endpoint: str, sample_ratio: float) -> None:
-        """`endpoint` is a URL that takes OTLP over HTTP, such as http://collector:4318/v1/traces.
+        """Export to `endpoint`, an OTLP/HTTP URL such as http://collector:4318/v1/traces.
 
-        Raises: ConfigError if packages are missing.
+        Raises: ConfigError if the OpenTelemetry packages are not installed.
         """
         try:
             import opentelemetry.exporter.otlp.proto.http.trace_exporter
@@ -72,18 +70,18 @@ class Traces:
             ) from None
         self._endpoint = endpoint
         self._sample_ratio = sample_ratio
-        self._making = threading.Lock()
+        self._lock = threading.Lock()
         self._provider: TracerProvider | None = None
         self._tracer: Tracer | None = None
 
-    def record(self, request: Ended, seconds: float) -> None:
-        """Record a request that has just ended after `seconds`."""
+    def record(self, request: FinishedRequest, seconds: float) -> None:
+        """Record a span for a request that has just finished and took `seconds`."""
         from opentelemetry.trace import SpanKind, Status, StatusCode
         from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
-        tracer = self._tracer or self._made()
+        tracer = self._tracer or self._create_tracer()
         ended_ns = time.time_ns()
-        parent = getattr(request, TRACEPARENT, "")  # the header as received
+        parent = getattr(request, TRACEPARENT, "")  # the raw header; not every kind of outcome has this field
         context = TraceContextTextMapPropagator().extract({TRACEPARENT: parent}) if parent else None
         span = tracer.start_span(
             request.operation, context=context, kind=SpanKind.SERVER, start_time=ended_ns - int(seconds * _NS)
@@ -91,7 +89,7 @@ class Traces:
         if span.is_recording():
             attributes: dict[str, str | int] = {
                 "rpc.system.name": "aws-api",
-                "rpc.method": f"S3/{request.operation}",  # older conventions have the service in rpc.service
+                "rpc.method": f"S3/{request.operation}",  # older conventions put the service in rpc.service
                 "http.request.method": request.method,
                 "http.response.status_code": request.status,
                 "http.request.body.size": request.bytes_in,
@@ -111,12 +109,12 @@ class Traces:
         span.end(ended_ns)
 
     def close(self) -> None:
-        """Send the remaining spans. Not for the hub's thread: it takes seconds if no collector answers."""
+        """Export the remaining spans. Do not call this on the hub: it blocks for seconds if the collector is down."""
         if self._provider is not None:
             self._provider.shutdown()
 
-    def _made(self) -> Tracer:
-        with self._making:
+    def _create_tracer(self) -> Tracer:
+        with self._lock:
             if self._tracer is None:
                 self._provider = _provider(self._endpoint, self._sample_ratio)
                 self._tracer = self._provider.get_tracer(SERVICE, __version__)
@@ -130,16 +128,16 @@ def _provider(endpoint: str, sample_ratio: float) -> TracerProvider:
     from opentelemetry.sdk.trace.export import BatchSpanProcessor
     from opentelemetry.sdk.trace.sampling import ParentBased, TraceIdRatioBased
 
-    about: dict[str, Any] = {
+    attributes: dict[str, Any] = {
         "service.name": SERVICE,
         "service.version": __version__,
         "service.instance.id": f"{socket.gethostname()}:{os.getpid()}",
     }
     # OTEL_RESOURCE_ATTRIBUTES and OTEL_SERVICE_NAME take precedence, unless they are empty.
-    told = OTELResourceDetector().detect().attributes
-    about |= {name: value for name, value in told.items() if value}
+    detected = OTELResourceDetector().detect().attributes
+    attributes |= {name: value for name, value in detected.items() if value}
     provider = TracerProvider(
-        resource=Resource.create(about),
+        resource=Resource.create(attributes),
         sampler=ParentBased(TraceIdRatioBased(sample_ratio)),
     )
     provider.add_span_processor(
@@ -154,7 +152,7 @@ def _provider(endpoint: str, sample_ratio: float) -> TracerProvider:
 
 
 def _session() -> Any:
-    """Return a session that trusts the CA of OpenTelemetry's variables, or None if they name none.
+    """Return a session that trusts the CA set in OpenTelemetry's environment variables, or None if none is set.
 
     In the exporter's own session, REQUESTS_CA_BUNDLE and CURL_CA_BUNDLE would override that CA.
     """

@@ -1,6 +1,6 @@
-// A file of its own, so that the page's policy can forbid scripts inside it. S3 requests need a signature that this page
-// cannot make, hence no "Try it out" for them. The administration API also takes a token, which the page can send.
-// No validator, because it would send the document elsewhere.
+// This script is a separate file so that the page's Content-Security-Policy can forbid inline scripts.
+// "Try it out" is disabled for S3, because this page cannot sign requests. It is enabled for the administration API,
+// which also accepts a token. The validator is disabled, because it would send the document to another server.
 window.addEventListener("load", () => {
   const administers = location.pathname === "/docs/admin";
   SwaggerUIBundle({

@@ -1,4 +1,4 @@
-"""Add up what all workers counted, for a scrape, and convert it to prometheus_client's families."""
+"""Sums the values of all workers for a scrape, and converts them to prometheus_client metric families."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ T = TypeVar("T")
 
 
 class Tally:
-    """The sums of all families.
+    """The totals of all metric families during one scrape.
 
-    A histogram is a list: the counts of its buckets, the count above the last bound, and the sum.
+    A histogram is stored as a list: the count in each bucket, the count above the last bound, and the sum.
     """
 
     def __init__(self) -> None:
@@ -32,7 +32,7 @@ class Tally:
         of_family[labels] = of_family.get(labels, 0.0) + amount
 
     def raise_to(self, family: Family, labels: Labels, value: float) -> None:
-        """Set a gauge to the largest value so far. For gauges whose largest value is the newest."""
+        """Set a gauge to the maximum of the values seen. Used for timestamps, where the largest is the newest."""
         of_family = self._numbers[family.name]
         of_family[labels] = max(of_family.get(labels, 0.0), value)
 
@@ -47,7 +47,7 @@ class Tally:
         known[-1] += total
 
     def metrics(self) -> Iterator[Metric]:
-        """Yield every family, even if nothing was counted: a missing family looks as if it had been removed."""
+        """Yield every family, even an empty one, because a missing family would look as if it had been removed."""
         for family in FAMILIES:
             if family.kind == "histogram":
                 yield _histogram(family, self._histograms[family.name].items())
@@ -63,8 +63,8 @@ def _with_always(family: Family, samples: Iterable[tuple[Labels, T]], zero: T) -
 def _numbers(family: Family, samples: Iterable[tuple[Labels, float]]) -> Metric:
     from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily
 
-    made = CounterMetricFamily if family.kind == "counter" else GaugeMetricFamily
-    metric = made(PREFIX + family.name, family.help, labels=family.labels)
+    family_type = CounterMetricFamily if family.kind == "counter" else GaugeMetricFamily
+    metric = family_type(PREFIX + family.name, family.help, labels=family.labels)
     for labels, value in _with_always(family, samples, 0.0):
         metric.add_metric(labels, value)
     return metric

@@ -1,4 +1,4 @@
-"""Metrics of the requests to storage back ends. Unlike S3 requests, these are counted in many threads."""
+"""Metrics for requests to storage backends. Unlike S3 requests, these are counted from many threads."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bleepstore.observe.metrics import families
 from bleepstore.observe.metrics.instruments import Series, adder, observer
 from bleepstore.observe.metrics.mmap_values import Cells
 
-# The label `outcome` for what a back end reports. Anything else counts as "error", so the label has few values.
+# Maps a backend's result to the `outcome` label. Any other result becomes "error", which bounds the label's values.
 _OUTCOMES = {
     "ok": "ok", "missing": "missing", "throttled": "slow_down", "full": "slow_down", "slow_down": "slow_down",
     "away": "unavailable", "expired": "unavailable", "refused": "unavailable", "unavailable": "unavailable",
@@ -17,10 +17,10 @@ _OUTCOMES = {
 
 
 class BackendMetrics:
-    """Counts the requests to one storage back end, from any thread. `op` must come from a small set of words."""
+    """Counts the requests to one storage backend. Thread-safe. `op` must come from a small, fixed set."""
 
     def __init__(self, cells: Callable[[], Cells], name: str) -> None:
-        """`cells` returns this process's cells. It is called at the first count, and so after the fork."""
+        """`cells` returns this process's counters. It is first called when a request is counted, after the fork."""
         self._name = name
         self._lock = threading.Lock()
         self._requests = Series(cells, adder, families.BACKEND_REQUESTS)

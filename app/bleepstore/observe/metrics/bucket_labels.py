@@ -1,7 +1,7 @@
-"""Which buckets become metric labels: the first ones that get requests, the same ones in every worker.
+"""Chooses the buckets that get their own metric label: the first ones to receive requests.
 
-All workers append bucket names to one file, one per line and without a lock. The kernel puts the lines in one order,
-and every worker takes the first different names in it, up to the limit.
+All workers append bucket names to one file, one per line and without a lock. The kernel orders the appends, and every
+worker uses the first distinct names in the file, up to the limit. All workers therefore choose the same buckets.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ OTHER_BUCKETS: Final = "__other__"  # no bucket can have this name
 
 
 class BucketLabels:
-    """`path` is the file, or None if this process counts alone. `labels_max` is the number of labels."""
+    """Maps bucket names to at most `labels_max` labels. `path` is the shared file, or None for a single process."""
 
     def __init__(self, path: str | None, labels_max: int) -> None:
         self._file = -1

@@ -1,23 +1,23 @@
-"""Count answers that are repeated from memory, each with a single addition before it is sent.
+"""Counts each cached response with a single addition, before it is sent.
 
-Such an answer takes about 20 us of processor time in all, of which an addition to mapped memory takes 0.13 us. So one
-number holds what a request adds: 1 for the request itself, and its seconds as a fraction. All answers in a record have
-the same size, so their bytes are a product.
+A cached response takes about 20 us of CPU time, and one addition to mapped memory takes 0.13 us. A single number
+therefore packs both measurements: each request adds 1, plus its duration as a fraction. All responses in a record have
+the same size, so their total bytes are the count times that size.
 
-A few times a second, `settle` splits this number into a count and seconds, before the fraction reaches 1 or loses
-digits. That takes several steps. Between any two of them another process may read the record, or a signal may end this
-process. So a record has these values:
+A few times a second, `settle` splits the packed number into a count and seconds, before the fraction reaches 1 or loses
+precision. Settling takes several steps. Between any two, another process may read the record or a signal may kill this
+process. A record therefore has these values:
 
-    0 ended         how often it was settled; equal to `begun` unless it is being settled now
-    1 packed        requests + their seconds x PACKED_PER_S, since it was last settled
-    2 count         requests that were settled
-    3 seconds       the seconds of those requests
+    0 ended         number of finished settlements; equal to `begun` unless one is in progress
+    1 packed        requests + their seconds x PACKED_PER_S, since the last settlement
+    2 count         settled requests
+    3 seconds       total duration of the settled requests
     4 new count     the next values of `count` and `seconds`, which include `packed`;
-    5 new seconds   written before `begun` is increased
-    6 begun         how often a settling was begun
+    5 new seconds   both are written before `begun` is incremented
+    6 begun         number of started settlements
 
-Readers take the values in this order. If `ended` and `begun` are equal, nothing was settled in between, and values 1 to
-3 are valid. Otherwise the new count and the new seconds are.
+Readers load the values in this order. If `ended` equals `begun`, no settlement overlapped the read, and values 1 to 3
+are valid. Otherwise values 4 and 5 are valid.
 """
 
 from __future__ import annotations
@@ -29,18 +29,19 @@ from bleepstore.observe.metrics.families import DURATION_BUCKETS_S
 from bleepstore.observe.metrics.mmap_values import Cells, Key
 
 REPEAT: Final = "repeat"
-# Records of a process: one for each set of labels and size. Further answers are counted like all other requests.
+# Each process has one record per combination of labels and size. Beyond this limit, cached responses are counted like
+# other requests.
 RECORDS_MAX: Final = 1_024
-# Slower answers are counted like all other requests. So all in a record are in the first bucket of durations.
+# Slower responses are counted like other requests, so every response in a record falls in the first duration bucket.
 QUICK_S: Final = DURATION_BUCKETS_S[0]
-PACKED_PER_S: Final = 1 / 256  # half a million requests of QUICK_S do not add up to 1
-SETTLED_FROM: Final = 4_096  # requests in `packed`; records with fewer are not settled yet
+PACKED_PER_S: Final = 1 / 256  # the fractions of half a million requests of QUICK_S add up to less than 1
+SETTLED_FROM: Final = 4_096  # a record is settled once `packed` holds this many requests
 
 ENDED, PACKED, COUNT, SECONDS, NEW_COUNT, NEW_SECONDS, BEGUN, WIDTH = range(8)
 
 
 class Repeats:
-    """The records of one process. Only for the thread of its hub."""
+    """The cached-response records of one process. Use it only on the gevent hub."""
 
     def __init__(self, cells: Cells) -> None:
         self._cells = cells
@@ -48,9 +49,9 @@ class Repeats:
         self._places: dict[Key, int] = {}
 
     def place(self, *key: str | int) -> int | None:
-        """Return where to add `1 + seconds * PACKED_PER_S` for each answer that took at most QUICK_S.
+        """Return the offset at which to add `1 + seconds * PACKED_PER_S` for a response that took at most QUICK_S.
 
-        None means that there are RECORDS_MAX records already. The last element of the key is the answer's size.
+        Return None if there are already RECORDS_MAX records. The last element of `key` is the response's size.
         """
         found = self._places.get(key)
         if found is None and len(self._places) < RECORDS_MAX:
@@ -71,7 +72,7 @@ class Repeats:
         self._finish(base)
 
     def _repair(self, base: int) -> None:
-        """Finish the settling that a predecessor had begun when it was killed."""
+        """Finish a settlement that was interrupted when the previous worker was killed."""
         if self._values[base + ENDED] != self._values[base + BEGUN]:
             self._finish(base)
 
@@ -83,7 +84,7 @@ class Repeats:
 
 
 def taken_apart(values: list[float]) -> tuple[float, float]:
-    """Return the number of requests in a record, and their seconds."""
+    """Return the number of requests in a record and their total duration in seconds."""
     if values[ENDED] != values[BEGUN]:
         return values[NEW_COUNT], values[NEW_SECONDS]
     packed = values[PACKED]

@@ -1,4 +1,4 @@
-"""The collector that adds up the cells of all workers for a scrape."""
+"""The Prometheus collector that sums the counter files of all workers for a scrape."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ _LIVE = frozenset(family.name for family in LIVE_GAUGES)
 
 
 class CountedCollector:
-    """Gives the same result in every worker. `own` are this process's cells, which are used if it counts alone."""
+    """Collects the counted metrics, with the same result in every worker.
+
+    `own` holds this process's counters, which are read directly if there is no shared metrics directory.
+    """
 
     def __init__(self, own: Cells) -> None:
         self._own = own
@@ -32,20 +35,20 @@ class CountedCollector:
         tally = Tally()
         tally.add(families.BUILD_INFO, (__version__,), 1.0)
         requests = RequestSamples()
-        for slot, is_live, records in self._everybody():
+        for slot, is_live, records in self._all_workers():
             for key, values in records:
                 if not requests.add(key, values):
                     _add(tally, key, values, slot, is_live=is_live)
-        requests.give(tally)
+        requests.add_to(tally)
         return tally.metrics()
 
-    def _everybody(self) -> Iterator[tuple[int, bool, Records]]:
-        place = worker_files.directory()
-        if place is None:
+    def _all_workers(self) -> Iterator[tuple[int, bool, Records]]:
+        metrics_dir = worker_files.directory()
+        if metrics_dir is None:
             yield 0, True, self._own.read()
             return
         live = {worker.slot for worker in worker_files.live_workers()}
-        for slot, path in worker_files.cell_files(place):
+        for slot, path in worker_files.counter_files(metrics_dir):
             with contextlib.suppress(FileNotFoundError):
                 yield slot, slot in live, read(path)
 

@@ -1,7 +1,7 @@
-"""All metric families that are counted while the server runs: their names, help texts, labels and buckets.
+"""The metric families that the server records as it runs: their names, help texts, labels and buckets.
 
-This table is the only place that defines them. Files of counts (mmap_values.py) refer to families by these names, and scrapes
-take HELP and TYPE from here. Metrics that are read at each scrape are defined by their own collectors.
+They are defined only here. The counter files (mmap_values.py) refer to families by name, and scrapes take HELP and TYPE
+from this module. Metrics that are read at scrape time are defined by their own collectors.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from typing import Literal, NamedTuple
 
 Kind = Literal["counter", "histogram", "gauge"]
 
-# The default buckets of Prometheus's clients, and three smaller ones for answers from memory.
+# The default buckets of the Prometheus clients, plus three smaller ones for cached responses.
 DURATION_BUCKETS_S = (
     0.0005, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1.0, 2.5, 5.0, 7.5, 10.0,
 )  # fmt: skip
@@ -22,14 +22,15 @@ COMMIT_BUCKETS_S = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 
 BATCH_BUCKETS = (1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0)
 SWEEP_BUCKETS_S = (0.001, 0.01, 0.1, 1.0, 10.0, 60.0, 600.0, 3_600.0)
 
-AUTH_SAMPLED_OF = 64  # one in this many signatures has its stages timed; those of remembered requests do not count
+AUTH_SAMPLED_OF = 64  # one in this many signatures has its stages timed; byte-identical repeats are not counted
 
 
 class Family(NamedTuple):
-    """`name` lacks the prefix that all have; a counter's ends in `_total`. `buckets` are a histogram's upper bounds.
+    """The definition of one metric family.
 
-    `always` are labels that a scrape shows even before anything was counted: Prometheus cannot see the increase of a
-    series that appears with its first count.
+    `name` omits PREFIX, and a counter's name ends in `_total`. `buckets` holds a histogram's upper bounds. `always`
+    lists the label values to report even while they are zero, because Prometheus misses the first increase of a series
+    that appears with a non-zero value.
     """
 
     name: str
@@ -44,111 +45,111 @@ PREFIX = "bleepstore_"
 
 # -- Requests: each is counted once (requests.py), and a scrape derives these families from that ---------------------
 
-_ENDED = "A request is counted when its answer begins to be sent"
-_DURATION = "From a request's head to when the last piece of its answer is handed to the system for sending"
+_ENDED = "A request is counted when the server starts to send its response"
+_DURATION = "Time from the request head until the last chunk of the response is passed to the operating system"
 
 HTTP_REQUESTS = Family(
-    "http_requests_total", "counter", f"Requests for S3 and for the service's own paths. {_ENDED}",
+    "http_requests_total", "counter", f"Requests to the S3 API and the server's own endpoints. {_ENDED}",
     ("method", "path", "status"),
 )  # fmt: skip
 HTTP_DURATION = Family("http_request_duration_seconds", "histogram", _DURATION, ("method", "path"), DURATION_BUCKETS_S)
 HTTP_REQUEST_SIZE = Family(
-    "http_request_size_bytes", "histogram", "Bytes of a request's body, as received", ("method", "path"),
+    "http_request_size_bytes", "histogram", "Size of request bodies, as received", ("method", "path"),
     SIZE_BUCKETS_BYTES,
 )  # fmt: skip
 HTTP_RESPONSE_SIZE = Family(
-    "http_response_size_bytes", "histogram", "Bytes of an answer's body, as handed over for sending",
+    "http_response_size_bytes", "histogram", "Size of response bodies, as passed to the operating system",
     ("method", "path"), SIZE_BUCKETS_BYTES,
 )  # fmt: skip
 S3_OPERATIONS = Family(
-    "s3_operations_total", "counter", "S3 requests by operation; Unknown where none was found", ("operation", "status")
+    "s3_operations_total", "counter", "S3 requests by operation; Unknown if none matched", ("operation", "status")
 )
 S3_REQUESTS = Family(
     "s3_requests_total", "counter",
-    "S3 requests by operation, HTTP status and bucket: one that exists and is among the first "
-    "observability.bucket_labels_max, else __other__; empty where no bucket was found",
+    "S3 requests by operation, HTTP status and bucket. Buckets beyond the first observability.bucket_labels_max are "
+    "reported as __other__. The bucket label is empty if the request matched no existing bucket",
     ("operation", "code", "bucket"),
 )  # fmt: skip
 S3_DURATION = Family("s3_request_duration_seconds", "histogram", _DURATION, ("operation",), DURATION_BUCKETS_S)
 S3_FIRST_BYTE = Family(
     "s3_time_to_first_byte_seconds", "histogram",
-    "From a request's head to when the first piece of its answer is handed to the system for sending; "
-    "the duration where the answer is sent whole",
+    "Time from the request head until the first chunk of the response is passed to the operating system. "
+    "Equals the request duration if the response is not streamed",
     ("operation",), DURATION_BUCKETS_S,
 )  # fmt: skip
-S3_ERRORS = Family("s3_errors_total", "counter", "S3 errors that were answered, by their code", ("s3_code",))
+S3_ERRORS = Family("s3_errors_total", "counter", "S3 error responses by error code", ("s3_code",))
 REASONS = (
     "bad_request", "head_timeout", "connection_limit", "descriptors", "too_slow", "failed", "slow_down",
 )  # fmt: skip
 S3_REJECTED = Family(
     "s3_rejected_total", "counter",
-    "Requests that were refused: bad_request and head_timeout (the request's head), connection_limit (each time that a "
-    "full worker finds waiting connections), descriptors (none free), too_slow (the client), failed (no answer could be "
-    "made), slow_down (answered with 503; other metrics count these too)",
+    "Rejected requests by reason: bad_request (invalid request head), head_timeout (late request head), "
+    "connection_limit (each time a full worker finds waiting connections), descriptors (no free file descriptor), "
+    "too_slow (slow client), failed (no response could be produced), slow_down (503; also counted in other metrics)",
     ("reason",), (), tuple((reason,) for reason in REASONS),
 )  # fmt: skip
-BYTES_RECEIVED = Family("bytes_received_total", "counter", "Bytes of S3 requests' bodies")
-BYTES_SENT = Family("bytes_sent_total", "counter", "Bytes of S3 answers' bodies")
+BYTES_RECEIVED = Family("bytes_received_total", "counter", "Bytes received in S3 request bodies")
+BYTES_SENT = Family("bytes_sent_total", "counter", "Bytes sent in S3 response bodies")
 
 # -- Counted separately ----------------------------------------------------------------------------------------------
 
-S3_IN_FLIGHT = Family("s3_requests_in_flight", "gauge", "S3 requests under way that are not answered from memory")
+S3_IN_FLIGHT = Family("s3_requests_in_flight", "gauge", "S3 requests in progress, excluding cached responses")
 OBJECT_SIZE = Family("object_size_bytes", "histogram", "Sizes of objects that were written", (), SIZE_BUCKETS_BYTES)
 AUTH_STAGES = ("parse", "key", "canonical", "compare")
 AUTH_DURATION = Family(
     "auth_duration_seconds", "histogram",
-    f"Duration of the stages of parsing and checking a signature, measured for one in {AUTH_SAMPLED_OF} that are parsed",
+    f"Duration of each stage of signature verification, sampled for one in {AUTH_SAMPLED_OF} parsed signatures",
     ("stage",), AUTH_BUCKETS_S, tuple((stage,) for stage in AUTH_STAGES),
 )  # fmt: skip
 AUTH_FAILURE_REASONS = ("unknown_key", "wrong_signature", "invalid_token", "expired", "wrong_time")
 AUTH_FAILURES = Family(
-    "auth_failures_total", "counter", "Requests that could not be authenticated, however they were answered",
+    "auth_failures_total", "counter", "Requests that failed authentication, regardless of the response",
     ("reason",), (), tuple((reason,) for reason in AUTH_FAILURE_REASONS),
 )  # fmt: skip
 LIMITS = ("user", "address", "failures")
 LIMITED_REQUESTS = Family(
     "limited_requests_total", "counter",
-    "Requests answered with SlowDown because their user or address had sent too many, or their address too many failures",
+    "Requests that got SlowDown from a rate limit: requests per user, requests per address or failures per address",
     ("limit",), (), tuple((limit,) for limit in LIMITS),
 )  # fmt: skip
 IDENTITY_CHANGES = Family(
-    "identity_changes_total", "counter", "Changes of users, groups, roles, policies and access keys: changed, refused",
+    "identity_changes_total", "counter", "Changes to users, groups, roles, policies and access keys, by outcome",
     ("action", "outcome"),
 )  # fmt: skip
 SQLITE_COMMIT = Family(
-    "sqlite_commit_duration_seconds", "histogram", "COMMIT of a group of writes, with its flush to the disk", (),
+    "sqlite_commit_duration_seconds", "histogram", "Duration of each group commit, including its flush to disk", (),
     COMMIT_BUCKETS_S,
 )  # fmt: skip
-SQLITE_BATCH = Family("sqlite_commit_batch_size", "histogram", "Writes that shared a commit", (), BATCH_BUCKETS)
+SQLITE_BATCH = Family("sqlite_commit_batch_size", "histogram", "Number of writes per commit", (), BATCH_BUCKETS)
 SQLITE_BUSY = Family(
-    "sqlite_busy_total", "counter", "How often SQLite was busy when the writer asked to begin, or to checkpoint"
+    "sqlite_busy_total", "counter", "Times SQLite was busy when the writer began a transaction or a checkpoint"
 )
 SQLITE_CHECKPOINT = Family(
     "sqlite_checkpoint_seconds", "histogram",
-    "Duration of checkpoint steps: those that run beside the writers, and those that end a checkpoint in the writer's turn", (),
+    "Duration of checkpoint steps: those concurrent with writers, and the final step under the write lock", (),
     DURATION_BUCKETS_S,
 )  # fmt: skip
 SQLITE_QUEUE = Family(
-    "sqlite_writer_queue_depth", "gauge", "Writes that wait in the workers' queues, measured 4 times a second"
+    "sqlite_writer_queue_depth", "gauge", "Writes waiting in the workers' queues, sampled 4 times a second"
 )
 BACKEND_REQUESTS = Family(
-    "backend_requests_total", "counter", "Requests to a storage back end that ended, each attempt by itself",
+    "backend_requests_total", "counter", "Finished requests to storage backends; each attempt counts separately",
     ("backend", "op", "outcome"),
 )  # fmt: skip
 BACKEND_DURATION = Family(
     "backend_duration_seconds",
     "histogram",
-    "Duration of requests to a storage back end, each attempt by itself",
+    "Duration of requests to storage backends; each attempt counts separately",
     ("backend", "op"),
     BACKEND_BUCKETS_S,
 )
 BACKEND_RETRIES = Family(
-    "backend_retries_total", "counter", "Attempts that failed and were repeated", ("backend", "op")
+    "backend_retries_total", "counter", "Requests to storage backends that failed and were retried", ("backend", "op")
 )
 BACKGROUND_RUNS = Family(
     "background_runs_total",
     "counter",
-    "Runs of background tasks that ended: ok, failed",
+    "Finished runs of background tasks, by outcome (ok or failed)",
     ("task", "outcome"),
     (),
     (("sweep", "ok"), ("sweep", "failed"), ("lifecycle", "ok"), ("lifecycle", "failed")),

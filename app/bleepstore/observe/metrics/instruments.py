@@ -1,6 +1,6 @@
-"""Counters, histograms and gauges of one process, in its cells (mmap_values.py).
+"""Counters, histograms and gauges, stored in one process's memory-mapped values (mmap_values.py).
 
-Only one thread at a time may change a value.
+Only one thread at a time may update a given value.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from bleepstore.observe.metrics.mmap_values import Cells, Key
 Add = Callable[[float], None]
 
 VITALS_EVERY_S: Final = 0.25
-LAG_KEPT_S: Final = 15.0  # the worst lag is shown for at least this time, and for at most twice as long
+LAG_KEPT_S: Final = 15.0  # the maximum lag is reported for at least this long, and for at most twice as long
 LIVE_GAUGES: Final = (families.S3_IN_FLIGHT, families.SQLITE_QUEUE, families.HUB_LAG)
-HUB_LAG_WIDTH: Final = 2  # the lag in seconds, and when it was written
+HUB_LAG_WIDTH: Final = 2  # two values: the lag in seconds, and the time at which it was written
 
 
 def adder(cells: Cells, family: Family, *labels: str) -> Add:
@@ -41,7 +41,7 @@ def setter(cells: Cells, family: Family, *labels: str) -> Add:
 
 
 def observer(cells: Cells, family: Family, *labels: str) -> Add:
-    """Return a function that counts a value in its bucket, and adds it to the sum that follows the buckets."""
+    """Return a function that records a value in a histogram, by updating its bucket and the sum after the buckets."""
     bounds, width = family.buckets, len(family.buckets) + 2
     values, place = cells.values, cells.place(_key(family, labels), width)
     total = place + width - 1
@@ -58,27 +58,27 @@ def _key(family: Family, labels: tuple[str, ...]) -> Key:
 
 
 class Series:
-    """The functions that change a family's values, one for each set of labels.
+    """The update functions of one metric family, one for each combination of label values.
 
-    Each is made on first use, after the fork.
+    Each function is created on first use, which is after the fork.
     """
 
     def __init__(self, cells: Callable[[], Cells], make: Callable[..., Add], family: Family) -> None:
         self._cells = cells
         self._make = make
         self._family = family
-        self._made: dict[tuple[str, ...], Add] = {}
+        self._functions: dict[tuple[str, ...], Add] = {}
 
     def __call__(self, *labels: str) -> Add:
-        """Return the function for these labels, which must come from a bounded set."""
-        made = self._made.get(labels)
-        if made is None:
-            made = self._made[labels] = self._make(self._cells(), self._family, *labels)
-        return made
+        """Return the update function for these label values, which must come from a bounded set."""
+        function = self._functions.get(labels)
+        if function is None:
+            function = self._functions[labels] = self._make(self._cells(), self._family, *labels)
+        return function
 
 
 class SqliteMetrics:
-    """Metrics of the SQLite engine. Only for its writer thread."""
+    """Metrics of the SQLite engine. Use it only from the engine's writer thread."""
 
     def __init__(self, cells: Callable[[], Cells]) -> None:
         self._commit_seconds = Series(cells, observer, families.SQLITE_COMMIT)
@@ -98,7 +98,7 @@ class SqliteMetrics:
 
 
 class BackgroundMetrics:
-    """Metrics of one background task. Only for the greenlet or thread that runs it."""
+    """Metrics of one background task. Use it only from the greenlet or thread that runs the task."""
 
     def __init__(self, cells: Callable[[], Cells], task: str, wall_clock_s: Callable[[], float] = time.time) -> None:
         self._task = task
@@ -118,12 +118,12 @@ class BackgroundMetrics:
         self._runs(self._task, "failed")(1)
 
     def did(self, action: str, count: int) -> None:
-        """Count what a run has done. `action` must come from a small set of words."""
+        """Count a run's actions. `action` must come from a small, fixed set."""
         self._actions(self._task, action)(count)
 
 
 class Vitals:
-    """Measures how late this process's hub is, a few times a second, in a greenlet of its own."""
+    """A greenlet that samples the gevent hub's lag and the write queue's depth a few times a second."""
 
     def __init__(
         self,
@@ -133,9 +133,9 @@ class Vitals:
         sleep: Callable[[float], object],
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`queue_depth` returns how many writes wait for the metadata engine.
+        """Create the sampler. `queue_depth` returns the number of writes waiting for the metadata engine.
 
-        `settle` is called after each measurement.
+        `settle` is called after each sample.
         """
         self._values = cells.values
         self._lag = cells.place((families.HUB_LAG.name,), HUB_LAG_WIDTH)
@@ -145,13 +145,13 @@ class Vitals:
         self._sleep = sleep
         self._monotonic = monotonic
         self._worst_s, self._worst_before_s = 0.0, 0.0
-        self._turned_s = self._values[self._lag + 1] = monotonic()
+        self._window_start_s = self._values[self._lag + 1] = monotonic()
 
     def run_forever(self) -> None:
         while True:
-            self.look()
+            self.sample()
 
-    def look(self) -> None:
+    def sample(self) -> None:
         """Sleep once, and record how late the hub woke this greenlet."""
         began_s = self._monotonic()
         self._sleep(VITALS_EVERY_S)
@@ -161,20 +161,20 @@ class Vitals:
         self._values[self._lag + 1] = now_s
         self._set_depth(self._queue_depth())
         self._settle()
-        if now_s - self._turned_s >= LAG_KEPT_S:
-            self._worst_before_s, self._worst_s, self._turned_s = self._worst_s, 0.0, now_s
+        if now_s - self._window_start_s >= LAG_KEPT_S:
+            self._worst_before_s, self._worst_s, self._window_start_s = self._worst_s, 0.0, now_s
 
 
 def lag_at(now_s: float, lag_s: float, written_s: float) -> float:
-    """Return the lag at the time `now_s`.
+    """Return the hub's lag at the time `now_s`.
 
-    A hub that is blocked writes nothing, so the time since its last write counts too.
+    A blocked hub cannot write a sample, so an overdue sample also counts as lag.
     """
     return max(lag_s, now_s - written_s - VITALS_EVERY_S) if written_s else 0.0
 
 
 def reset_live(cells: Cells) -> None:
-    """Set the gauges of live processes to 0: their values are those of a predecessor."""
+    """Reset the gauges that describe a live worker, which still hold the previous worker's values."""
     for family in LIVE_GAUGES:
         width = HUB_LAG_WIDTH if family is families.HUB_LAG else 1
         place = cells.place(_key(family, ()), width)

@@ -1,8 +1,9 @@
-"""Our metrics under the names of MinIO's metrics version 2, for dashboards and alerts that were made for MinIO.
+"""BleepStore's metrics under MinIO's version 2 names, for dashboards and alerts written for MinIO.
 
-Only metrics that mean the same here are included: there are none about healing drives, other nodes or scanners. In this
-format, a distribution is a gauge with a label `le`, and the label `api` is a request's operation. Source: "Metrics
-version 2", MinIO documentation.
+Only metrics with the same meaning are included, so there are none for drive healing, other nodes or scanners. In
+MinIO's format, a distribution is a gauge with an `le` label, and the `api` label is the request's operation.
+
+Source: "Metrics version 2", MinIO documentation.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
 
 Labels = Mapping[str, str]
 
-# MinIO's names of operations, where they are not S3's names in lower case.
+# MinIO's operation names. An operation that is not listed uses its S3 name in lower case.
 _APIS: Final = {
     "CompleteMultipartUpload": "completemultipartupload",
     "CreateBucket": "putbucket",
@@ -32,10 +33,10 @@ _APIS: Final = {
 
 
 class MinioCollector:
-    """Makes one of the three pages from our own collectors. `server` is the value of the label `server`."""
+    """Builds MinIO's cluster, node or bucket page from BleepStore's collectors. `server` sets the `server` label."""
 
     def __init__(self, page: str, collectors: Sequence[Collector], server: str) -> None:
-        self._pages: dict[str, Sequence[Callable[[_Ours], Iterator[Metric]]]] = {
+        self._pages: dict[str, Sequence[Callable[[_Samples], Iterator[Metric]]]] = {
             "cluster": (_cluster, _requests, _software),
             "node": (_node, _requests, _software),
             "bucket": (_buckets,),
@@ -45,7 +46,7 @@ class MinioCollector:
         self._server = server
 
     def collect(self) -> Iterator[Metric]:
-        ours = _Ours(metric for collector in self._collectors for metric in collector.collect())
+        ours = _Samples(metric for collector in self._collectors for metric in collector.collect())
         for make in self._pages[self._page]:
             for metric in make(ours):
                 for index, sample in enumerate(metric.samples):
@@ -53,8 +54,8 @@ class MinioCollector:
                 yield metric
 
 
-class _Ours:
-    """Our samples by name, without the prefix."""
+class _Samples:
+    """BleepStore's own samples, indexed by name without the `bleepstore_` prefix."""
 
     def __init__(self, metrics: Iterable[Metric]) -> None:
         self._samples: dict[str, list[tuple[Labels, float]]] = defaultdict(list)
@@ -78,7 +79,7 @@ class _Ours:
 # -- Pages -------------------------------------------------------------------------------------------------------
 
 
-def _cluster(ours: _Ours) -> Iterator[Metric]:
+def _cluster(ours: _Samples) -> Iterator[Metric]:
     for what, text in (("raw", "Capacity"), ("usable", "Usable capacity")):
         yield from _gauge(f"cluster_capacity_{what}_total_bytes", text, ours.of("disk_size_bytes", disk="storage"))
         yield from _gauge(
@@ -88,13 +89,13 @@ def _cluster(ours: _Ours) -> Iterator[Metric]:
     yield from _gauge("cluster_usage_total_bytes", "Bytes of all objects", ours.total("bucket_bytes"))
     for name in ("cluster_bucket_total", "cluster_buckets_total"):  # MinIO's actual name, and the documented one
         yield from _gauge(name, "Buckets", ours.total("buckets_total"))
-    yield from _gauge("cluster_nodes_online_total", "This server", 1)
-    yield from _gauge("cluster_nodes_offline_total", "Other servers: there are none", 0)
+    yield from _gauge("cluster_nodes_online_total", "Online servers (always 1)", 1)
+    yield from _gauge("cluster_nodes_offline_total", "Offline servers (always 0)", 0)
 
 
-def _node(ours: _Ours) -> Iterator[Metric]:
+def _node(ours: _Samples) -> Iterator[Metric]:
     began_s = ours.total("process_start_time_seconds")
-    yield from _gauge("node_process_starttime_seconds", "When the server began", began_s)
+    yield from _gauge("node_process_starttime_seconds", "Start time of the server", began_s)
     yield from _gauge(
         "node_process_uptime_seconds",
         "How long the server has been running",
@@ -105,7 +106,7 @@ def _node(ours: _Ours) -> Iterator[Metric]:
     )
     yield from _gauge("node_file_descriptor_open_total", "Open files of all workers", ours.total("process_open_fds"))
     yield from _counter(
-        "node_process_cpu_total_seconds", "Processor time of all workers", ours.all("process_cpu_seconds_total"), ()
+        "node_process_cpu_total_seconds", "CPU time of all workers", ours.all("process_cpu_seconds_total"), ()
     )
     sizes, free = _by("disk", ours.all("disk_size_bytes")), _by("disk", ours.all("disk_free_bytes"))
     yield from _per("node_drive_total_bytes", "Size of a disk", "drive", sizes)
@@ -116,33 +117,33 @@ def _node(ours: _Ours) -> Iterator[Metric]:
     yield from _per("node_drive_free_inodes", "Free inodes of a disk", "drive", _by("disk", ours.all("inodes_free")))
 
 
-def _requests(ours: _Ours) -> Iterator[Metric]:
-    ended = [(_with_api(labels), value) for labels, value in ours.all("s3_operations_total")]
-    yield from _counter("s3_requests_total", "S3 requests", ended, ("api",))
+def _requests(ours: _Samples) -> Iterator[Metric]:
+    finished = [(_with_api(labels), value) for labels, value in ours.all("s3_operations_total")]
+    yield from _counter("s3_requests_total", "S3 requests", finished, ("api",))
     for name, text, first in (
-        ("s3_requests_errors_total", "S3 requests answered with an error", "45"),
-        ("s3_requests_4xx_errors_total", "S3 requests answered with a client error", "4"),
-        ("s3_requests_5xx_errors_total", "S3 requests answered with a server error", "5"),
+        ("s3_requests_errors_total", "S3 requests that failed with an error", "45"),
+        ("s3_requests_4xx_errors_total", "S3 requests that failed with a client error", "4"),
+        ("s3_requests_5xx_errors_total", "S3 requests that failed with a server error", "5"),
     ):
-        yield from _counter(name, text, _only("status", first, ended), ("api",))
-    yield from _gauge("s3_requests_inflight_total", "S3 requests under way", ours.total("s3_requests_in_flight"))
+        yield from _counter(name, text, _only("status", first, finished), ("api",))
+    yield from _gauge("s3_requests_inflight_total", "S3 requests in progress", ours.total("s3_requests_in_flight"))
     yield from _counter(
-        "s3_traffic_received_bytes", "Bytes of S3 requests' bodies", ours.all("bytes_received_total"), ()
+        "s3_traffic_received_bytes", "Bytes received in S3 request bodies", ours.all("bytes_received_total"), ()
     )
-    yield from _counter("s3_traffic_sent_bytes", "Bytes of S3 answers' bodies", ours.all("bytes_sent_total"), ())
+    yield from _counter("s3_traffic_sent_bytes", "Bytes sent in S3 response bodies", ours.all("bytes_sent_total"), ())
     buckets = [(_with_api(labels), value) for labels, value in ours.all("s3_time_to_first_byte_seconds_bucket")]
     for name in (
         "s3_requests_ttfb_seconds_distribution",
         "s3_ttfb_seconds_distribution",
     ):  # the current name and the older one
-        yield from _labelled(name, "Time to the first byte, requests up to each bound", buckets, ("api", "le"))
+        yield from _labelled(name, "Cumulative distribution of the time to first byte", buckets, ("api", "le"))
 
 
-def _software(ours: _Ours) -> Iterator[Metric]:
+def _software(ours: _Samples) -> Iterator[Metric]:
     yield from _labelled("software_version_info", "This program's version", ours.all("build_info"), ("version",))
 
 
-def _buckets(ours: _Ours) -> Iterator[Metric]:
+def _buckets(ours: _Samples) -> Iterator[Metric]:
     yield from _per("bucket_usage_object_total", "Objects", "bucket", _by("bucket", ours.all("bucket_objects")))
     yield from _per(
         "bucket_usage_total_bytes", "Bytes of all versions", "bucket", _by("bucket", ours.all("bucket_bytes"))
@@ -150,13 +151,13 @@ def _buckets(ours: _Ours) -> Iterator[Metric]:
     yield from _per(
         "bucket_quota_total_bytes", "Quota of the bucket", "bucket", _by("bucket", ours.all("bucket_quota_bytes"))
     )
-    ended = [(_with_api(labels), value) for labels, value in ours.all("s3_requests_total") if labels["bucket"]]
-    yield from _counter("bucket_requests_total", "S3 requests on a bucket", ended, ("bucket", "api"))
+    finished = [(_with_api(labels), value) for labels, value in ours.all("s3_requests_total") if labels["bucket"]]
+    yield from _counter("bucket_requests_total", "S3 requests on a bucket", finished, ("bucket", "api"))
     for first in "45":
-        failed = [each for each in ended if each[0]["code"].startswith(first)]
+        failed = [each for each in finished if each[0]["code"].startswith(first)]
         yield from _counter(
             f"bucket_requests_{first}xx_errors_total",
-            "S3 requests on a bucket that were answered with such an error",
+            f"S3 requests on a bucket that failed with a {first}xx status",
             failed,
             ("bucket", "api"),
         )
@@ -171,9 +172,9 @@ def _with_api(labels: Labels) -> Labels:
 
 
 def _only(label: str, first: str, samples: Iterable[tuple[Labels, float]]) -> list[tuple[Labels, float]]:
-    """Return all samples, with 0 for those whose status begins with another digit.
+    """Return all samples, setting the value to 0 where the status does not begin with a digit in `first`.
 
-    So an operation that has never failed is included too, and has a rate.
+    Keeping the zeros gives an error rate even to an operation that has never failed.
     """
     return [(labels, value if labels[label][:1] in first else 0.0) for labels, value in samples]
 
@@ -210,7 +211,7 @@ def _labelled(
         sums[tuple(given[label] for label in labels)] += value
     if not sums:
         return
-    is_counter = kind == "counter" and name.endswith("_total")  # the library requires this of counters
+    is_counter = kind == "counter" and name.endswith("_total")  # prometheus_client requires this suffix on counters
     kind = "counter" if is_counter else "gauge" if kind == "gauge" else "unknown"
     metric = Metric(f"minio_{name.removesuffix('_total') if is_counter else name}", text, kind)
     for values, amount in sums.items():

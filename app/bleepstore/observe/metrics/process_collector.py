@@ -1,4 +1,4 @@
-"""Metrics of the worker processes, read from the kernel at each scrape: memory, descriptors, processor time."""
+"""Worker process metrics, read from /proc at each scrape: memory, file descriptors and CPU time."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import os
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from bleepstore.observe.metrics.store_collector import attempted, gauge
+from bleepstore.observe.metrics.store_collector import collect_or_skip, gauge
 from bleepstore.observe.metrics.worker_files import LiveWorker, live_workers
 
 if TYPE_CHECKING:
@@ -14,8 +14,9 @@ if TYPE_CHECKING:
 
 PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
 TICKS_PER_S: Final = os.sysconf("SC_CLK_TCK")
-# Indexes of fields in /proc/PID/stat, after the command's name, which may contain anything. Source: proc_pid_stat(5).
-_USER, _SYSTEM, _BEGUN, _RESIDENT = 11, 12, 19, 21
+# Field indexes in /proc/PID/stat, counted after the command name, which may contain any character. Source:
+# proc_pid_stat(5).
+_USER, _SYSTEM, _START_TIME, _RESIDENT = 11, 12, 19, 21
 
 
 class Process(NamedTuple):
@@ -25,7 +26,7 @@ class Process(NamedTuple):
 
 
 def read_process(pid: int) -> Process | None:
-    """Return a process's figures, or None if it has ended or may not be read."""
+    """Return a process's resource usage, or None if the process has exited or cannot be read."""
     try:
         fields = _stat(pid)
         open_fds = len(os.listdir(f"/proc/{pid}/fd"))
@@ -36,10 +37,10 @@ def read_process(pid: int) -> Process | None:
 
 
 def begun_s(pid: int) -> float:
-    """Return when a process began, in seconds since the epoch. Raises: OSError."""
+    """Return a process's start time in seconds since the epoch. Raises: OSError."""
     with open("/proc/stat", encoding="ascii") as file:
         booted_s = next(int(line.split()[1]) for line in file if line.startswith("btime "))
-    return booted_s + int(_stat(pid)[_BEGUN]) / TICKS_PER_S
+    return booted_s + int(_stat(pid)[_START_TIME]) / TICKS_PER_S
 
 
 def _stat(pid: int) -> list[str]:
@@ -48,9 +49,9 @@ def _stat(pid: int) -> list[str]:
 
 
 class ProcessCollector:
-    """Collects the metrics of all workers for a scrape.
+    """Collects the process metrics of all workers for a scrape.
 
-    The server began when its master did, the parent of every worker.
+    The server's start time is that of the master process, which is the parent of every worker.
     """
 
     def __init__(
@@ -60,32 +61,34 @@ class ProcessCollector:
         self._master = master
 
     def collect(self) -> Iterator[Metric]:
-        yield from attempted("processes", self._processes)
+        yield from collect_or_skip("processes", self._processes)
 
     def _processes(self) -> list[Metric]:
         seen = {str(slot): read_process(pid) for slot, pid in self._workers()}
-        living = {slot: process for slot, process in seen.items() if process is not None}
+        live = {slot: process for slot, process in seen.items() if process is not None}
         columns = {
-            "process_resident_memory_bytes": ("Memory that a worker holds, shared pages included", "resident_bytes"),
+            "process_resident_memory_bytes": ("Resident memory of a worker, including shared pages", "resident_bytes"),
             "process_open_fds": ("Files and sockets that a worker has open", "open_fds"),
         }
         return [
-            gauge("workers", "Live worker processes", {(): len(living)}),
+            gauge("workers", "Live worker processes", {(): len(live)}),
             gauge(
-                "process_start_time_seconds", "When the server began, since the epoch", {(): begun_s(self._master())}
+                "process_start_time_seconds",
+                "Server start time in seconds since the epoch",
+                {(): begun_s(self._master())},
             ),
             *(
-                gauge(name, text, {(slot,): getattr(each, field) for slot, each in living.items()}, "worker")
+                gauge(name, text, {(slot,): getattr(each, field) for slot, each in live.items()}, "worker")
                 for name, (text, field) in columns.items()
             ),
-            _counter("process_cpu_seconds", "Processor time of a worker", living),
+            _counter("process_cpu_seconds", "CPU time of a worker", live),
         ]
 
 
-def _counter(name: str, text: str, living: dict[str, Process]) -> Metric:
+def _counter(name: str, text: str, live: dict[str, Process]) -> Metric:
     from prometheus_client.metrics_core import CounterMetricFamily
 
     family = CounterMetricFamily(f"bleepstore_{name}", text, labels=["worker"])
-    for slot, process in living.items():
+    for slot, process in live.items():
         family.add_metric([slot], process.cpu_seconds)
     return family

@@ -1,7 +1,7 @@
-"""Derive all metric families about requests from records in which each request was counted once (requests.py).
+"""Derives the request metric families from the records in which requests.py counts each request once.
 
-There may be thousands of records: one for each bucket, status and size, in each worker. Histograms have many values, so
-they are first added up by operation, method and path, of which there are few.
+Each worker may have thousands of records, one for each combination of bucket, status and size. Histograms have many
+values, so they are first summed by operation, method and path, which have few combinations.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from bleepstore.observe.metrics.requests import (
     LAST_SECONDS,
     OUT,
     OUT_BYTES,
-    PIECES,
     RECEIVED,
     SECONDS,
     SENT,
     SIZES,
+    STREAMED,
     WHOLE,
 )
 
@@ -38,7 +38,7 @@ Values = list[float]
 _SLOW_DOWN: Final = SlowDown.code
 
 
-class Shape:
+class Histograms:
     """The histograms of one operation, method and path: the count in each bucket, and the sums."""
 
     __slots__ = ("durations", "first", "first_seconds", "received", "received_bytes", "seconds", "sent", "sent_bytes")
@@ -48,8 +48,8 @@ class Shape:
         self.received, self.sent = [0.0] * SIZES, [0.0] * SIZES
         self.seconds = self.first_seconds = self.received_bytes = self.sent_bytes = 0.0
 
-    def add_repeats(self, count: float, seconds: float, size_bytes: int) -> None:
-        """Add answers from memory. They have one size, are in the first bucket of durations, and were sent whole."""
+    def add_cached(self, count: float, seconds: float, size_bytes: int) -> None:
+        """Add cached responses. They all have the same size, fall in the first duration bucket and are not streamed."""
         self.durations[0] += count
         self.first[0] += count
         self.seconds += seconds
@@ -59,10 +59,7 @@ class Shape:
         self.sent_bytes += count * size_bytes
 
     def add_whole(self, values: Values, count: float, received_class: int, sent_class: int) -> None:
-        """Add answers that were sent whole.
-
-        Their first piece is also their last, so both histograms of durations get the same.
-        """
+        """Add responses that were sent in one chunk. Their time to first byte equals their duration."""
         durations = values[:DURATIONS]
         self.durations = list(map(add, self.durations, durations))
         self.first = list(map(add, self.first, durations))
@@ -73,7 +70,7 @@ class Shape:
         self.sent[sent_class] += count
         self.sent_bytes += values[SENT]
 
-    def add_pieces(self, values: Values, count: float, received_class: int) -> None:
+    def add_streamed(self, values: Values, count: float, received_class: int) -> None:
         self.first = list(map(add, self.first, values[:DURATIONS]))
         self.first_seconds += values[FIRST_SECONDS]
         self.durations = list(map(add, self.durations, values[LAST : LAST + DURATIONS]))
@@ -87,26 +84,26 @@ class Shape:
 class RequestSamples:
     def __init__(self) -> None:
         self._counts: dict[Key, float] = defaultdict(float)  # by operation, method, path, status, code and bucket
-        self._shapes: dict[Key, Shape] = defaultdict(Shape)  # by operation, method and path
+        self._histograms: dict[Key, Histograms] = defaultdict(Histograms)  # by operation, method and path
 
     def add(self, key: Key, values: Values) -> bool:
-        """Add a record of any worker. Return False if the record is not about requests."""
+        """Add a record from any worker. Return False if it is not a request record."""
         kind = key[0]
         if kind == WHOLE:
             count = sum(values[:DURATIONS])
-            self._shapes[key[1:4]].add_whole(values, count, int(key[7]), int(key[8]))
+            self._histograms[key[1:4]].add_whole(values, count, int(key[7]), int(key[8]))
         elif kind == REPEAT:
             count, seconds = taken_apart(values)
-            self._shapes[key[1:4]].add_repeats(count, seconds, int(key[7]))
-        elif kind == PIECES:
+            self._histograms[key[1:4]].add_cached(count, seconds, int(key[7]))
+        elif kind == STREAMED:
             count = sum(values[:DURATIONS])
-            self._shapes[key[1:4]].add_pieces(values, count, int(key[7]))
+            self._histograms[key[1:4]].add_streamed(values, count, int(key[7]))
         else:
             return False
         self._counts[key[1:7]] += count
         return True
 
-    def give(self, tally: Tally) -> None:
+    def add_to(self, tally: Tally) -> None:
         for key, count in self._counts.items():
             operation, method, path, status, code, bucket = map(str, key)
             tally.add(families.HTTP_REQUESTS, (method, path, status), count)
@@ -117,17 +114,17 @@ class RequestSamples:
                 tally.add(families.S3_ERRORS, (code,), count)
             if code == _SLOW_DOWN:
                 tally.add(families.S3_REJECTED, ("slow_down",), count)
-        for key, shape in self._shapes.items():
+        for key, histograms in self._histograms.items():
             operation, method, path = map(str, key)
-            _give_shape(tally, operation, method, path, shape)
+            _add_histograms(tally, operation, method, path, histograms)
 
 
-def _give_shape(tally: Tally, operation: str, method: str, path: str, shape: Shape) -> None:
-    tally.add_buckets(families.HTTP_DURATION, (method, path), shape.durations, shape.seconds)
-    tally.add_buckets(families.HTTP_REQUEST_SIZE, (method, path), shape.received, shape.received_bytes)
-    tally.add_buckets(families.HTTP_RESPONSE_SIZE, (method, path), shape.sent, shape.sent_bytes)
+def _add_histograms(tally: Tally, operation: str, method: str, path: str, histograms: Histograms) -> None:
+    tally.add_buckets(families.HTTP_DURATION, (method, path), histograms.durations, histograms.seconds)
+    tally.add_buckets(families.HTTP_REQUEST_SIZE, (method, path), histograms.received, histograms.received_bytes)
+    tally.add_buckets(families.HTTP_RESPONSE_SIZE, (method, path), histograms.sent, histograms.sent_bytes)
     if operation:
-        tally.add_buckets(families.S3_DURATION, (operation,), shape.durations, shape.seconds)
-        tally.add_buckets(families.S3_FIRST_BYTE, (operation,), shape.first, shape.first_seconds)
-        tally.add(families.BYTES_RECEIVED, (), shape.received_bytes)
-        tally.add(families.BYTES_SENT, (), shape.sent_bytes)
+        tally.add_buckets(families.S3_DURATION, (operation,), histograms.durations, histograms.seconds)
+        tally.add_buckets(families.S3_FIRST_BYTE, (operation,), histograms.first, histograms.first_seconds)
+        tally.add(families.BYTES_RECEIVED, (), histograms.received_bytes)
+        tally.add(families.BYTES_SENT, (), histograms.sent_bytes)

@@ -1,16 +1,17 @@
-"""Count each request once. Repeated answers from memory are counted in an even cheaper way (cached_responses.py).
+"""Counts each request once. Cached responses use an even cheaper method (cached_responses.py).
 
-A request is counted in one record, which is found by all its labels together: operation, method, path, status, S3's
-code, bucket, and the size classes of the two bodies. For answers that are sent whole, the record has a histogram of
-durations, and sums. So adding to one bucket counts the request in every family; a scrape derives the families
-(request_samples.py). Answers that are sent in pieces are counted when the first piece is sent, and measured when the
-last one has been sent.
+A request updates one record, whose key combines all its labels: operation, method, path, status, S3 error code, bucket,
+and the size classes of the request and response bodies. For responses sent whole, the record holds a duration histogram
+and sums. One increment thus counts the request in every family, and a scrape derives the families from the records
+(request_samples.py). A streamed response is counted with its first chunk, and its duration and size are recorded after
+its last chunk.
 
-    whole      [requests in each bucket of durations …, seconds, bytes in, bytes out]
-    in pieces  [first pieces in each bucket …, seconds, durations …, seconds, sizes out …, bytes out, bytes in]
+    whole     [duration buckets …, seconds, bytes in, bytes out]
+    streamed  [time to first byte buckets …, seconds, duration buckets …, seconds, size buckets …, bytes out, bytes in]
 
-A request is counted *before* the bytes are sent that could tell the client that it has ended. So every answer that a
-client has received was counted, even if the worker is killed directly afterwards (specs/decisions/0038).
+A request is counted *before* the server sends any bytes that could make the client consider it finished. Every response
+that a client has received is therefore counted, even if the worker is killed immediately afterwards
+(specs/decisions/0038).
 """
 
 from __future__ import annotations
@@ -25,13 +26,13 @@ from bleepstore.observe.metrics.cached_responses import Repeats
 from bleepstore.observe.metrics.families import DURATION_BUCKETS_S, OBJECT_SIZE, S3_IN_FLIGHT, SIZE_BUCKETS_BYTES
 from bleepstore.observe.metrics.mmap_values import Cells
 
-# Records of a process that may have their own bucket label. Later ones are counted under OTHER_BUCKETS.
+# Once a process has this many records, new records use OTHER_BUCKETS as their bucket label.
 RECORDS_MAX: Final = 8_192
 
 METHODS: Final = frozenset({"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS"})
 OTHER_METHOD: Final = "OTHER"
 OTHER_CODE: Final = "Other"
-_SCRAPES: Final = ("/metrics", "/_metrics", "/minio/v2/metrics/")  # how the paths begin that metrics are read from
+_SCRAPES: Final = ("/metrics", "/_metrics", "/minio/v2/metrics/")  # path prefixes of the metrics endpoints
 
 DURATIONS: Final = len(DURATION_BUCKETS_S) + 1
 SIZES: Final = len(SIZE_BUCKETS_BYTES) + 1
@@ -42,22 +43,24 @@ RECEIVED: Final = DURATIONS + 1
 SENT: Final = DURATIONS + 2
 WHOLE_WIDTH: Final = DURATIONS + 3
 
-PIECES: Final = "pieces"
+STREAMED: Final = "pieces"
 FIRST_SECONDS: Final = DURATIONS
 LAST: Final = DURATIONS + 1
 LAST_SECONDS: Final = LAST + DURATIONS
 OUT: Final = LAST_SECONDS + 1
 OUT_BYTES: Final = OUT + SIZES
 IN_BYTES: Final = OUT_BYTES + 1
-PIECES_WIDTH: Final = IN_BYTES + 1
+STREAMED_WIDTH: Final = IN_BYTES + 1
 
 
 Labels = tuple[str, str, str, int, str, str]  # operation, method, path, status, code, bucket
-Classed = tuple[str, str, str, int, str, str, int, int]  # the labels, and the classes of the sizes received and sent
+RecordKey = tuple[
+    str, str, str, int, str, str, int, int
+]  # the labels, plus the size classes of the request and response
 
 
 class Request(Protocol):
-    """What is known of a request when its answer begins."""
+    """The fields of a request that the metrics need when its response starts."""
 
     method: str
     operation: str
@@ -67,13 +70,13 @@ class Request(Protocol):
     status: int
     code: str
     bytes_in: int
-    object_bytes: int | None  # the size of the object that it wrote, if any
+    object_bytes: int | None  # the size of the object written, if any
 
 
 class RequestCounts:
-    """The request counts of one process. Only for the thread of its hub.
+    """The request counts of one process. Use it only on the gevent hub.
 
-    This is made before the fork. Its cells are made after it, by the first request.
+    It is created before the fork, and opens its memory-mapped values on the first request.
     """
 
     _cells: Cells
@@ -87,12 +90,12 @@ class RequestCounts:
         self._make_cells = cells
         self._make_labels = labels
         self._is_open = False
-        self._places: dict[Classed, int] = {}
-        self._slow: dict[int, int] = {}  # place of a repeat -> place for those that took longer
+        self._places: dict[RecordKey, int] = {}
+        self._slow: dict[int, int] = {}  # offset of a cached response's record -> offset for slow responses
         self._codes = _codes(S3Error) | {""}
 
     def begun(self) -> None:
-        """Count a request as in flight. Answers from memory are not counted here."""
+        """Count a request as in flight. Cached responses are not counted here."""
         if not self._is_open:
             self._open()
         self.values[self._in_flight] += 1.0
@@ -102,19 +105,19 @@ class RequestCounts:
         self.values[self._in_flight] -= 1.0
 
     def whole(self, request: Request, seconds: float, sent_bytes: int) -> None:
-        """Count a request whose answer is about to be sent whole."""
+        """Count a request whose response is about to be sent in one chunk."""
         place = self._place(request, request.bytes_in, sent_bytes)
         self._add(place, seconds, sent_bytes)
         if request.bytes_in:
             self.values[place + RECEIVED] += request.bytes_in
         if request.object_bytes is not None:
-            self._note_object(request.object_bytes)
+            self._count_object(request.object_bytes)
 
     def repeat_place(self, request: Request, sent_bytes: int) -> int:
-        """Return where repeats of this answer, of status 200, are counted.
+        """Return the offset at which to count repeats of this cached 200 response.
 
-        If the place is above 0, count a repeat by one addition (cached_responses.py), unless it took longer than QUICK_S. In
-        that case, and for a place below 0, call `again`.
+        If the offset is positive and a repeat took at most QUICK_S, count it with a single addition
+        (cached_responses.py). If the repeat was slower, or the offset is negative, call `again`.
         """
         place = self._place(request, 0, sent_bytes)
         quick = self._repeats.place(*self._labels_of(request), sent_bytes)
@@ -128,7 +131,7 @@ class RequestCounts:
         self._add(place, seconds, sent_bytes)
 
     def settle(self) -> None:
-        """Settle the counts of repeats (cached_responses.py). Called a few times a second."""
+        """Settle the packed counts of cached responses (cached_responses.py). Called a few times a second."""
         if self._is_open:
             self._repeats.settle()
 
@@ -139,18 +142,18 @@ class RequestCounts:
         values[place + SENT] += sent_bytes
 
     def first(self, request: Request, seconds: float) -> int:
-        """Count a request whose answer is about to be sent in pieces. Return the place for `last`."""
-        place = self._found(request, -1, bisect_left(SIZE_BUCKETS_BYTES, request.bytes_in))
+        """Count a request whose response is about to be streamed. Return the offset to pass to `last`."""
+        place = self._find_record(request, -1, bisect_left(SIZE_BUCKETS_BYTES, request.bytes_in))
         values = self.values
         values[place + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
         values[place + FIRST_SECONDS] += seconds
         values[place + IN_BYTES] += request.bytes_in
         if request.object_bytes is not None:
-            self._note_object(request.object_bytes)
+            self._count_object(request.object_bytes)
         return place
 
     def last(self, place: int, seconds: float, sent_bytes: int) -> None:
-        """Record the duration and the size of an answer in pieces that has ended."""
+        """Record the duration and size of a streamed response that has ended."""
         values = self.values
         values[place + LAST + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
         values[place + LAST_SECONDS] += seconds
@@ -158,15 +161,15 @@ class RequestCounts:
         values[place + OUT_BYTES] += sent_bytes
 
     def _place(self, request: Request, received_bytes: int, sent_bytes: int) -> int:
-        """Return the place for an answer that is sent whole."""
+        """Return the record offset for a response that is sent in one chunk."""
         received = bisect_left(SIZE_BUCKETS_BYTES, received_bytes) if received_bytes else 0
-        return self._found(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes), received)
+        return self._find_record(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes), received)
 
-    def _found(self, request: Request, sent_class: int, received_class: int) -> int:
-        """Return the place of a record. `sent_class` is -1 if the answer's size is not known before its end."""
-        key: Classed = (*self._labels_of(request), received_class, sent_class)
+    def _find_record(self, request: Request, sent_class: int, received_class: int) -> int:
+        """Return the offset of the request's record. `sent_class` is -1 for a streamed response."""
+        key: RecordKey = (*self._labels_of(request), received_class, sent_class)
         found = self._places.get(key)
-        return self._made(key) if found is None else found
+        return self._add_record(key) if found is None else found
 
     def _labels_of(self, request: Request) -> Labels:
         code = request.code
@@ -180,17 +183,17 @@ class RequestCounts:
         )
 
     def service(self, method: str, path: str, status: int, seconds: float, sent_bytes: int) -> None:
-        """Count a request to one of the service's own paths, not S3's, whose answer is about to be sent whole.
+        """Count a request to one of the server's own endpoints, just before its response is sent in one chunk.
 
-        `path` must come from a bounded set. Scrapes are not counted: they would be most requests of an idle server.
+        `path` must come from a bounded set. Scrapes are not counted, because they would dominate on an idle server.
         """
         if path.startswith(_SCRAPES):
             return
         if not self._is_open:
             self._open()
         method = method if method in METHODS else OTHER_METHOD
-        key: Classed = ("", method, path, status, "", "", 0, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes))
-        self._add(self._places.get(key) or self._made(key), seconds, sent_bytes)
+        key: RecordKey = ("", method, path, status, "", "", 0, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes))
+        self._add(self._places.get(key) or self._add_record(key), seconds, sent_bytes)
 
     def _open(self) -> None:
         self._cells, self._labels = self._make_cells(), self._make_labels()
@@ -200,16 +203,16 @@ class RequestCounts:
         self._in_flight = self._cells.place((S3_IN_FLIGHT.name,), 1)
         self._is_open = True
 
-    def _made(self, key: Classed) -> int:
+    def _add_record(self, key: RecordKey) -> int:
         if len(self._places) >= RECORDS_MAX and key[5]:
             key = (*key[:5], OTHER_BUCKETS, *key[6:])
         is_whole = key[7] >= 0
-        place = self._cells.place((WHOLE if is_whole else PIECES, *key), WHOLE_WIDTH if is_whole else PIECES_WIDTH)
+        place = self._cells.place((WHOLE if is_whole else STREAMED, *key), WHOLE_WIDTH if is_whole else STREAMED_WIDTH)
         if len(self._places) < 2 * RECORDS_MAX:
             self._places[key] = place
         return place
 
-    def _note_object(self, size_bytes: int) -> None:
+    def _count_object(self, size_bytes: int) -> None:
         self.values[self._objects + bisect_left(SIZE_BUCKETS_BYTES, size_bytes)] += 1.0
         self.values[self._objects + SIZES] += size_bytes
 

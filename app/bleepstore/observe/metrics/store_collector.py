@@ -1,7 +1,7 @@
-"""Metrics that are read at each scrape: what the store holds, its files, and the disks that they are on.
+"""Metrics that are read at scrape time: the store's contents, its files and their disks.
 
-This module knows the store only by functions that return numbers, which app/bleepstore/__init__.py passes in. If a
-reading fails, only its own families are missing, and the failure is logged.
+This module accesses the store only through functions that bootstrap/factory.py passes in. If a reading fails, only its
+own families are omitted, and the failure is logged.
 """
 
 from __future__ import annotations
@@ -20,23 +20,23 @@ if TYPE_CHECKING:
 
     from bleepstore.config import Config
 
-Samples = Mapping[tuple[str, ...], float]  # by the values of their labels
+Samples = Mapping[tuple[str, ...], float]  # keyed by label values
 
 _log = logging.getLogger("bleepstore.observe")
 
 
 class Disk(NamedTuple):
     size_bytes: int
-    free_bytes: int  # for this process, which may not be root
+    free_bytes: int  # available to this process, which may not be root
     inodes: int
     inodes_free: int
 
 
 class Sources:
-    """Where a scrape reads from.
+    """The data sources for `StoreCollector`.
 
-    `usage(largest)` returns what the buckets hold. `files` returns the sizes of the metadata engine's files by
-    "database" and "wal". `disks` are directories by what is stored there: "metadata", "storage", "storage.NAME".
+    `usage(largest)` returns the buckets' usage. `files` returns the sizes of the metadata engine's files, keyed by
+    "database" and "wal". `disks` maps "metadata", "storage" and "storage.NAME" to directories.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ def read_disk(path: str) -> Disk:
 
 
 def largest_and_rest(usage: Usage) -> Iterator[BucketUsage]:
-    """Yield the buckets that have labels, and all others as one, if there are any."""
+    """Yield the usage of the largest buckets, followed by one OTHER_BUCKETS entry for the rest, if there are any."""
     yield from usage.largest
     if usage.buckets > len(usage.largest):
         yield BucketUsage(
@@ -77,13 +77,13 @@ def largest_and_rest(usage: Usage) -> Iterator[BucketUsage]:
 
 
 def disks_of(config: Config) -> dict[str, str]:
-    """Return the directories in which a configuration keeps its data, for Sources."""
+    """Return the data directories of a configuration, as the `disks` argument of `Sources`."""
     from bleepstore.config.backend_checks import config_of
 
     found = {"metadata": os.path.dirname(config.metadata.path)} if config.metadata.path else {}
-    below = {"storage": config.storage}
-    below |= {f"storage.{each.name}": config_of(config, each).storage for each in config.storage.backends}
-    for name, storage in below.items():
+    storages = {"storage": config.storage}
+    storages |= {f"storage.{each.name}": config_of(config, each).storage for each in config.storage.backends}
+    for name, storage in storages.items():
         if storage.backend == "local":
             found[name] = storage.local.root_dir
         elif storage.backend == "sqlite":
@@ -99,7 +99,7 @@ class StoreCollector:
 
     def collect(self) -> Iterator[Metric]:
         for name, read in (("usage", self._usage), ("files", self._files), ("disks", self._disks)):
-            yield from attempted(name, read)
+            yield from collect_or_skip(name, read)
 
     def _usage(self) -> list[Metric]:
         usage = self._sources.usage()
@@ -145,7 +145,7 @@ class StoreCollector:
         columns = {
             "disk_size_bytes": ("Size of the file system", "size_bytes"),
             "disk_free_bytes": ("Free bytes that the server can use", "free_bytes"),
-            "inodes": ("Files that the file system can hold; 0 where it has no such limit", "inodes"),
+            "inodes": ("Files that the file system can hold; 0 if it has no such limit", "inodes"),
             "inodes_free": ("Files that the server can still create", "inodes_free"),
         }
         return [
@@ -162,37 +162,37 @@ class Quarantine(Protocol):
 
 
 class OrphanCollector:
-    """Collects what the sweep has noted about the orphans of each back end. All servers of a store report the same."""
+    """Collects each backend's orphan status, as recorded by the sweep. It is the same on all servers of a store."""
 
     def __init__(self, read: Callable[[], Mapping[str, Quarantine]]) -> None:
         self._read = read
 
     def collect(self) -> Iterator[Metric]:
-        yield from attempted("orphans", self._orphans)
+        yield from collect_or_skip("orphans", self._orphans)
 
     def _orphans(self) -> list[Metric]:
         states = self._read().items()
         orphans: Samples = {(name,): each.orphans for name, each in states}
         suspended: Samples = {(name,): int(each.is_suspended) for name, each in states}
         return [
-            gauge("orphans", "Blobs without an object that are in quarantine", orphans, "backend"),
-            gauge("orphan_deletion_suspended", "1 while many orphans wait for the operator", suspended, "backend"),
+            gauge("orphans", "Orphaned blobs in quarantine", orphans, "backend"),
+            gauge("orphan_deletion_suspended", "1 while orphan deletion waits for the operator", suspended, "backend"),
         ]
 
 
 class ClockCollector:
-    """Collects by how many seconds this machine's wall clock is ahead of the store's date."""
+    """Collects the number of seconds by which this machine's wall clock is ahead of the store's date."""
 
     def __init__(self, read: Callable[[], float]) -> None:
         self._read = read
 
     def collect(self) -> Iterator[Metric]:
         help_ = "This machine's clock minus the store's date"
-        yield from attempted("clock", lambda: [gauge("clock_difference_seconds", help_, {(): self._read()})])
+        yield from collect_or_skip("clock", lambda: [gauge("clock_difference_seconds", help_, {(): self._read()})])
 
 
-def attempted(name: str, read: Callable[[], list[Metric]]) -> list[Metric]:
-    """Return the result of a reading, or nothing if it fails, so that the rest of the scrape can be answered."""
+def collect_or_skip(name: str, read: Callable[[], list[Metric]]) -> list[Metric]:
+    """Return the metrics from `read`. If it fails, log the error and return none, so that the scrape can continue."""
     try:
         return read()
     except Exception as error:

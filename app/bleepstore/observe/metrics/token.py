@@ -1,30 +1,30 @@
-"""Access to the metrics: for everybody, or only with the token in observability.metrics_token."""
+"""Access control for the metrics endpoints: open to everyone, or restricted by observability.metrics_token."""
 
 from __future__ import annotations
 
 import hmac
 from collections.abc import Callable
 
-# The header that goes with a 401 (RFC 6750, section 3).
+# The header sent with a 401 response (RFC 6750, section 3).
 CHALLENGE = ("WWW-Authenticate", 'Bearer realm="metrics"')
 
 
 def guard(token: str, knows: Callable[[str], bool] = lambda _: False) -> Callable[[str], bool]:
-    """Return a function that decides by an Authorization header ("" if there is none) whether access is allowed.
+    """Return a function that takes an Authorization header ("" if absent) and returns whether access is allowed.
 
-    An empty token allows everybody. `knows` is asked about other tokens than this one.
+    An empty `token` allows everyone. A bearer token that differs from `token` is accepted if `knows` returns true.
     """
     wanted = token.encode()
 
-    def lets_in(authorization: str) -> bool:
+    def is_allowed(authorization: str) -> bool:
         if not wanted:
             return True
         scheme, _, given = authorization.partition(" ")
-        # In constant time, so that the time of a refusal does not reveal how much of a guess is right.
+        # Compare in constant time, so that the response time does not reveal how much of a guess is right.
         is_right = hmac.compare_digest(given.strip().encode("utf-8", "surrogateescape"), wanted)
         return scheme.lower() == "bearer" and (is_right or knows(given.strip()))
 
-    return lets_in
+    return is_allowed
 
 
 ANYBODY = guard("")

@@ -1,15 +1,15 @@
-"""The files in which worker processes count, one for each, and which of the workers are alive.
+"""Manages each worker's counter file, and tracks which workers are alive.
 
-A file is named after a *slot* and not after a process id. A worker that replaces a dead one takes over the free slot
-and continues its counts. So a killed worker loses no count, and restarts do not pile up files. A worker holds its slot
-by a file lock, which the kernel releases however the worker ends.
+A file is named after a worker index (a *slot*), not a process ID. A worker that replaces a dead one takes over the free
+slot and continues its counts. A killed worker therefore loses no counts, and restarts do not accumulate files. A worker
+holds its slot with a file lock, which the kernel releases when the worker exits for any reason.
 
     <parent>/bleepstore-metrics-XXXX/alive          locked by the master and, through inheritance, by its workers
-                                     slot-0.lock    locked by the worker that counts in slot-0.cells; names this worker
-                                     slot-0.cells   its counts (mmap_values.py)
-                                     buckets        the bucket names that are labels, one per line
+                                     slot-0.lock    locked by the worker with index 0; holds its PID and start time
+                                     slot-0.cells   that worker's counters (mmap_values.py)
+                                     buckets        the bucket names used as labels, one per line
 
-A directory whose `alive` is not locked was left by a killed server; the next start removes it.
+If `alive` is not locked, the directory was left by a killed server, and the next server to start removes it.
 """
 
 from __future__ import annotations
@@ -26,55 +26,55 @@ DIRECTORY_VARIABLE = "_BLEEPSTORE_METRICS_DIR"  # workers inherit it
 DIRECTORY_PREFIX = "bleepstore-metrics-"
 SLOTS_MAX = 1_024
 OWNER_BYTES = 48
-MAKE_TRIES_MAX = 3
+CREATE_ATTEMPTS_MAX = 3
 
 
 class LiveWorker(NamedTuple):
-    """`slot` is the value of the label `worker`: the lowest number that was free when the worker began."""
+    """A live worker. `slot` is its index and `worker` label: the lowest number that was free when it started."""
 
     slot: int
     pid: int
 
 
 def directory() -> str | None:
-    """Return the directory in which this server's workers count, or None if no master has made one."""
+    """Return the directory of this server's counter files, or None if no master has created one."""
     return os.environ.get(DIRECTORY_VARIABLE)
 
 
 def live_workers() -> list[LiveWorker]:
-    """Return the workers that are alive now, ordered by slot. Collectors may call this in any worker."""
+    """Return the live workers, ordered by index. Collectors may call this in any worker."""
     workers = []
     for slot, text in _owners(directory()):
-        pid, _, begun = text.partition(" ")
-        if begun and _begun_of(pid) == begun:
+        pid, _, started = text.partition(" ")
+        if started and _start_time(pid) == started:
             workers.append(LiveWorker(slot, int(pid)))
     return workers
 
 
-def cell_files(place: str) -> list[tuple[int, str]]:
-    """Return the slot and the path of every file of cells, including those of dead workers."""
-    found = [(slot, os.path.join(place, f"slot-{slot}.cells")) for slot, _ in _owners(place)]
+def counter_files(metrics_dir: str) -> list[tuple[int, str]]:
+    """Return the worker index and path of every counter file, including those of dead workers."""
+    found = [(slot, os.path.join(metrics_dir, f"slot-{slot}.cells")) for slot, _ in _owners(metrics_dir)]
     return [(slot, path) for slot, path in found if os.path.exists(path)]
 
 
-def bucket_file(place: str) -> str:
-    return os.path.join(place, "buckets")
+def bucket_file(metrics_dir: str) -> str:
+    return os.path.join(metrics_dir, "buckets")
 
 
-def _owners(place: str | None) -> Iterator[tuple[int, str]]:
-    """Yield the slots that were ever taken, with what the last holder wrote: its process id, and when it began."""
-    for slot in range(SLOTS_MAX) if place else ():
+def _owners(metrics_dir: str | None) -> Iterator[tuple[int, str]]:
+    """Yield each worker index that was ever claimed, with the process ID and start time of its last holder."""
+    for slot in range(SLOTS_MAX) if metrics_dir else ():
         try:
-            with open(_slot_path(place or "", slot), encoding="ascii") as file:
+            with open(_slot_path(metrics_dir or "", slot), encoding="ascii") as file:
                 yield slot, file.read(OWNER_BYTES).strip()
         except FileNotFoundError:
             return
 
 
-def _begun_of(pid: str) -> str:
-    """Return when a process began, as the kernel writes it, or "" if the process has ended.
+def _start_time(pid: str) -> str:
+    """Return a process's start time as /proc reports it, or "" if the process has exited.
 
-    Process ids are used again, but never with the same time.
+    Process IDs are reused, but never with the same start time.
     """
     try:
         with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
@@ -88,11 +88,11 @@ def _begun_of(pid: str) -> str:
 
 
 def setup(*, is_on: bool) -> None:
-    """Make the workers' directory, once per master and before the first fork. Remove those that dead servers left."""
+    """Create the metrics directory, once per master and before the first fork. Remove those left by dead servers."""
     if not is_on:
         os.environ.pop(DIRECTORY_VARIABLE, None)
         return
-    if _is_made_by_us(directory()):
+    if _is_created_by_us(directory()):
         return  # a reload
     parent = _parent_directory()
     remove_left_over(parent)
@@ -100,38 +100,38 @@ def setup(*, is_on: bool) -> None:
 
 
 def _make_directory(parent: str) -> str:
-    for _ in range(MAKE_TRIES_MAX):
-        made = tempfile.mkdtemp(prefix=DIRECTORY_PREFIX, dir=parent)
-        # Kept open until the process ends, and inherited by workers on purpose: the lock shows that one of them lives.
-        alive = os.open(_alive_path(made), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    for _ in range(CREATE_ATTEMPTS_MAX):
+        created = tempfile.mkdtemp(prefix=DIRECTORY_PREFIX, dir=parent)
+        # This descriptor is never closed, and workers inherit it. The lock thus shows that a server process is alive.
+        alive = os.open(_alive_path(created), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         if _lock(alive):
             os.write(alive, b"%d" % os.getpid())
-            return made
-        os.close(alive)  # another server that starts now is removing it as left over
+            return created
+        os.close(alive)  # another starting server took the directory for a leftover and is removing it
     raise OSError(f"cannot create a directory for metrics in {parent}")
 
 
-def _is_made_by_us(place: str | None) -> bool:
-    if not place:
+def _is_created_by_us(metrics_dir: str | None) -> bool:
+    if not metrics_dir:
         return False
     try:
-        with open(_alive_path(place), "rb") as file:
+        with open(_alive_path(metrics_dir), "rb") as file:
             return file.read(20) == b"%d" % os.getpid()
     except OSError:
         return False
 
 
 def _parent_directory() -> str:
-    """Return a directory in memory if possible. On a disk, the kernel would write the files out every few seconds."""
+    """Return a directory in memory if possible. On a disk, the kernel would write the files back every few seconds."""
     return "/dev/shm" if os.access("/dev/shm", os.W_OK | os.X_OK) else tempfile.gettempdir()  # noqa: S108  # by mkdtemp
 
 
 def remove_left_over(parent: str) -> None:
-    for place in _own_directories(parent):
+    for metrics_dir in _own_directories(parent):
         with contextlib.suppress(OSError):
-            alive = os.open(_alive_path(place), os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW)
+            alive = os.open(_alive_path(metrics_dir), os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW)
             if _lock(alive):
-                shutil.rmtree(place, ignore_errors=True)
+                shutil.rmtree(metrics_dir, ignore_errors=True)
             os.close(alive)
 
 
@@ -146,29 +146,30 @@ def _is_own_directory(entry: os.DirEntry[str]) -> bool:
     try:
         return entry.is_dir(follow_symlinks=False) and entry.stat(follow_symlinks=False).st_uid == os.getuid()
     except FileNotFoundError:
-        return False  # another server has ended meanwhile, and removed it
+        return False  # another server has just removed it
 
 
 # -- In a worker -------------------------------------------------------------------------------------------------
 
 
 @contextlib.contextmanager
-def taking(place: str) -> Iterator[str]:
-    """Take a free slot, which is held until the process ends, and give the path of its cells.
+def taking(metrics_dir: str) -> Iterator[str]:
+    """Claim a free worker index until the process exits, and yield the path of its counter file.
 
-    The worker counts as alive only after the block, which can thus clear its predecessor's gauges before anybody sees them.
+    The worker is reported as alive only after the `with` block, so the block can reset the previous worker's gauges
+    before a scrape sees them.
     """
     for number in range(SLOTS_MAX):
-        held = os.open(_slot_path(place, number), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        held = os.open(_slot_path(metrics_dir, number), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         if _lock(held):
             try:
-                yield os.path.join(place, f"slot-{number}.cells")
+                yield os.path.join(metrics_dir, f"slot-{number}.cells")
             finally:
-                owner = f"{os.getpid()} {_begun_of('self')}"
-                os.pwrite(held, owner.ljust(OWNER_BYTES).encode(), 0)  # overwrites the predecessor's in one call
+                owner = f"{os.getpid()} {_start_time('self')}"
+                os.pwrite(held, owner.ljust(OWNER_BYTES).encode(), 0)  # replaces the previous owner in a single write
             return
         os.close(held)
-    raise OSError(f"all {SLOTS_MAX} slots for metrics are taken")
+    raise OSError(f"all {SLOTS_MAX} worker indexes for metrics are in use")
 
 
 def _lock(descriptor: int) -> bool:
@@ -179,9 +180,9 @@ def _lock(descriptor: int) -> bool:
     return True
 
 
-def _alive_path(place: str) -> str:
-    return os.path.join(place, "alive")
+def _alive_path(metrics_dir: str) -> str:
+    return os.path.join(metrics_dir, "alive")
 
 
-def _slot_path(place: str, number: int) -> str:
-    return os.path.join(place, f"slot-{number}.lock")
+def _slot_path(metrics_dir: str, number: int) -> str:
+    return os.path.join(metrics_dir, f"slot-{number}.lock")
