@@ -1,28 +1,22 @@
-"""The data types of the store: buckets, versions, uploads and parts, and the queries for them.
-
-Plain values, immutable except for `Lookup`; nothing here does I/O. Times are integers in milliseconds since the epoch,
-sizes are in bytes, and ETags have no quotes. Text from a header is decoded as latin-1, one character for each byte, so
-that it can be sent back exactly as it came.
-"""
+"""Data types for objects: versions and their content, the mutations on them, and multipart uploads."""
 
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Generic, NamedTuple, NewType, Protocol, TypeVar
+from typing import NamedTuple, NewType
 
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.encryption import Encryption, Seal
 from bleepstore.domain.object_lock import Lock, LockChange
-from bleepstore.domain.principals import ANONYMOUS, Principal  # noqa: F401 - released charts import them from here
+from bleepstore.domain.types.store import Bucket, Versioning
 
 # Refers to one blob of a storage back end. Opaque to all code but the back end that made it.
 BlobRef = NewType("BlobRef", str)
 
-NULL_VERSION = "null"
 
-T_co = TypeVar("T_co", covariant=True)
+NULL_VERSION = "null"
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,57 +30,6 @@ class FileSpan:
 
 # The body of a response. Its sender closes an iterator that has a method `close`.
 Body = bytes | FileSpan | Iterator[bytes]
-
-
-# -- Buckets -----------------------------------------------------------------------------------------------------
-
-
-class Versioning(enum.StrEnum):
-    UNVERSIONED = ""
-    ENABLED = "Enabled"
-    SUSPENDED = "Suspended"
-
-
-@dataclass(frozen=True, slots=True)
-class Bucket:
-    """`id` is never reused, so rows of a deleted bucket cannot appear in a new one of the same name.
-
-    `documents` are the bucket's configurations by kind ("acl", "ownership_controls", "tagging", "policy", …), each as
-    the text given to `put_document`. `generation` grows with every change to the bucket or its documents.
-    """
-
-    id: int
-    name: str
-    owner_id: str
-    region: str
-    created_ms: int
-    versioning: Versioning = Versioning.UNVERSIONED
-    generation: int = 0
-    documents: Mapping[str, str] = field(default_factory=dict)
-
-
-@dataclass(frozen=True, slots=True)
-class NewBucket:
-    name: str
-    owner_id: str
-    region: str
-    created_ms: int
-    documents: Mapping[str, str] = field(default_factory=dict)
-    versioning: Versioning = Versioning.UNVERSIONED
-
-
-@dataclass(frozen=True, slots=True)
-class BucketQuery:
-    """Buckets by name: at most `limit` that begin with `prefix` and sort after `after`. `owner_id` None: of all owners."""
-
-    owner_id: str | None
-    prefix: str = ""
-    after: str = ""
-    limit: int = 10_000
-    region: str | None = None
-
-
-# -- Objects -----------------------------------------------------------------------------------------------------
 
 
 class Checksum(NamedTuple):
@@ -362,9 +305,6 @@ class VersionChange:
     attributes: Attributes | None = None
 
 
-# -- Multipart uploads -------------------------------------------------------------------------------------------
-
-
 class UploadState(enum.StrEnum):
     OPEN = "open"
     COMPLETED = "completed"
@@ -411,173 +351,3 @@ class Part:
     blob: BlobRef
     checksum: Checksum | None = None
     seal: Seal | None = None  # of an encrypted upload
-
-
-# -- Listings ----------------------------------------------------------------------------------------------------
-
-
-@dataclass(frozen=True, slots=True)
-class ListQuery:
-    """The current objects of a bucket in key order (I6), without delete markers: at most `limit` entries and prefixes.
-
-    With a delimiter, all keys that contain it after the prefix are combined into common prefixes, which end with the
-    delimiter. Only keys > `after` are listed. If `after` is itself a common prefix of this query, all keys under it are
-    skipped. A limit of 0 gives an empty page that is not truncated.
-
-    `with_owners` says whether the entries of a brief page need their `owner_id`, which may cost one read for each.
-    Whole rows always have it.
-    """
-
-    bucket: str
-    prefix: str = ""
-    delimiter: str = ""
-    after: str = ""
-    limit: int = 1000
-    with_owners: bool = True
-
-
-@dataclass(frozen=True, slots=True)
-class VersionQuery:
-    """Like `ListQuery`, for all versions.
-
-    With `after_version_id`, the page continues in key `after`, behind that version.
-    """
-
-    bucket: str
-    prefix: str = ""
-    delimiter: str = ""
-    after: str = ""
-    after_version_id: str | None = None
-    limit: int = 1000
-
-
-@dataclass(frozen=True, slots=True)
-class UploadQuery:
-    """Like `ListQuery`, for open uploads. Those of one key are ordered by creation time and id.
-
-    With `after_upload_id`, the page continues in key `after`, behind that upload.
-    """
-
-    bucket: str
-    prefix: str = ""
-    delimiter: str = ""
-    after: str = ""
-    after_upload_id: str | None = None
-    limit: int = 1000
-
-
-class Listed(Protocol):
-    """What a listing shows of a current object. Either a `Version` or an engine's own row with fewer fields."""
-
-    @property
-    def key(self) -> str: ...
-    @property
-    def modified_ms(self) -> int: ...
-    @property
-    def size_bytes(self) -> int: ...
-    @property
-    def etag(self) -> str: ...
-    @property
-    def checksum_algorithm(self) -> str | None: ...
-    @property
-    def checksum_type(self) -> str | None: ...
-    @property
-    def storage_class(self) -> str: ...
-    @property
-    def owner_id(self) -> str: ...
-
-
-class ListedVersion(Listed, Protocol):
-    """What a listing of versions shows of each version."""
-
-    @property
-    def version_id(self) -> str: ...
-    @property
-    def is_current(self) -> bool: ...
-    @property
-    def is_delete_marker(self) -> bool: ...
-
-
-@dataclass(frozen=True, slots=True)
-class Page(Generic[T_co]):
-    """Entries and common prefixes of one page, each in order; together at most as many as the query's limit.
-
-    `is_truncated` is exact. `last` is the last key or common prefix of the page, and `after` for the next page.
-    `last_id` is the version or upload id that belongs to `last`, if the page ended with an entry and the listing has
-    ids.
-    """
-
-    entries: tuple[T_co, ...]
-    common_prefixes: tuple[str, ...] = ()
-    is_truncated: bool = False
-    last: str = ""
-    last_id: str | None = None
-
-
-# -- Garbage -----------------------------------------------------------------------------------------------------
-
-
-class GarbageKind(enum.StrEnum):
-    BLOB = "blob"  # a blob that lost a reference
-    MANIFEST = "manifest"  # the parts of an upload that was aborted, or whose object lost a reference
-    UNLISTED = "unlisted"  # parts that a Complete left out of its list
-    BUCKET = "bucket"  # pending uploads of a deleted bucket
-
-
-@dataclass(frozen=True, slots=True)
-class Garbage:
-    id: int
-    kind: GarbageKind
-    ref: str  # a BlobRef, an upload id, or a bucket's id
-    created_ms: int
-
-
-# -- The change log ----------------------------------------------------------------------------------------------
-
-
-@dataclass(frozen=True, slots=True)
-class Change:
-    """One committed mutation. Written only while there is a consumer, or if the engine needs `op_id` for retries."""
-
-    sequence: int
-    op_id: str
-    kind: str  # "publish", "remove", "update_version", "create_bucket", …
-    bucket: str
-    key: str
-    version_id: str
-    committed_ms: int
-
-
-@dataclass(frozen=True, slots=True)
-class BucketUsage:
-    """`objects` counts current objects, `versions` also noncurrent ones. Delete markers are not counted.
-
-    `size_bytes` is the size of all these versions. The limits are those of the bucket's quota.
-    """
-
-    bucket: str
-    objects: int
-    versions: int
-    size_bytes: int
-    max_bytes: int | None = None
-    max_objects: int | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class Usage:
-    """The contents of all buckets together at one moment, and of the largest buckets, those with most bytes first."""
-
-    buckets: int
-    uploads_open: int
-    objects: int
-    versions: int
-    size_bytes: int
-    largest: tuple[BucketUsage, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class Health:
-    """The state of one component, as it reports it. `detail` is for an operator and holds no secret."""
-
-    ok: bool
-    detail: str = ""

@@ -1,0 +1,142 @@
+"""`S3Error`, and the errors that any operation can raise: malformed requests and server failures."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+
+class S3Error(Exception):
+    """A response that is not a success. `fields` become elements of the error document, in the order given.
+
+    `headers` are sent with it, for example a delete marker's id, or the object's size in a 416.
+    """
+
+    code: ClassVar[str] = "InternalError"
+    status: ClassVar[int] = 500
+    default: ClassVar[str] = "We encountered an internal error. Please try again."
+
+    def __init__(self, message: str | None = None, *, headers: tuple[tuple[str, str], ...] = (), **fields: str) -> None:
+        super().__init__(message or self.default)
+        self.message = message or self.default
+        self.headers = headers
+        self.fields = fields
+
+
+class InternalError(S3Error):
+    pass
+
+
+class BlobMissing(InternalError):
+    """The blob that a row refers to does not exist. Never a 404, because the row shows that the object exists."""
+
+
+class BadDigest(S3Error):
+    code, status, default = "BadDigest", 400, "The digest you specified did not match what was received."
+
+
+class BadRequest(S3Error):
+    code, status, default = "BadRequest", 400, "Bad Request"
+
+
+class IncompleteBody(S3Error):
+    code, status, default = (
+        "IncompleteBody",
+        400,
+        "You did not provide the number of bytes specified by the Content-Length HTTP header.",
+    )
+
+
+class InvalidArgument(S3Error):
+    code, status, default = "InvalidArgument", 400, "Invalid Argument"
+
+
+class InvalidDigest(S3Error):
+    code, status, default = "InvalidDigest", 400, "The Content-MD5 you specified is not valid."
+
+
+class InvalidRequest(S3Error):
+    code, status, default = "InvalidRequest", 400, "Invalid Request"
+
+
+class InvalidTag(S3Error):
+    code, status, default = "InvalidTag", 400, "The tag provided was not a valid tag."
+
+
+class InvalidURI(S3Error):
+    code, status, default = "InvalidURI", 400, "Couldn't parse the specified URI."
+
+
+class MalformedTrailerError(S3Error):
+    code, status, default = "MalformedTrailerError", 400, "The request contained trailing data that was not valid."
+
+
+class MalformedXML(S3Error):
+    code, status, default = (
+        "MalformedXML",
+        400,
+        "The XML you provided was not well-formed or did not validate against our published schema.",
+    )
+
+
+class MaxMessageLengthExceeded(S3Error):
+    code, status, default = "MaxMessageLengthExceeded", 400, "Your request was too big."
+
+
+class RequestHeaderSectionTooLarge(S3Error):
+    code, status, default = (
+        "RequestHeaderSectionTooLarge",
+        400,
+        "Your request header section exceeds the maximum allowed size.",
+    )
+
+
+class RequestTimeout(S3Error):
+    code, status, default = (
+        "RequestTimeout",
+        400,
+        "Your socket connection to the server was not read from or written to within the timeout period.",
+    )
+
+
+class UnexpectedContent(S3Error):
+    code, status, default = "UnexpectedContent", 400, "This request does not support content."
+
+
+class MethodNotAllowed(S3Error):
+    """Its `Allow` header is empty unless one is given: the resource allows no method (RFC 9110, section 15.5.6)."""
+
+    code, status, default = "MethodNotAllowed", 405, "The specified method is not allowed against this resource."
+
+    def __init__(self, message: str | None = None, *, headers: tuple[tuple[str, str], ...] = (), **fields: str) -> None:
+        has_allow = any(name == "Allow" for name, _ in headers)
+        super().__init__(message, headers=headers if has_allow else (*headers, ("Allow", "")), **fields)
+
+
+class OperationAborted(S3Error):
+    code, status, default = (
+        "OperationAborted",
+        409,
+        "A conflicting conditional operation is currently in progress against this resource. Try again.",
+    )
+
+
+class MissingContentLength(S3Error):
+    code, status, default = "MissingContentLength", 411, "You must provide the Content-Length HTTP header."
+
+
+class S3NotImplemented(S3Error):
+    """S3's NotImplemented, under a name that differs from Python's built-in."""
+
+    code, status, default = (
+        "NotImplemented",
+        501,
+        "A header or query you provided requests functionality that is not implemented.",
+    )
+
+
+class ServiceUnavailable(S3Error):
+    code, status, default = "ServiceUnavailable", 503, "Service is unable to handle request."
+
+
+class SlowDown(S3Error):
+    code, status, default = "SlowDown", 503, "Please reduce your request rate."

@@ -1,0 +1,165 @@
+"""S3 errors about objects, their versions and multipart uploads."""
+
+from __future__ import annotations
+
+from bleepstore.domain.errors.base import S3Error
+
+
+class NotModified(S3Error):
+    code, status, default = "NotModified", 304, "Not Modified"
+
+
+class EntityTooLarge(S3Error):
+    code, status, default = "EntityTooLarge", 400, "Your proposed upload exceeds the maximum allowed size."
+
+
+class EntityTooSmall(S3Error):
+    code, status, default = "EntityTooSmall", 400, "Your proposed upload is smaller than the minimum allowed size."
+
+
+class IdempotencyParameterMismatch(S3Error):
+    code, status, default = (
+        "IdempotencyParameterMismatch",
+        400,
+        "Parameters on this idempotent request are inconsistent with parameters used in previous request(s).",
+    )
+
+
+class InvalidWriteOffset(S3Error):
+    code, status, default = (
+        "InvalidWriteOffset",
+        400,
+        "The write offset value that you specified does not match the current object size.",
+    )
+
+
+class EncryptionTypeMismatch(S3Error):
+    code, status, default = (
+        "EncryptionTypeMismatch",
+        400,
+        "The existing object was created with a different encryption type. Subsequent write requests must include the "
+        "appropriate encryption parameters in the request.",
+    )
+
+
+class TooManyParts(S3Error):
+    code, status, default = (
+        "TooManyParts",
+        400,
+        "You have attempted to add more parts than the maximum of 10000 that are allowed for this object. You can use the "
+        "CopyObject operation to copy this object to another and then add more data to the newly copied object.",
+    )
+
+
+class InvalidPart(S3Error):
+    code, status, default = (
+        "InvalidPart",
+        400,
+        "One or more of the specified parts could not be found. The part may not have been uploaded, or the "
+        "specified entity tag may not match the part's entity tag.",
+    )
+
+
+class InvalidPartOrder(S3Error):
+    code, status, default = (
+        "InvalidPartOrder",
+        400,
+        "The list of parts was not in ascending order. Parts must be ordered by part number.",
+    )
+
+
+class InvalidStorageClass(S3Error):
+    code, status, default = "InvalidStorageClass", 400, "The storage class you specified is not valid."
+
+
+class KeyTooLongError(S3Error):
+    code, status, default = "KeyTooLongError", 400, "Your key is too long."
+
+
+class MalformedPOSTRequest(S3Error):
+    code, status, default = (
+        "MalformedPOSTRequest",
+        400,
+        "The body of your POST request is not well-formed multipart/form-data.",
+    )
+
+
+class MaxPostPreDataLengthExceeded(S3Error):
+    code, status, default = (
+        "MaxPostPreDataLengthExceeded",
+        400,
+        "Your POST request fields preceding the upload file were too large.",
+    )
+
+
+class MetadataTooLarge(S3Error):
+    code, status, default = (
+        "MetadataTooLarge",
+        400,
+        "Your metadata headers exceed the maximum allowed metadata size.",
+    )
+
+
+class InvalidObjectState(S3Error):
+    code, status, default = (
+        "InvalidObjectState",
+        403,
+        "Restore is not allowed for the object's current storage class",
+    )
+
+
+class NoSuchAnnotation(S3Error):
+    code, status, default = "NoSuchAnnotation", 404, "The specified annotation does not exist."
+
+
+class NoSuchKey(S3Error):
+    code, status, default = "NoSuchKey", 404, "The specified key does not exist."
+
+
+class NoSuchUpload(S3Error):
+    code, status, default = (
+        "NoSuchUpload",
+        404,
+        "The specified upload does not exist. The upload ID may be invalid, or the upload may have been aborted "
+        "or completed.",
+    )
+
+
+class NoSuchVersion(S3Error):
+    code, status, default = "NoSuchVersion", 404, "The specified version does not exist."
+
+
+class NoSuchObjectLockConfiguration(S3Error):
+    code, status, default = (
+        "NoSuchObjectLockConfiguration",
+        404,
+        "The specified object does not have a ObjectLock configuration",
+    )
+
+
+class RestoreAlreadyInProgress(S3Error):
+    code, status, default = "RestoreAlreadyInProgress", 409, "Object restore is already in progress"
+
+
+class ConditionalRequestConflict(S3Error):
+    code, status, default = (
+        "ConditionalRequestConflict",
+        409,
+        "The conditional request cannot succeed due to a conflicting operation against this resource.",
+    )
+
+
+class PreconditionFailed(S3Error):
+    code, status, default = (
+        "PreconditionFailed",
+        412,
+        "At least one of the pre-conditions you specified did not hold",
+    )
+
+
+class InvalidRange(S3Error):
+    code, status, default = "InvalidRange", 416, "The requested range is not satisfiable"
+
+
+class InvalidPartNumber(S3Error):
+    code, status, default = "InvalidPartNumber", 416, "The requested partnumber is not satisfiable"
