@@ -1,4 +1,4 @@
-"""Data types, errors and S3's rules as pure functions. Nothing here does I/O.
+"""Data types, errors, and S3's rules as pure functions. This package does no I/O.
 
-May import `util` and the standard library (`digests` also loads awscrt).
+It may import only `util` and the standard library, except that `digests` also loads awscrt.
 """

@@ -1,6 +1,6 @@
-"""Access control lists (ACLs): grants, canned ACLs, and the check whether an ACL allows a permission.
+"""Access control lists (ACLs): grants, canned ACLs, and permission checks.
 
-An ACL is stored as JSON text (`dump`, `load`): {"owner": id, "grants": [[grantee type, grantee, permission], …]}.
+An ACL is stored as JSON (`dump`, `load`): {"owner": id, "grants": [[grantee type, grantee, permission], …]}.
 Source: "Access control list (ACL) overview", AWS S3 user guide.
 """
 
@@ -14,7 +14,7 @@ ALL_USERS = "http://acs.amazonaws.com/groups/global/AllUsers"
 AUTHENTICATED_USERS = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers"
 LOG_DELIVERY = "http://acs.amazonaws.com/groups/s3/LogDelivery"
 GROUPS = frozenset({ALL_USERS, AUTHENTICATED_USERS, LOG_DELIVERY})
-PUBLIC_GROUPS = frozenset({ALL_USERS, AUTHENTICATED_USERS})  # a grant to one of them makes an ACL public
+PUBLIC_GROUPS = frozenset({ALL_USERS, AUTHENTICATED_USERS})  # a grant to either group makes an ACL public
 
 GRANTS_MAX = 100  # per ACL, as at AWS
 
@@ -34,7 +34,7 @@ class GranteeType(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """`grantee` is a canonical user id or a group's URI, depending on `type`."""
+    """One entry of an ACL. `grantee` is a canonical user id or a group URI, depending on `type`."""
 
     type: GranteeType
     grantee: str
@@ -47,7 +47,8 @@ class Acl:
     grants: tuple[Grant, ...]
 
     def allows(self, user_id: str, permission: Permission) -> bool:
-        """Return whether a grant gives `permission` to this canonical user id. An anonymous caller has the empty id."""
+        """Return whether the ACL grants `permission` to this canonical user id, which is empty for anonymous callers.
+        """
         return any(
             grant.permission in (permission, Permission.FULL_CONTROL) and _covers(grant, user_id)
             for grant in self.grants
@@ -55,7 +56,7 @@ class Acl:
 
     @property
     def is_public(self) -> bool:
-        """Whether everybody, or every user, has a permission."""
+        """Whether the ACL grants any permission to all users or to all authenticated users."""
         return any(_is_public(grant) for grant in self.grants)
 
     def without_public_grants(self) -> Acl:
@@ -79,9 +80,9 @@ def private(owner_id: str) -> Acl:
 
 
 def canned(name: str, owner_id: str, bucket_owner_id: str) -> Acl | None:
-    """Return the ACL that a canned name stands for, or None for an unknown name.
+    """Return the canned ACL called `name`, or None if the name is unknown.
 
-    The bucket-owner names add no grant if the object and the bucket have the same owner.
+    The "bucket-owner-…" ACLs add no grant if the object and the bucket have the same owner.
     """
     own = _user(owner_id, Permission.FULL_CONTROL)
     extra: dict[str, tuple[Grant, ...]] = {

@@ -1,4 +1,4 @@
-"""Annotations of versions: named texts that clients change without writing the object again.
+"""Object annotations: named text payloads on a version, which clients can change without rewriting the object.
 
 Source: "Annotating your objects", AWS S3 user guide; PutObjectAnnotation, AWS S3 API reference.
 """
@@ -14,10 +14,10 @@ from bleepstore.domain.types import Checksum
 
 NAME_MAX_BYTES: Final = 512
 PAYLOAD_MAX_BYTES: Final = 1 << 20
-COUNT_MAX: Final = 1_000  # of one version
+COUNT_MAX: Final = 1_000  # per version
 
 _SIGNS: Final = frozenset("_.-")
-_CATEGORIES: Final = frozenset("LMN")  # letters, their marks and digits of every script
+_CATEGORIES: Final = frozenset("LMN")  # Unicode letters, combining marks and numbers
 _RESERVED: Final = ("aws", "s3")
 
 
@@ -54,9 +54,9 @@ class UnsupportedMediaType(S3Error):
 
 
 class Annotation(NamedTuple):
-    """An annotation without its payload. `size_bytes`, `etag` and `checksum` are those of the text that was sent.
+    """An annotation without its payload. `size_bytes`, `etag` and `checksum` describe the payload as it was sent.
 
-    `seal` belongs to an encrypted payload, which has the data key of its object.
+    `seal` is set if the payload is encrypted. Payloads are encrypted with the data key of their object.
     """
 
     name: str
@@ -68,7 +68,7 @@ class Annotation(NamedTuple):
 
 
 def check_name(name: str) -> None:
-    """Raises: InvalidAnnotationName, AnnotationNameTooLong."""
+    """Validate an annotation name. Raises: InvalidAnnotationName, AnnotationNameTooLong."""
     if len(name.encode()) > NAME_MAX_BYTES:
         raise AnnotationNameTooLong(MaxSizeAllowed=str(NAME_MAX_BYTES))
     if not name or not _has_allowed_characters(name):
@@ -80,7 +80,7 @@ def check_name(name: str) -> None:
 
 
 def check_prefix(prefix: str) -> None:
-    """Raises: InvalidPrefix if no annotation name can begin so."""
+    """Raise InvalidPrefix if no valid annotation name can start with `prefix`."""
     if len(prefix.encode()) > NAME_MAX_BYTES or not _has_allowed_characters(prefix):
         raise InvalidPrefix
 

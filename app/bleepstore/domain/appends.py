@@ -10,11 +10,11 @@ from bleepstore.domain.types import Checksum, Condition, Manifest, Part
 
 
 class Append(NamedTuple):
-    """One more part for the current object of a key, whose sequence is `seen`.
+    """A request to append a part to a key's current object. `seen` is the sequence that the object must still have.
 
-    `manifest` is the whole new content, with `part` as its last one; `size_bytes`, `etag` and `checksum` belong to it.
-    `retention` is the one that the bucket gives to new versions. `writer` is whose quota the whole object counts towards
-    from now on; None: nothing changes.
+    `manifest` is the complete new content, ending with `part`. `size_bytes`, `etag` and `checksum` describe that
+    content. `retention` is the bucket's default retention for new versions. If `writer` is set, the whole object counts
+    towards that user's quota after the append.
     """
 
     bucket: str

@@ -1,9 +1,9 @@
-"""The records of tar and ZIP archives: what stands before, between and behind the bytes of the files.
+"""Encodes the headers and trailers of tar and ZIP archives, that is, everything except the file contents.
 
-Files are stored, not compressed. A ZIP looks like this; its directory is made while the files are written:
+Files are stored uncompressed. A ZIP archive has this layout, and its central directory is built as files are written:
 
-    local header | bytes | descriptor, if the CRC was not known before    - for each file
-    directory: one record for each file | ZIP64 end and its locator | end
+    for each file:  local header | content | data descriptor, if the CRC was not known in advance
+    at the end:     central directory, one record per file | ZIP64 end record and locator | end record
 
 Source: "pax Interchange Format", POSIX.1-2017; APPNOTE.TXT 6.3.10, PKWARE; specs/archives.md.
 """
@@ -24,8 +24,8 @@ _USTAR_SIZE_MAX: Final = 8**11 - 1
 _USTAR: Final = b"0000644\0" + b"0000000\0" * 2 + b"%011o\0%011o\0"  # mode, uid, gid, size, time
 _USTAR_TAIL: Final = b"ustar\x0000" + bytes(247)
 
-_CRC_LATER: Final = 1 << 3  # flag: CRC and sizes follow the bytes
-_UTF_8: Final = 1 << 11  # flag of the name
+_CRC_LATER: Final = 1 << 3  # flag: the CRC and sizes follow the content
+_UTF_8: Final = 1 << 11  # flag: the name is UTF-8
 _ZIP64_VERSION: Final = 45
 _BY_UNIX: Final = 3 << 8
 _REGULAR_FILE, _FOLDER = 0o100644 << 16, 0o40755 << 16 | 0x10
@@ -33,12 +33,12 @@ _32_BITS: Final = 0xFFFFFFFF
 _16_BITS: Final = 0xFFFF
 _DOS_EPOCH_S: Final = 315_532_800  # 1980
 
-# A part of a name that would lead an unpacker out of its folder.
+# Matches a ".." path component, which could make an extractor write outside its target directory.
 _LEADS_OUT: Final = re.compile(r"(?:^|(?<=[/\\]))\.\.(?=[/\\]|$)")
 
 
 class Member(NamedTuple):
-    """One file of an archive. `name` is as `member_name` gives it."""
+    """One file in an archive. `name` comes from `member_name`."""
 
     name: str
     size_bytes: int
@@ -50,10 +50,10 @@ class Member(NamedTuple):
 
 
 def member_name(key: str, size_bytes: int) -> str:
-    """Return the name of an object in an archive: its key, unless unpackers would do harm with that.
+    """Return an object's name in an archive: its key, escaped so that it is safe to extract.
 
-    A slash at the beginning and ".." between slashes are percent-encoded, so that no file lands outside the folder in
-    which the archive is unpacked. So is a slash at the end, unless the object is empty: then it is a folder.
+    A leading slash and any ".." component are percent-encoded, so that no file is extracted outside the target
+    directory. A trailing slash is encoded too, unless the object is empty, in which case it becomes a directory.
     """
     if key[0] in "/\\":
         key = f"%{ord(key[0]):02X}{key[1:]}"
@@ -65,7 +65,7 @@ def member_name(key: str, size_bytes: int) -> str:
 def tar_header(member: Member) -> bytes:
     name, size_bytes, modified_s = member
     if len(name) <= _USTAR_NAME_MAX and name.isascii() and size_bytes <= _USTAR_SIZE_MAX and "\0" not in name:
-        # The standard library takes ten times as long, which counts for small files.
+        # Build the header by hand: `tarfile` takes ten times as long, which matters for small files.
         start = name.encode().ljust(_USTAR_NAME_MAX, b"\0") + _USTAR % (size_bytes, modified_s)
         kind = b"5" if member.is_folder else b"0"
         blank = b"".join((start, b"        ", kind, bytes(100), _USTAR_TAIL))
@@ -78,12 +78,12 @@ def tar_header(member: Member) -> bytes:
 
 
 def tar_padding(size_bytes: int) -> bytes:
-    """Return what stands behind a file's bytes."""
+    """Return the zero bytes that pad a file's content to a whole number of blocks."""
     return bytes(-size_bytes % BLOCK_BYTES)
 
 
 def zip_header(member: Member, crc: int | None) -> bytes:
-    """Return a file's local header. Without the CRC, the file needs a `zip_descriptor`."""
+    """Return a file's local header. If `crc` is None, a `zip_descriptor` must follow the file's content."""
     name = member.name.encode()
     is_long = member.size_bytes >= _32_BITS
     known = 0 if crc is None else member.size_bytes
@@ -114,7 +114,7 @@ def zip_descriptor(member: Member, crc: int) -> bytes:
 
 
 def zip_record(member: Member, crc: int, offset: int, *, has_descriptor: bool) -> bytes:
-    """Return a file's record in the directory. `offset` is where its local header begins."""
+    """Return a file's central directory record. `offset` is the position of its local header."""
     name, size_bytes = member.name.encode(), member.size_bytes
     long = [number for number in (size_bytes, size_bytes, offset) if number >= _32_BITS]
     extra = _stamp(member)
@@ -145,7 +145,7 @@ def zip_record(member: Member, crc: int, offset: int, *, has_descriptor: bool) -
 
 
 def zip_end(files: int, offset: int, size_bytes: int) -> bytes:
-    """Return what stands behind the directory, which begins at `offset`."""
+    """Return the end records that follow the central directory, which starts at `offset`."""
     end = b""
     if files >= _16_BITS or offset >= _32_BITS or size_bytes >= _32_BITS:
         versions = (_BY_UNIX | _ZIP64_VERSION, _ZIP64_VERSION)
@@ -156,11 +156,11 @@ def zip_end(files: int, offset: int, size_bytes: int) -> bytes:
 
 
 def _dos_time(modified_s: int) -> tuple[int, int]:
-    """Return time and date, in UTC: the format knows no zone. `_stamp` is exact."""
+    """Return the DOS time and date. The format has no time zone, so UTC is used. `_stamp` holds the exact time."""
     year, month, day, hour, minute, second, *_ = time.gmtime(max(modified_s, _DOS_EPOCH_S))
     return hour << 11 | minute << 5 | second // 2, min(year - 1980, 127) << 9 | month << 5 | day
 
 
 def _stamp(member: Member) -> bytes:
-    """Return the extra field "extended timestamp", which is in UTC."""
+    """Return the "extended timestamp" extra field, which is in UTC."""
     return struct.pack("<HHBl", 0x5455, 5, 1, min(member.modified_s, 2**31 - 1))

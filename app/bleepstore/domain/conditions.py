@@ -1,8 +1,7 @@
 """Conditional requests: the If-… headers of reads, copies, writes and deletes.
 
-`get` returns a header's value by its lower-case name, or None. Dates are compared in whole seconds. A date that cannot
-be parsed is ignored on reads, as at AWS, and refused on writes and deletes, because ignoring it there would replace or delete
-something.
+The `get` argument returns a header's value by its lower-case name, or None. Dates are compared in whole seconds. Reads
+ignore a date that cannot be parsed, as at AWS. Writes and deletes reject it, because ignoring it could destroy data.
 Source: RFC 9110, section 13; "Conditional requests", AWS S3 user guide.
 """
 
@@ -22,9 +21,10 @@ _SIZE_DIGITS_MAX = 18
 
 
 def parse_etags(header: str) -> tuple[str, ...]:
-    """Return the ETags of a list without their quotes, or ("*",) if any ETag matches.
+    """Return the unquoted ETags in a header, or ("*",) for the wildcard.
 
-    A weak ETag keeps its W/ and so equals no stored ETag. An empty header gives one empty ETag, which no object has.
+    A weak ETag keeps its W/ prefix, so it never equals a stored ETag. An empty header yields one empty ETag, which
+    matches no object.
     """
     if header.strip() == "*":
         return ANY
@@ -32,9 +32,10 @@ def parse_etags(header: str) -> tuple[str, ...]:
 
 
 def evaluate_read(get: GetHeader, etag: str, modified_ms: int) -> None:
-    """Check the conditions of a read: If-Match, else If-Unmodified-Since; then If-None-Match, else If-Modified-Since.
+    """Check the conditional headers of a read.
 
-    Raises: PreconditionFailed; NotModified, which carries ETag and Last-Modified.
+    If-Match is checked first, or If-Unmodified-Since in its absence. If-None-Match is checked next, or
+    If-Modified-Since in its absence. Raises: PreconditionFailed, or NotModified with ETag and Last-Modified headers.
     """
     failed = _failed_requirement(get, "", etag, modified_ms)
     if failed:
@@ -44,7 +45,7 @@ def evaluate_read(get: GetHeader, etag: str, modified_ms: int) -> None:
 
 
 def range_holds(if_range: str | None, etag: str, modified_ms: int) -> bool:
-    """Return whether a range may be sent: If-Range matches this object or is absent. Else the whole object is sent.
+    """Return whether If-Range is absent or matches the object. If not, the whole object is sent instead of the range.
 
     A weak ETag or a date that cannot be parsed never matches (RFC 9110, section 13.1.5).
     """
@@ -57,7 +58,7 @@ def range_holds(if_range: str | None, etag: str, modified_ms: int) -> bool:
 
 
 def evaluate_copy_source(get: GetHeader, etag: str, modified_ms: int) -> None:
-    """Check the x-amz-copy-source-if-* headers against the source. Raises: PreconditionFailed for each of them."""
+    """Check the x-amz-copy-source-if-* headers against the source. Raises: PreconditionFailed if any of them fails."""
     prefix = "x-amz-copy-source-"
     failed = _failed_requirement(get, prefix, etag, modified_ms) or _failed_wish(get, prefix, etag, modified_ms)
     if failed:
@@ -65,19 +66,21 @@ def evaluate_copy_source(get: GetHeader, etag: str, modified_ms: int) -> None:
 
 
 def write_condition(get: GetHeader) -> Condition | None:
-    """Return the condition that PutObject, CopyObject (for its destination) or CompleteMultipartUpload sets.
+    """Return the precondition of a PutObject, CompleteMultipartUpload or CopyObject on the destination's current
+    object.
 
-    It applies to the current object: If-Match, else If-Unmodified-Since; and If-None-Match. If-Modified-Since is for
-    reads only (RFC 9110, section 13.1.3). Raises: InvalidArgument for a value that cannot be compared, because a client
-    would take an ignored condition for one that was checked.
+    It combines If-None-Match with If-Match, or with If-Unmodified-Since if there is no If-Match. If-Modified-Since
+    applies only to reads (RFC 9110, section 13.1.3).
+
+    Raises: InvalidArgument for a malformed value. If it were ignored, the client would assume that it had been checked.
     """
     return _condition(get, "")
 
 
 def rename_conditions(get: GetHeader) -> tuple[Condition | None, Condition | None]:
-    """Return the conditions that RenameObject sets on the source, and on the object at the new key.
+    """Return the preconditions of a RenameObject on its source and on its destination.
 
-    Each may also have If-Modified-Since, which does not count beside If-None-Match. Raises: InvalidArgument.
+    Both also support If-Modified-Since, which is ignored if If-None-Match is present. Raises: InvalidArgument.
     """
     source, target = (_with_modified_since(get, prefix) for prefix in ("x-amz-rename-source-", ""))
     return source, target
@@ -95,7 +98,7 @@ def _condition(get: GetHeader, prefix: str) -> Condition | None:
     unmodified = get(prefix + "if-unmodified-since")
     if none_match is None and match is None and unmodified is None:
         return None
-    # If-None-Match compares weakly: an object with this ETag is the one that a client with W/"…" has.
+    # If-None-Match uses weak comparison, so W/"x" matches the object whose ETag is "x".
     unwanted = () if none_match is None else tuple(tag.removeprefix("W/") for tag in parse_etags(none_match))
     if "" in unwanted:
         name = _shown(prefix, "If-None-Match")
@@ -110,9 +113,9 @@ def _condition(get: GetHeader, prefix: str) -> Condition | None:
 
 
 def delete_condition(get: GetHeader) -> Condition | None:
-    """Return the condition that DeleteObject sets on the object: as for writes, and its size and date of last change.
+    """Return the precondition of a DeleteObject: that of a write, plus the object's size and modification time.
 
-    Raises: InvalidArgument for a value that cannot be compared.
+    Raises: InvalidArgument for a malformed value.
     """
     condition = write_condition(get)
     size, modified = get("x-amz-if-match-size"), get("x-amz-if-match-last-modified-time")
@@ -126,7 +129,7 @@ def delete_condition(get: GetHeader) -> Condition | None:
 
 
 def _failed_requirement(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> str:
-    """Return the name of an If-Match or If-Unmodified-Since header that this object does not meet, or ""."""
+    """Return the name of the If-Match or If-Unmodified-Since header that the object fails, or ""."""
     match = get(prefix + "if-match")
     if match is not None:
         tags = parse_etags(match)
@@ -139,10 +142,10 @@ def _failed_requirement(get: GetHeader, prefix: str, etag: str, modified_ms: int
 
 
 def _failed_wish(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> str:
-    """Return the name of an If-None-Match or If-Modified-Since header that this object does not meet, or ""."""
+    """Return the name of the If-None-Match or If-Modified-Since header that the object fails, or ""."""
     none_match = get(prefix + "if-none-match")
     if none_match is not None:
-        # A client with a weak ETag, for example from a compressing proxy, does have this object.
+        # Compare weakly: a client may have received this object with a weak ETag, for example from a compressing proxy.
         tags = parse_etags(none_match)
         return _shown(prefix, "If-None-Match") if tags == ANY or etag in tags or f"W/{etag}" in tags else ""
     modified = get(prefix + "if-modified-since")
@@ -161,7 +164,7 @@ def _unquoted(item: str) -> str:
     weak = "W/" if item.startswith("W/") else ""
     item = item.removeprefix("W/")
     if len(item) >= 2 and item[0] == item[-1] == '"':
-        # A star in quotes is an ETag that no object has, not a wildcard.
+        # A quoted "*" is not the wildcard. It is an ETag that matches no object.
         item = item if item == '"*"' else item[1:-1]
     return weak + item
 

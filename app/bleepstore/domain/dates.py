@@ -1,7 +1,7 @@
-"""Dates as S3 writes and reads them: HTTP dates in headers, ISO 8601 in XML.
+"""Formats and parses S3's dates: HTTP dates in headers, and ISO 8601 in XML.
 
-Both forms have whole seconds, so that an object's date is the same in a listing, in its headers and in a condition. XML
-dates end in ".000Z", as at AWS. Source: RFC 9110, section 5.6.7; "Common data types", AWS S3 API reference.
+Both forms use whole seconds, so an object has the same date in listings, headers and conditions. XML dates end in
+".000Z", as at AWS. Source: RFC 9110, section 5.6.7; "Common data types", AWS S3 API reference.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 
-DATE_TEXT_MAX = 64  # characters; the longest legal form has 33
+DATE_TEXT_MAX = 64  # characters; the longest valid date has 33
 
 _DAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
@@ -23,17 +23,17 @@ _GREENWICH = frozenset({"gmt", "utc", "ut", "z", "+0000", "-0000"})
 
 
 def http_date(moment_ms: int) -> str:
-    """Return the moment as a header has it: "Sun, 22 Feb 2026 12:00:00 GMT"."""
+    """Format a time for an HTTP header: "Sun, 22 Feb 2026 12:00:00 GMT"."""
     return _http_date(moment_ms // 1000)
 
 
 def iso_date(moment_ms: int) -> str:
-    """Return the moment as XML has it: "2026-02-22T12:00:00.000Z", always with whole seconds."""
+    """Format a time for XML, rounded down to whole seconds: "2026-02-22T12:00:00.000Z"."""
     return iso_dates((moment_ms,))[0]
 
 
 def iso_dates(moments_ms: Iterable[int]) -> list[str]:
-    """Return `iso_date` of each. Only days are cached: a listing has few of them, but many different seconds."""
+    """Return `iso_date` for each time. Only the day is cached, because a listing has few days but many seconds."""
     return [
         f"{_iso_day(moment_s // _DAY_S)}{_ISO_MINUTES[moment_s // 60 % 1_440]}{_ISO_SECONDS[moment_s % 60]}"
         for moment_s in [moment_ms // 1000 for moment_ms in moments_ms]
@@ -51,13 +51,16 @@ def _http_date(moment_s: int) -> str:
 
 @lru_cache(maxsize=4096)
 def _iso_day(day: int) -> str:
-    """Return the beginning of all ISO dates of one day. `day` is the number of days since the epoch."""
+    """Return the "YYYY-MM-DDT" prefix for `day`, which is a number of days since the epoch."""
     at = time.gmtime(day * _DAY_S)
     return f"{at.tm_year:04d}-{at.tm_mon:02d}-{at.tm_mday:02d}T"
 
 
 def parse_date(text: str) -> int | None:
-    """Return the whole seconds since the epoch for any of HTTP's three date forms or ISO 8601, else None."""
+    """Parse any of the three HTTP date formats, or ISO 8601, into whole seconds since the epoch.
+
+    Return None if invalid.
+    """
     if len(text) > DATE_TEXT_MAX or not text.isascii():
         return None
     text = text.strip()
@@ -92,8 +95,7 @@ def _parse_http(text: str) -> int:
 def _seconds(year: str, month: str, day: str, clock: str) -> int:
     number = int(year)
     if len(year) == 2:
-        # RFC 850 dates, with two-digit years, went out of use before 1999. A year below 70 can only come from a client
-        # of this century.
+        # RFC 850 dates have two-digit years. As is conventional, 70 to 99 mean 19xx and lower numbers mean 20xx.
         number += 1900 if number >= 70 else 2000
     hour, minute, second = (int(part) for part in clock.split(":"))
     # A leap second (60) is legal, but datetime does not accept it.
@@ -105,5 +107,5 @@ def _parse_iso(text: str) -> int:
     moment = datetime.fromisoformat(text)
     if moment.tzinfo is None:
         moment = moment.replace(tzinfo=UTC)
-    # Round down, as for an object's own date; before the epoch too.
+    # Round down, as for an object's own date, even before the epoch.
     return (moment - datetime(1970, 1, 1, tzinfo=UTC)) // timedelta(seconds=1)

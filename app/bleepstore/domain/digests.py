@@ -1,8 +1,7 @@
-"""Digests of bodies: MD5 for the ETag, SHA-256 for the signature, and S3's additional checksums.
+"""Digests of request bodies: MD5 for the ETag, SHA-256 for the signature, and S3's additional checksums.
 
-CRC-32 and the hashes come from the standard library. CRC-32C, CRC-64/NVME and the xxHash family come from awscrt, which
-costs 6 MB of memory and is therefore imported only when one of them is needed. A checksum is base64 of the big-endian
-digest.
+CRC-32 and the cryptographic hashes come from the standard library. CRC-32C, CRC-64/NVME and the xxHash family come from
+awscrt, which uses 6 MB of memory and is therefore imported on first use. A checksum is the big-endian digest in base64.
 Source: "Checking object integrity", AWS S3 user guide.
 """
 
@@ -16,7 +15,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from typing import Protocol
 
-# Bytes of a digest, by S3's name for the algorithm.
+# The digest length in bytes, by S3's name for the algorithm.
 DIGEST_BYTES = {
     "CRC32": 4,
     "CRC32C": 4,
@@ -46,7 +45,7 @@ class _Digest(Protocol):
 
 
 class Digests:
-    """Computes the MD5 and other digests of bytes given in order. Safe in a thread, one call at a time."""
+    """Computes the MD5 and other digests of a stream of chunks. It may be used from any thread, one call at a time."""
 
     __slots__ = ("_checksums", "_md5", "_sha256", "_updates", "size_bytes")
 
@@ -54,7 +53,7 @@ class Digests:
         """`algorithms` are names from CHECKSUM_ALGORITHMS. Raises: KeyError for any other name."""
         self.size_bytes = 0
         self._md5 = hashlib.md5(usedforsecurity=False)
-        self._updates: list[Callable[[Chunk], object]] = []  # of all but the MD5
+        self._updates: list[Callable[[Chunk], object]] = []  # the update methods of all digests except MD5
         self._sha256: _Digest | None = None
         if sha256:
             self._sha256 = hashlib.sha256()
@@ -64,7 +63,7 @@ class Digests:
             self._add(algorithm)
 
     def _add(self, algorithm: str) -> None:
-        # Use a digest that is computed anyway instead of computing it twice.
+        # Reuse a digest that is already being computed.
         if algorithm == "MD5":
             self._checksums[algorithm] = self._md5
         elif algorithm == "SHA256" and self._sha256 is not None:
@@ -78,7 +77,7 @@ class Digests:
         self.update_others(chunk)
 
     def update_md5(self, chunk: Chunk) -> None:
-        """Update the MD5, which takes longer than the rest. `update_others` may run in another thread meanwhile."""
+        """Update the MD5, which is the slowest digest. `update_others` may run concurrently in another thread."""
         self._md5.update(chunk)
 
     def update_others(self, chunk: Chunk) -> None:
@@ -94,7 +93,7 @@ class Digests:
         return self._md5.hexdigest()
 
     def sha256_hex(self) -> str:
-        """Raises: KeyError when neither `sha256` nor the algorithm SHA256 was asked for."""
+        """Return the SHA-256 in hexadecimal. Raises: KeyError unless `sha256` or the SHA256 algorithm was requested."""
         return (self._sha256 or self._checksums["SHA256"]).digest().hex()
 
     def checksum(self, algorithm: str) -> str:
@@ -117,7 +116,7 @@ def element_name(algorithm: str) -> str:
 
 
 def is_checksum(algorithm: str, value: str) -> bool:
-    """Return whether `value` is base64 of the algorithm's length. A composite value, which ends in "-N", is not."""
+    """Return whether `value` is a base64 digest of the right length. Composite values ("…-N") are not accepted."""
     try:
         return len(base64.b64decode(value, validate=True)) == DIGEST_BYTES[algorithm]
     except (binascii.Error, ValueError):
@@ -125,14 +124,14 @@ def is_checksum(algorithm: str, value: str) -> bool:
 
 
 def allowed_types(algorithm: str) -> tuple[str, ...]:
-    """Return the checksum types that a multipart upload may have with this algorithm, the default first."""
+    """Return the checksum types that a multipart upload may use with this algorithm. The first is the default."""
     if algorithm == "CRC64NVME":
         return (FULL_OBJECT,)
     return (COMPOSITE, FULL_OBJECT) if algorithm in ("CRC32", "CRC32C") else (COMPOSITE,)
 
 
 def checksum_type_default(algorithm: str) -> str:
-    """Return the checksum type of a multipart upload whose client chose none. Other uploads are FULL_OBJECT."""
+    """Return the default checksum type of a multipart upload. Single-part uploads are always FULL_OBJECT."""
     return allowed_types(algorithm)[0]
 
 
@@ -173,7 +172,7 @@ def _base64(digest: bytes) -> str:
 
 
 def _new(algorithm: str) -> _Digest:
-    """Raises: KeyError."""
+    """Return a new digest object. Raises: KeyError for an unknown algorithm."""
     if algorithm in _HASHES:
         return hashlib.new(_HASHES[algorithm], usedforsecurity=False)
     if algorithm.startswith("XXHASH"):
@@ -200,7 +199,8 @@ class _RunningCrc:
 
 
 class _XxHash:
-    """Makes awscrt's hash behave like hashlib's: that can be finished only once and accepts no memoryview."""
+    """Adapts awscrt's xxHash to the hashlib interface. The original can be finalised only once and rejects memoryviews.
+    """
 
     __slots__ = ("_digest", "_hash")
 

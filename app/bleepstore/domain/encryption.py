@@ -1,10 +1,10 @@
-"""How objects are encrypted: what a client asks for, and what their rows keep.
+"""Data types for server-side encryption: the settings that a client requests, and the state stored with an object.
 
-    master key  ──wraps──>  data key, one for each object or upload  ──with a salt──>  key of a blob  ──>  its frames
+    master key  ──wraps──>  data key (per object or upload)  ──with a salt──>  blob key  ──encrypts──>  frames
 
-A row keeps the wrapped data key. So a master key is replaced without touching objects, and a copy gets a data key of
-its source, wrapped anew. A blob consists of frames of FRAME_BYTES, each with an authentication tag behind it, so a range
-needs only its own frames. Source: specs/encryption.md.
+The object's row stores the wrapped data key. A master key can therefore be rotated without rewriting objects, and a
+copy reuses its source's data key, wrapped again. A blob consists of frames of FRAME_BYTES, each followed by an
+authentication tag, so a range read decrypts only the frames that it covers. Source: specs/encryption.md.
 """
 
 from __future__ import annotations
@@ -16,25 +16,25 @@ from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import InvalidArgument
 
-DOCUMENT: Final = "encryption"  # kind of the bucket's document, as `dump_configuration` writes it
+DOCUMENT: Final = "encryption"  # key in `Bucket.documents`; the value is written by `dump_configuration`
 FRAME_BYTES: Final = 65_536
 TAG_BYTES: Final = 16
 KEY_BYTES: Final = 32
-CRC: Final = "CRC64NVME"  # of encrypted bytes
+CRC: Final = "CRC64NVME"  # the checksum algorithm for ciphertext
 
 SSE_S3: Final = "AES256"
 SSE_KMS: Final = "aws:kms"
 SSE_C: Final = "SSE-C"
 
-# The bucket key changes nothing about the encryption, and is only reported. So it is one of an object's stored headers,
-# which every engine and earlier release keeps, and not a field of `Encryption`, which they could not read.
+# The bucket key flag is only reported back and does not affect encryption. It is stored among the object's headers,
+# which every engine and every earlier release preserves. Earlier releases could not read a new field of `Encryption`.
 BUCKET_KEY: Final = "x-amz-server-side-encryption-bucket-key-enabled"
 
 
 class Seal(NamedTuple):
-    """What the encrypted bytes of one blob, or of inline bytes, need: their salt. `crc` is a checksum of these bytes.
+    """The salt and checksum of one encrypted blob, or of encrypted inline content. Both are base64.
 
-    With it they can be verified without any key. Both are base64.
+    `crc` is computed over the ciphertext, so the data can be verified without a key.
     """
 
     salt: str
@@ -42,11 +42,12 @@ class Seal(NamedTuple):
 
 
 class Encryption(NamedTuple):
-    """What the row of an encrypted version or upload keeps.
+    """The encryption state stored in the row of a version or an upload.
 
-    The form of `wrapped_key` says who unwraps it (`MasterKeys.recognises`). `key_id` names the master key; it is empty
-    for a customer's key. `context` is additional data that the key management service wants, as base64 of a JSON
-    object. `seal` is that of the version's own bytes; those of parts are in their rows.
+    The format of `wrapped_key` determines which key provider unwraps it (`MasterKeys.recognises`). `key_id` names the
+    master key, and is empty for a customer-provided key. `context` is the encryption context for the key management
+    service, as a base64-encoded JSON object. `seal` covers the version's own bytes. Each part has its seal in its own
+    row.
     """
 
     kind: str
@@ -57,7 +58,7 @@ class Encryption(NamedTuple):
 
 
 class Wish(NamedTuple):
-    """What a client or a bucket asks for. `key_id` is empty for the service's default key."""
+    """The encryption that a client or a bucket's default requests. An empty `key_id` selects the default master key."""
 
     kind: str
     key_id: str = ""
@@ -66,7 +67,7 @@ class Wish(NamedTuple):
 
 
 class DataKey(NamedTuple):
-    """A data key with the row's description of it. Never stored or logged."""
+    """A plaintext data key and the matching `Encryption`. It must never be stored or logged."""
 
     key: bytes
     encryption: Encryption
@@ -76,7 +77,7 @@ class DataKey(NamedTuple):
 
 
 class Configuration(NamedTuple):
-    """The default encryption of a bucket, and the kinds that it refuses."""
+    """A bucket's default encryption. `blocked` lists the kinds of encryption that the bucket rejects."""
 
     kind: str = SSE_S3
     key_id: str = ""
@@ -85,17 +86,17 @@ class Configuration(NamedTuple):
 
 
 def sealed_bytes(size_bytes: int) -> int:
-    """Return how many bytes `size_bytes` take when they are encrypted."""
+    """Return the ciphertext size for a plaintext of `size_bytes`."""
     return size_bytes + TAG_BYTES * -(-size_bytes // FRAME_BYTES)
 
 
 def plain_bytes(sealed: int) -> int:
-    """Return how many bytes there are in `sealed` encrypted ones."""
+    """Return the plaintext size for a ciphertext of `sealed` bytes."""
     return sealed - TAG_BYTES * -(-sealed // (FRAME_BYTES + TAG_BYTES))
 
 
 def check_context(context: str) -> None:
-    """Raises: InvalidArgument unless the context is base64 of a JSON object of texts."""
+    """Raise InvalidArgument unless `context` is a base64-encoded JSON object with string values."""
     try:
         pairs = json.loads(base64.b64decode(context, validate=True))
         is_valid = isinstance(pairs, dict) and all(isinstance(value, str) for value in pairs.values())
@@ -110,17 +111,17 @@ def check_context(context: str) -> None:
 
 
 def context_pairs(context: str) -> dict[str, str]:
-    """Return the pairs of a context that was checked."""
+    """Decode an encryption context that has passed `check_context`."""
     pairs: dict[str, str] = json.loads(base64.b64decode(context)) if context else {}
     return pairs
 
 
 def bucket_key_in(headers: Iterable[tuple[str, str]]) -> tuple[tuple[str, str], ...]:
-    """Return the bucket key's header among the stored headers of an object or upload, if it has one."""
+    """Return the bucket key header from the stored headers of an object or upload, or () if there is none."""
     return tuple(header for header in headers if header[0] == BUCKET_KEY)
 
 
-# -- texts ---------------------------------------------------------------------------------------------------------
+# -- Serialisation -------------------------------------------------------------------------------------------------
 
 
 def dump(encryption: Encryption | None) -> str | None:
@@ -147,7 +148,7 @@ def dump_configuration(configuration: Configuration) -> str:
 
 
 def load_configuration(text: str) -> Configuration:
-    """Raises: ValueError, TypeError for a text that `dump_configuration` has not written."""
+    """Parse the output of `dump_configuration`. Raises: ValueError or TypeError for any other input."""
     kind, key_id, has_bucket_key, blocked = json.loads(text)
     return Configuration(kind, key_id, has_bucket_key, tuple(blocked))
 

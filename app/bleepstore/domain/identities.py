@@ -1,7 +1,7 @@
-"""The identities of the store's account: users, groups, roles, policies, access keys and identity providers.
+"""The IAM identities of the store's account: users, groups, roles, policies, access keys and identity providers.
 
-The metadata engine keeps each as a record: a JSON object with the fields below, of which those with their default value
-are left out. Source: "IAM identities", AWS IAM user guide; specs/identities.md.
+The metadata engine stores each identity as a JSON object. Fields that have their default value are omitted.
+Source: "IAM identities", AWS IAM user guide; specs/identities.md.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.principals import Origin, PolicyLimits, Principal
 from bleepstore.domain.types import Tags
 
-ROOT = "root"  # the account's root user: what the configuration's access key stands for
+ROOT = "root"  # the account's root user, who owns the access key in the server's configuration
 ARN_PREFIX = f"arn:aws:iam::{ACCOUNT_ID}:"
 SESSION_ARN_PREFIX = f"arn:aws:sts::{ACCOUNT_ID}:"
 _ID_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
@@ -35,7 +35,7 @@ class Kind(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Record:
-    """What all identities have. `id` is unique for ever; a new user with an old name gets another one."""
+    """The fields common to all identities. An `id` is never reused, even for a new user with a deleted user's name."""
 
     kind: ClassVar[Kind]
 
@@ -50,7 +50,7 @@ class Record:
         return f"{ARN_PREFIX}{self.kind}{self.path}{self.name}"
 
     def dump(self) -> str:
-        """Return the record as it is stored."""
+        """Return the record as JSON for storage."""
         found = {each.name: getattr(self, each.name) for each in fields(self)}
         defaults = {each.name: each.default for each in fields(self)}
         return json.dumps(
@@ -65,13 +65,13 @@ class Record:
 
 
 def frozen(value: Any) -> Any:
-    """Return a value read from JSON with tuples for its lists."""
+    """Convert the lists in a parsed JSON value to tuples, recursively."""
     return tuple(frozen(each) for each in value) if isinstance(value, list) else value
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Holder(Record):
-    """An identity that has policies: `policies` are the names of managed ones, `inline` are its own by name."""
+    """A user, group or role. `policies` names its managed policies, and `inline` maps names to its inline policies."""
 
     policies: tuple[str, ...] = ()
     inline: Mapping[str, str] = field(default_factory=dict)
@@ -79,9 +79,10 @@ class Holder(Record):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class User(Holder):
-    """`boundary` is the name of the managed policy that limits what the user's policies can allow.
+    """An IAM user. `boundary` names the managed policy that is the user's permissions boundary.
 
-    `is_fixed`: the user is from the configuration, and only the operator can change him there. Never stored.
+    `is_fixed` marks a user who is defined in the server's configuration and can only be changed there. It is never
+    stored.
     """
 
     kind = Kind.USER
@@ -99,7 +100,7 @@ class User(Holder):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group(Holder):
-    """`members` is the number of users in the group. Their records name the group."""
+    """An IAM group. `members` is only a count, because membership is stored in each user's record."""
 
     kind = Kind.GROUP
 
@@ -109,7 +110,7 @@ class Group(Holder):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Role(Holder):
-    """`trust` is the policy that says who may assume the role."""
+    """An IAM role. `trust` is the trust policy, which defines who may assume the role."""
 
     kind = Kind.ROLE
 
@@ -127,9 +128,10 @@ class PolicyVersion(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ManagedPolicy(Record):
-    """`versions` are ascending. `uses` counts the identities that have the policy, `boundaries` those that it limits.
+    """A managed policy, with its `versions` in ascending order.
 
-    `is_builtin`: the policy comes with the server. Never stored.
+    `uses` counts the identities to which the policy is attached, and `boundaries` those that have it as their
+    permissions boundary. `is_builtin` marks a policy that ships with the server. It is never stored.
     """
 
     kind = Kind.POLICY
@@ -137,7 +139,7 @@ class ManagedPolicy(Record):
     description: str = ""
     versions: tuple[PolicyVersion, ...] = ()
     default: int = 1
-    newest: int = 1  # the highest number that a version ever had
+    newest: int = 1  # the highest version number ever assigned
     updated_ms: int = 0
     uses: int = 0
     boundaries: int = 0
@@ -161,7 +163,7 @@ class ManagedPolicy(Record):
 
 
 def replacement_warning(name: str) -> str:
-    """Return what operators are told about a stored policy that has the name of a built-in one."""
+    """Return the warning for operators about a stored policy that has the same name as a built-in policy."""
     return (
         f"the stored policy {name} replaces the built-in one for all who have it. "
         "The built-in one may allow more. To get it back, detach the policy from everybody, and then run: "
@@ -171,13 +173,16 @@ def replacement_warning(name: str) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AccessKey(Record):
-    """`name` is the access key's id, `user` the name of its user, ROOT included. `sealed` is the encrypted secret.
+    """An access key.
 
-    `policy` narrows what the user may do with this key; empty: it does not. `inherited` are further limits, from the
-    credentials that made the key.
+    `name` is the access key id, `user` is its owner (possibly ROOT), and `sealed` is the encrypted secret.
 
-    Release 0.2 cannot load a record with an unknown field. So a key with `inherited` is stored with a JSON list of all its
-    limits as `policy`. That release takes the list for the name of a missing policy, which allows nothing.
+    `policy`, if not empty, restricts what the user may do with this key. `inherited` holds further restrictions,
+    inherited from the credentials that created the key.
+
+    Release 0.2 cannot load a record with an unknown field, so `inherited` is not stored as a field. Instead, `policy`
+    is stored as a JSON list of all restrictions. Release 0.2 reads that list as the name of a missing policy, and so
+    allows nothing.
     """
 
     kind = Kind.KEY
@@ -210,11 +215,13 @@ class AccessKey(Record):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UserSessions(Record):
-    """What has happened to a user that concerns their sessions. `name` is the user's unique id. Most users have none.
+    """The revocation and rename state of a user's sessions.
 
-    A session is valid while `revocation` is what it was at the session's start, so no clock is involved. Each revocation
-    sets a new random text: a count would repeat itself after a restore.
-    `renamed_to` is the user's name since the last rename.
+    `name` is the user's unique id. Most users have no such record.
+
+    A session is valid as long as `revocation` has the value that it had when the session started, so no clock is
+    involved. Each revocation sets a new random string, because a counter could repeat a value after a restore.
+    `renamed_to` is the user's current name, if the user has been renamed.
     """
 
     kind = Kind.SESSIONS
@@ -230,7 +237,7 @@ class Provider(Record):
     kind = Kind.PROVIDER
 
     url: str
-    clients: tuple[str, ...] = ()  # the audiences that tokens may have
+    clients: tuple[str, ...] = ()  # the accepted token audiences
     thumbprints: tuple[str, ...] = ()
 
     @property
@@ -257,7 +264,8 @@ def new_secret() -> str:
 
 
 class Actor(NamedTuple):
-    """Who changes an identity, and from where: for the log. Access keys that they make inherit from `origin`."""
+    """The caller who changes an identity, as recorded in the log. Access keys that they create inherit from `origin`.
+    """
 
     name: str
     access_key: str = ""

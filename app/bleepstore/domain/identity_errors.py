@@ -1,4 +1,4 @@
-"""The errors of the IAM API that concern users, groups, roles, policies and access keys.
+"""IAM and STS errors about users, groups, roles, policies, access keys and sessions.
 
 Source: "Common errors", AWS IAM API reference.
 """
@@ -70,7 +70,7 @@ class PackedPolicyTooLarge(S3Error):
     )
 
 
-# -- Tokens of identity providers. Their callers are not told what is wrong; the log has the reason -----------------
+# Errors about web identity tokens. The caller is not told why a token failed. The reason is logged instead.
 
 
 class InvalidIdentityToken(S3Error):

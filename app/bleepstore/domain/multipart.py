@@ -1,6 +1,6 @@
-"""The run-length index of an object made of parts: which parts hold a range of bytes, and where a part begins.
+"""The run-length index of a multipart object, which maps byte ranges to parts and parts to offsets.
 
-All parts but the last usually have the same size, so ten thousand parts are two runs. Part numbers ascend and may have
+All parts but the last usually have the same size, so 10,000 parts need only two runs. Part numbers ascend and may have
 gaps.
 """
 
@@ -16,9 +16,9 @@ PART_NUMBER_MAX = 10_000
 
 @dataclass(frozen=True, slots=True)
 class Stretch:
-    """Consecutive bytes in the parts first_number to last_number. The object has every part number between these.
+    """A byte range that spans the parts `first_number` to `last_number`, with no gaps in the part numbers.
 
-    The bytes begin after `skip_bytes` in the first part and end within the last part, `length_bytes` later.
+    The range starts `skip_bytes` into the first part, is `length_bytes` long, and ends within the last part.
     """
 
     first_number: int
@@ -28,7 +28,7 @@ class Stretch:
 
 
 def runs_of(parts: Iterable[tuple[int, int]]) -> tuple[PartRun, ...]:
-    """Return the index of parts given as (number, size in bytes), with strictly ascending numbers."""
+    """Build the index from (part number, size in bytes) pairs. The part numbers must be strictly ascending."""
     runs: list[PartRun] = []
     first = count = size = 0
     for number, size_bytes in parts:
@@ -49,7 +49,7 @@ def total_size_bytes(runs: Iterable[PartRun]) -> int:
 
 
 def part_sizes(runs: Iterable[PartRun], after_number: int = 0, limit: int = PART_NUMBER_MAX) -> list[tuple[int, int]]:
-    """Return (number, size in bytes) of the parts with numbers above `after_number`, ascending, at most `limit`."""
+    """Return (number, size in bytes) for up to `limit` parts numbered above `after_number`, in ascending order."""
     parts: list[tuple[int, int]] = []
     for run in runs:
         end = run.first_number + run.count
@@ -74,8 +74,8 @@ def locate_part(runs: Iterable[PartRun], number: int) -> tuple[int, int] | None:
 def locate(runs: Iterable[PartRun], start: int, length: int) -> list[Stretch]:
     """Return the parts that hold the bytes [start, start + length) of the object, in order.
 
-    Consecutive part numbers make one stretch, so a reader never reads parts that do not belong to the object. An empty
-    range gives no stretch, and bytes beyond the object's end are ignored.
+    A gap in the part numbers starts a new stretch, so a reader never reads a part that does not belong to the object.
+    An empty range returns no stretches, and bytes beyond the end of the object are ignored.
     """
     stretches: list[Stretch] = []
     position, end = 0, start + length

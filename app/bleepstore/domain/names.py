@@ -1,4 +1,4 @@
-"""Names: the rules of S3 for bucket names and keys, and the identifiers that the server generates.
+"""Validates bucket names and object keys by S3's rules, and generates version, upload and request ids.
 
 Source: "Bucket naming rules" and "Creating object key names", AWS S3 user guide.
 """
@@ -16,15 +16,15 @@ from collections.abc import Sequence
 from bleepstore.domain.errors import InvalidArgument, InvalidBucketName, InvalidURI, KeyTooLongError
 from bleepstore.domain.types import NULL_VERSION
 
-ACCOUNT_ID = "000000000000"  # AWS's name for whoever owns all resources; here one account owns those of all users
+ACCOUNT_ID = "000000000000"  # the AWS account id; a single account owns the resources of all users
 KMS_ARN_PREFIX = "arn:aws:kms:"
-VAULT_MOUNT = "transit/"  # Vault's keys there have the same name with and without it
+VAULT_MOUNT = "transit/"  # Vault's default mount; a key name means the same with or without this prefix
 KEY_MAX_BYTES = 1024
 HOST_ID = "bleepstore"  # sent as x-amz-id-2, which identifies a machine at AWS
-IDENTIFIER_LENGTH = 32  # characters of a version id or an upload id
+IDENTIFIER_LENGTH = 32  # the length of a version id or an upload id
 
-# Version ids and upload ids begin with a time in decimal digits and end in random characters, so a listing can continue
-# after an entry that has been deleted (specs/listing.md). Ids of older releases are 32 random characters.
+# Version ids and upload ids start with a decimal timestamp and end with random characters, so that a listing can resume
+# after an entry that has been deleted (specs/listing.md). Ids from older releases are 32 random characters.
 VERSION_TIME_DIGITS = 16  # microseconds since 1970
 _UPLOAD_TIME_DIGITS = 13  # milliseconds since 1970
 
@@ -37,7 +37,7 @@ _IDENTIFIER = re.compile(rf"[A-Za-z0-9._]{{{IDENTIFIER_LENGTH}}}")
 
 
 def check_bucket_name(name: str) -> None:
-    """Check the name of a new bucket. Other operations just look the bucket up. Raises: InvalidBucketName."""
+    """Validate the name of a new bucket. Operations on existing buckets skip this check. Raises: InvalidBucketName."""
     rule = broken_bucket_rule(name)
     if rule is not None:
         raise InvalidBucketName(f"{InvalidBucketName.default} A bucket's name {rule}.", BucketName=name)
@@ -65,7 +65,7 @@ def broken_bucket_rule(name: str) -> str | None:
 
 
 def check_account_regional_name(name: str, region: str) -> None:
-    """Check the name of a new bucket in the namespace of the account and its region. Raises: InvalidBucketName.
+    """Validate the name of a new bucket in the account-regional namespace. Raises: InvalidBucketName.
 
     Source: "Account regional namespace naming rules", AWS S3 user guide.
     """
@@ -92,17 +92,17 @@ def bucket_of_host(host: str, domains: Sequence[str]) -> str | None:
 
 
 def shown(text: str, max_chars: int = 100) -> str:
-    """Return a client's text for use in an error message: shortened, with "?" for unprintable characters.
+    """Truncate a client-supplied string for use in an error message, and replace unprintable characters with "?".
 
-    An XML document cannot hold all of those.
+    Some unprintable characters are not allowed in XML.
     """
     return "".join(char if char.isprintable() else "?" for char in text[:max_chars])
 
 
 def check_key(key: str) -> None:
-    """Check an object's key.
+    """Validate an object key.
 
-    Raises: InvalidArgument for an empty key, InvalidURI for one that is not UTF-8, KeyTooLongError above 1,024 bytes.
+    Raises: InvalidArgument if it is empty, InvalidURI if it is not UTF-8, KeyTooLongError if it exceeds 1,024 bytes.
     """
     if not key:
         raise InvalidArgument("The key must not be empty.", ArgumentName="Key", ArgumentValue="")
@@ -117,29 +117,30 @@ def check_key(key: str) -> None:
 def new_version_id() -> str:
     """Return a new version id: 32 characters of [A-Za-z0-9._].
 
-    It needs no escaping and never looks like a command-line option. It is no secret: knowing it gives no permissions.
+    The id needs no escaping and never looks like a command-line option. It is not a secret, because it grants no
+    access.
     """
     return f"{time.time_ns() // 1_000:016d}{_text(random.getrandbits(96).to_bytes(12, 'big'))}"
 
 
 def is_version_id(text: str) -> bool:
-    """Return whether `text` has the form of a version id.
+    """Return whether `text` is a well-formed version id.
 
-    A request that names an unknown version gets NoSuchVersion if the id has this form, else InvalidArgument.
+    A request for an unknown version gets NoSuchVersion if the id is well formed, and InvalidArgument otherwise.
     """
     return text == NULL_VERSION or _IDENTIFIER.fullmatch(text) is not None
 
 
 def has_version_time(version_id: str) -> bool:
-    """Return whether an id begins with a time. Such ids of one key sort in the order of its versions."""
+    """Return whether a version id starts with a timestamp. Within a key, such ids sort in version order."""
     digits = version_id[:VERSION_TIME_DIGITS]
     return len(digits) == VERSION_TIME_DIGITS and digits.isascii() and digits.isdigit()
 
 
 def version_id_after(newest: str | None, version_id: str) -> str:
-    """Return `version_id`, with a later time if it would not sort after `newest`, the id of the key's newest version.
+    """Return `version_id`, with its timestamp advanced if needed so that it sorts after the key's `newest` version id.
 
-    That is needed when two requests for a key overtake each other, and when the clock is set back.
+    This is needed when two writes to a key commit out of order, and when the clock is set back.
     """
     if newest is None or newest < version_id or not (has_version_time(newest) and has_version_time(version_id)):
         return version_id
@@ -147,20 +148,17 @@ def version_id_after(newest: str | None, version_id: str) -> str:
 
 
 def is_same_version_id(stored: str, version_id: str) -> bool:
-    """Return whether `version_id_after` made `stored` from `version_id`.
-
-    The two then have the same random characters after the time.
-    """
+    """Return whether `stored` is `version_id`, possibly with its timestamp advanced by `version_id_after`."""
     return stored[VERSION_TIME_DIGITS:] == version_id[VERSION_TIME_DIGITS:] != ""
 
 
 def new_upload_id(created_ms: int) -> str:
-    """Return a new upload id, of the same characters as a version id. Unlike that, it cannot be guessed."""
+    """Return a new upload id. It uses the same characters as a version id, but cannot be guessed."""
     return f"{created_ms:013d}{_text(os.urandom(15))}"[:IDENTIFIER_LENGTH]
 
 
 def creation_of_upload(upload_id: str) -> int | None:
-    """Return when the upload with this id was created, in milliseconds, or None for an id without a time."""
+    """Return the creation time in milliseconds that an upload id encodes, or None if the id has no timestamp."""
     digits = upload_id[:_UPLOAD_TIME_DIGITS]
     return int(digits) if len(digits) == _UPLOAD_TIME_DIGITS and digits.isascii() and digits.isdigit() else None
 
@@ -170,23 +168,23 @@ def _text(octets: bytes) -> str:
 
 
 def new_request_id() -> str:
-    """Return a new request id: 16 random upper-case hexadecimal digits. It is no secret."""
+    """Return a new request id: 16 random upper-case hexadecimal digits. It is not a secret."""
     return f"{random.getrandbits(64):016X}"
 
 
 def new_op_id() -> str:
-    """Return a new id for one mutation: 32 random hexadecimal digits. It is no secret."""
+    """Return a new id for one mutation: 32 random hexadecimal digits. It is not a secret."""
     return f"{random.getrandbits(128):032x}"
 
 
 def key_name(key_id: str) -> str:
-    """Return NAME for a master key that is given in MinIO's form, arn:aws:kms:NAME. Other ids and AWS's ARNs stay."""
+    """Return NAME for a master key id in MinIO's form, arn:aws:kms:NAME. Return AWS ARNs and other ids unchanged."""
     name = key_id.removeprefix(KMS_ARN_PREFIX)
     return name if name and ":" not in name else key_id
 
 
 def names_key(given: str, stored: str) -> bool:
-    """Return whether a client's id names the master key whose id an object has. Aliases of AWS KMS are not resolved."""
+    """Return whether a client's key id refers to an object's `stored` master key. AWS KMS aliases are not resolved."""
     name = key_name(given)
     if stored.startswith("arn:"):
         return name in (stored, stored.rpartition("/")[2])
@@ -194,5 +192,5 @@ def names_key(given: str, stored: str) -> bool:
 
 
 def canonical_id(name: str) -> str:
-    """Return the canonical id of a configured user: 64 hexadecimal digits, the same on every server and start."""
+    """Return the canonical id of a configured user: 64 hexadecimal digits, derived only from the user's name."""
     return hashlib.sha256(b"bleepstore canonical user id\0" + name.encode()).hexdigest()

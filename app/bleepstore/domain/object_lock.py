@@ -1,4 +1,5 @@
-"""Object lock: what keeps a version from being deleted, and who may change that.
+"""Object lock: the retention periods and legal holds that protect versions from deletion, and the rules for changing
+them.
 
 Source: "Locking objects with Object Lock", AWS S3 user guide; specs/object-lock.md.
 """
@@ -11,18 +12,18 @@ from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import InvalidArgument, InvalidRetentionPeriod, ObjectLocked
 
-DOCUMENT: Final = "object_lock"  # kind of the bucket's document, as `dump_configuration` writes it
-GOVERNANCE: Final = "GOVERNANCE"  # whoever has the permission may delete the version all the same
-COMPLIANCE: Final = "COMPLIANCE"  # nobody may
+DOCUMENT: Final = "object_lock"  # key in `Bucket.documents`; the value is written by `dump_configuration`
+GOVERNANCE: Final = "GOVERNANCE"  # callers with the bypass permission can still delete the version
+COMPLIANCE: Final = "COMPLIANCE"  # nobody can delete the version
 MODES: Final = (GOVERNANCE, COMPLIANCE)
 DAYS_MAX: Final = 36_500
 YEARS_MAX: Final = 100
 
 
 class Lock(NamedTuple):
-    """The retention and the legal hold of a version. Each is independent of the other, and None if it was never set.
+    """A version's retention and legal hold. The two are independent, and each is None if it was never set.
 
-    The version is retained until the end of `until_ms`.
+    The version is retained up to and including `until_ms`.
     """
 
     mode: str | None = None
@@ -38,14 +39,14 @@ class Lock(NamedTuple):
 
 
 class LockChange(NamedTuple):
-    """A new lock, and the one that the caller has seen. Another one that came in between is not replaced."""
+    """A compare-and-set of a version's lock: `new` is stored only if the current lock still equals `seen`."""
 
     seen: Lock | None
     new: Lock | None
 
 
 class Retention(NamedTuple):
-    """The retention that new objects of a bucket get, in days or in years."""
+    """A bucket's default retention for new objects, in days or in years."""
 
     mode: str
     days: int | None = None
@@ -63,13 +64,13 @@ class Retention(NamedTuple):
 
 
 class Configuration(NamedTuple):
-    """The object lock of a bucket. It is enabled for good; `retention` may be absent, and may change."""
+    """A bucket's object lock configuration. Object lock cannot be disabled, but the optional `retention` can change."""
 
     retention: Retention | None = None
 
 
 def check_retention(retention: Retention) -> None:
-    """Raises: InvalidRetentionPeriod, InvalidArgument."""
+    """Validate a bucket's default retention period. Raises: InvalidRetentionPeriod, InvalidArgument."""
     period = retention.days if retention.years is None else retention.years
     if (period or 0) < 1:
         raise InvalidRetentionPeriod
@@ -78,7 +79,7 @@ def check_retention(retention: Retention) -> None:
 
 
 def check_until(until_ms: int, now_ms: int) -> None:
-    """Raises: InvalidArgument for a date that is not in the future."""
+    """Raise InvalidArgument unless the retain-until date is in the future."""
     if until_ms <= now_ms:
         raise InvalidArgument(
             "The retain until date must be in the future!", ArgumentName="x-amz-object-lock-retain-until-date"
@@ -86,7 +87,7 @@ def check_until(until_ms: int, now_ms: int) -> None:
 
 
 def check_change(old: Lock | None, new: Lock, now_ms: int, *, bypasses_governance: bool) -> None:
-    """Refuse a change that would weaken a retention in force. Raises: ObjectLocked."""
+    """Raise ObjectLocked if the change would shorten an active retention or change its mode without a valid bypass."""
     if old is None or not old.retains(now_ms) or (bypasses_governance and old.mode == GOVERNANCE):
         return
     if new.mode != old.mode or (new.until_ms or 0) < (old.until_ms or 0):
@@ -94,14 +95,14 @@ def check_change(old: Lock | None, new: Lock, now_ms: int, *, bypasses_governanc
 
 
 def of_new_object(wish: Lock | None, configuration: Configuration | None, created_ms: int) -> Lock | None:
-    """Return the lock of a new object: the one that the client gave, with the bucket's retention if it gave none."""
+    """Return a new object's lock: the requested lock, plus the bucket's default retention if none was requested."""
     retention = None if configuration is None else configuration.retention
     if retention is None or (wish is not None and wish.mode is not None):
         return wish
     return Lock(retention.mode, retention.until_ms(created_ms), None if wish is None else wish.legal_hold)
 
 
-# -- texts ---------------------------------------------------------------------------------------------------------
+# -- Serialisation -------------------------------------------------------------------------------------------------
 
 
 def dump(lock: Lock | None) -> str | None:
@@ -117,7 +118,7 @@ def dump_configuration(configuration: Configuration) -> str:
 
 
 def load_configuration(text: str) -> Configuration:
-    """Raises: ValueError, TypeError for a text that `dump_configuration` has not written."""
+    """Parse the output of `dump_configuration`. Raises: ValueError or TypeError for any other input."""
     retention = json.loads(text)
     return Configuration(None if retention is None else Retention(*retention))
 

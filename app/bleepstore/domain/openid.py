@@ -1,4 +1,4 @@
-"""The identity provider of the configuration."""
+"""The OpenID Connect provider that is set in the server's configuration."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ WELL_KNOWN: Final = "/.well-known/openid-configuration"
 
 
 class OpenId(NamedTuple):
-    """The settings auth.openid_*."""
+    """The values of the `auth.openid_*` settings."""
 
     config_url: str
     client_id: str
@@ -19,7 +19,7 @@ class OpenId(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The provider's name in an ARN, unless it gives itself another one."""
+        """The provider's default name in ARNs, derived from `config_url`. The provider may report a different name."""
         return self.config_url.partition("://")[2].removesuffix(WELL_KNOWN)
 
 

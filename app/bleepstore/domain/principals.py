@@ -1,4 +1,4 @@
-"""The callers of requests."""
+"""`Principal`, the caller of a request, and the origin of the caller's credentials."""
 
 from __future__ import annotations
 
@@ -6,22 +6,23 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
-# Each limit is a set of policies, given as texts or as names of managed policies. Every limit has to allow an action.
+# Restrictions on a credential. Each is a set of policies, given as JSON or as names of managed policies. An action is
+# permitted only if every set allows it.
 PolicyLimits = tuple[tuple[str, ...], ...]
 
 
 class Member(Protocol):
-    """What is known of a caller who has policies or limits: see `bleepstore.auth.authz.identity.Member`."""
+    """The interface to a caller's IAM identity and policies. It is implemented in `bleepstore.auth.authz.identity`."""
 
     @property
     def arn(self) -> str: ...
     @property
     def account(self) -> Principal:
-        """The account's root user, or the user of the configuration whose temporary credentials these are."""
+        """The account's root user or, for a configured user's temporary credentials, that user."""
 
     @property
     def user(self) -> str:
-        """The name of the user, or an empty text for sessions of roles."""
+        """The user's name, or an empty string for a role session."""
 
     @property
     def roles(self) -> Collection[str]:
@@ -50,13 +51,14 @@ class Member(Protocol):
 
 
 class Origin(NamedTuple):
-    """Where a caller's credentials come from, and what the credentials made with them inherit.
+    """The source of a caller's credentials, and the restrictions that credentials derived from them inherit.
 
-    `user` and `user_id` name the user whose access key signed the request, or began its chain of sessions. They are empty
-    for users of identity providers. `revocation` identifies the last revocation of that user's sessions.
-    `limits` and `expires_ms` pass on to every access key and session that the caller makes. `role_limits` are the session
-    policies of a role or of an identity provider's user: they pass on to access keys but, as at AWS, not to the next role.
-    `packed_limits` are `limits` as a session token holds them.
+    `user` and `user_id` identify the user whose access key signed the request or started its chain of sessions. Both
+    are empty for users of an identity provider. `revocation` identifies the last revocation of that user's sessions.
+
+    Every access key and session that the caller creates inherits `limits` and `expires_ms`. `packed_limits` is `limits`
+    in the form stored in a session token. `role_limits` holds the session policies of a role or of an identity
+    provider's user. Access keys inherit these but, as at AWS, the next assumed role does not.
     """
 
     user: str = ""
@@ -73,16 +75,16 @@ class Origin(NamedTuple):
 class Principal:
     """The caller of a request. The anonymous principal has an empty `id` and no access key.
 
-    All users that the store keeps have the `id` of its root user, because what they create belongs to the account.
-    `values` are the condition keys that temporary credentials give to the requests of callers who are no members.
-    `origin` is empty for the access keys of the configuration.
+    All IAM users share the root user's `id`, because the resources that they create belong to the account. `values`
+    holds the condition keys from the temporary credentials of a caller who has no `member`. `origin` is empty for
+    access keys that are defined in the server's configuration.
     """
 
     id: str  # canonical user id: 64 hexadecimal digits
     name: str = ""
     access_key: str = ""
     is_root: bool = False
-    member: Member | None = None  # for users, roles and narrowed keys of the account: what they are and may do
+    member: Member | None = None  # the IAM identity and policies of a user, a role or a restricted access key
     values: Mapping[str, tuple[str, ...]] | None = field(default=None, compare=False)
     origin: Origin = field(default=Origin(), compare=False)
 
@@ -92,17 +94,19 @@ class Principal:
 
     @property
     def caller_id(self) -> str:
-        """What tells the callers of one account apart: the ARN of a user or a session, or else the canonical id."""
+        """An id that distinguishes callers within an account: a user or session ARN, or otherwise the canonical id."""
         return self.id if self.member is None or self.is_account else self.member.arn
 
     @property
     def is_account(self) -> bool:
-        """Whether the caller is an account itself, perhaps with fewer rights, and not one of its users or sessions."""
+        """Whether the caller is an account itself, possibly with restricted permissions, rather than a user or session.
+        """
         return self.member is None or self.member.user == self.member.account.name
 
     @property
     def writer_id(self) -> str | None:
-        """Whose quota the caller's writes count towards: a unique user id, or the canonical id. None if anonymous."""
+        """The id whose quota the caller's writes count towards: a unique user id or a canonical id. None if anonymous.
+        """
         return self.origin.user_id or self.id or None
 
 

@@ -1,4 +1,4 @@
-"""Byte ranges: the part of an object that a request selects, given the size of the object.
+"""Parses Range headers and resolves them against the size of an object.
 
 Source: RFC 9110, section 14; GetObject and UploadPartCopy, AWS S3 API reference.
 """
@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from bleepstore.domain.errors import InvalidArgument, InvalidRange
 
-_HEADER_MAX = 128  # characters; a longer header is never a single range within a file
+_HEADER_MAX = 128  # characters; no useful single range needs a longer header
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,10 +28,10 @@ class ByteRange:
 
 
 def parse_range(header: str | None, size_bytes: int) -> ByteRange | None:
-    """Return the range that a Range header selects, or None if it is absent, malformed or has several ranges.
+    """Return the range that a Range header selects, or None if the header is absent, malformed or has several ranges.
 
-    A range of the last N bytes gives None for an empty object, because it selects the whole object. Any other range
-    that selects no byte is an error. Raises: InvalidRange, with Content-Range.
+    A suffix range (the last N bytes) of an empty object also returns None, because it selects the whole object. Raises:
+    InvalidRange, with a Content-Range header, for any other range that selects no bytes.
     """
     bounds = _bounds(header)
     if bounds is None:
@@ -70,7 +70,7 @@ def parse_copy_source_range(header: str, size_bytes: int) -> ByteRange:
 
 
 def _bounds(header: str | None) -> tuple[int | None, int | None] | None:
-    """Return (first, last) of a well-formed single range, or None. Either number may be absent, and None."""
+    """Return (first, last) for a well-formed single range, or None. An omitted bound is None."""
     if header is None or len(header) > _HEADER_MAX:
         return None
     unit, _, span = header.partition("=")

@@ -1,4 +1,4 @@
-"""RenameObject: an object gets another key in its bucket. Source: specs/rename.md."""
+"""Data types for RenameObject, which moves an object to another key in the same bucket. Source: specs/rename.md."""
 
 from __future__ import annotations
 
@@ -7,23 +7,22 @@ from typing import NamedTuple
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.types import Condition
 
-TOKEN_WINDOW_MS = 3_600_000  # a client's token is remembered for at least as long, and for less than twice as long
+TOKEN_WINDOW_MS = 3_600_000  # an idempotency token is kept for between one and two of these windows
 
 
 class Token(NamedTuple):
-    """A client's name for a request, so that a repeated one is recognised. `request` is a digest of its parameters."""
+    """A client's idempotency token, which identifies a retried request. `request` is a digest of the parameters."""
 
     text: str
     request: str
 
 
 class Rename(NamedTuple):
-    """The arguments of RenameObject: the current object of `source` becomes that of `key`, which is another one.
+    """The arguments of RenameObject, which moves the current object of `source` to a different `key`.
 
-    `version_id`, `marker_id` and `owner_id` are those of the new version and of the delete marker, if the bucket has
-    versions. `retention` is the one that the bucket gives to new versions.
-
-    `seen` is the sequence of the object for which the caller was authorised, or 0 if there was none.
+    In a versioned bucket, `version_id` identifies the new version, `marker_id` identifies the delete marker, and
+    `owner_id` is their owner. `retention` is the bucket's default retention for new versions. `seen` is the sequence of
+    the object for which the caller was authorised, or 0 if there was no object.
     """
 
     bucket: str
@@ -41,7 +40,7 @@ class Rename(NamedTuple):
 
 
 def inherited_lock(lock: Lock | None, retention: Lock | None) -> Lock | None:
-    """Return the lock of a version made from another one: the same, with the bucket's retention if it had none."""
+    """Return the lock of a derived version: the source's lock, plus the bucket's default retention if it had none."""
     if retention is None or (lock is not None and lock.mode is not None):
         return lock
     return retention._replace(legal_hold=None if lock is None else lock.legal_hold)

@@ -1,7 +1,8 @@
-"""Domain values as plain JSON values, and back.
+"""Converts domain values to and from JSON-compatible values.
 
-A dataclass or named tuple becomes an object without the fields that have their default values, bytes become base64, and
-an enumeration becomes its value. So a new field with a default value changes nothing that was written before.
+A dataclass or named tuple becomes an object keyed by field name, bytes become base64, and an enum becomes its value.
+Fields that have their default value are omitted. Adding a field with a default is therefore compatible with stored
+data, but renaming a field is not.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Any, Union
 
 
 def to_plain(value: Any, *, without: frozenset[str] = frozenset()) -> Any:
-    """Return a value as JSON can hold it. The fields `without` are left out of the object itself."""
+    """Convert a value to JSON-compatible types. The top-level fields named in `without` are omitted."""
     if isinstance(value, enum.Enum):
         return value.value
     if isinstance(value, bytes):
@@ -34,7 +35,7 @@ def to_plain(value: Any, *, without: frozenset[str] = frozenset()) -> Any:
 
 
 def from_plain(kind: Any, value: Any) -> Any:
-    """Return the value of type `kind` that `to_plain` has written. Raises: ValueError, TypeError, KeyError."""
+    """Rebuild a value of type `kind` from the output of `to_plain`. Raises: ValueError, TypeError, KeyError."""
     if isinstance(kind, typing.NewType):
         return from_plain(kind.__supertype__, value)
     origin, inner = typing.get_origin(kind), typing.get_args(kind)
@@ -73,7 +74,7 @@ def _fields(kind: type) -> tuple[tuple[str, Any], ...]:
 
 
 def _defaults(kind: Any) -> Iterator[tuple[str, Any]]:
-    """Yield each field with its default value, or with a value that equals no other."""
+    """Yield each field's name and default value. A field without a default yields `dataclasses.MISSING`."""
     if dataclasses.is_dataclass(kind):
         for field in dataclasses.fields(kind):
             made = field.default if field.default_factory is dataclasses.MISSING else field.default_factory()

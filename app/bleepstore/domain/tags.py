@@ -1,4 +1,4 @@
-"""Tags of objects and buckets: what S3 allows, and their form in the x-amz-tagging header.
+"""Validates object tags and bucket tags, and parses the x-amz-tagging header.
 
 Source: "Categorizing your objects using tags" and "Using cost allocation S3 bucket tags", AWS S3 user guide.
 """
@@ -17,11 +17,11 @@ TAG_KEY_MAX = 128  # characters
 TAG_VALUE_MAX = 256  # characters
 
 _SIGNS = frozenset("_.:/=+-@")
-_CATEGORIES = frozenset("LMNZ")  # letters, their marks, numbers and separators of every script
+_CATEGORIES = frozenset("LMNZ")  # Unicode letters, combining marks, numbers and separators
 
 
 def validate_tags(tags: Tags, max_count: int = OBJECT_TAGS_MAX) -> Tags:
-    """Return `tags`, checked. Raises: BadRequest above `max_count`, InvalidTag for a key or value not allowed by S3."""
+    """Validate and return `tags`. Raises: BadRequest for more than `max_count`, InvalidTag for a bad key or value."""
     if len(tags) > max_count:
         noun = "Object tags" if max_count == OBJECT_TAGS_MAX else "Bucket tag count"
         raise BadRequest(f"{noun} cannot be greater than {max_count}")
@@ -40,9 +40,9 @@ def validate_tags(tags: Tags, max_count: int = OBJECT_TAGS_MAX) -> Tags:
 
 
 def parse_tagging_header(header: str) -> Tags:
-    """Return the validated object tags of a header such as "a=b&c=d": URL query parameters in UTF-8, "+" for a space.
+    """Parse and validate object tags in URL query form, such as "a=b&c=d". The encoding is UTF-8, and "+" is a space.
 
-    Raises: InvalidArgument for text that is not UTF-8, and what `validate_tags` raises.
+    Raises: InvalidArgument if the text is not UTF-8, and the errors of `validate_tags`.
     """
     pairs = (pair.partition("=") for pair in header.split("&") if pair)
     return validate_tags(tuple((_decoded(name), _decoded(value)) for name, _, value in pairs))

@@ -1,1 +1,1 @@
-"""Bucket configurations as values, with their rules: lifecycle, CORS, website, access logs and the public access block."""
+"""Bucket configurations and their validation: lifecycle, CORS, website, access logging and public access block."""

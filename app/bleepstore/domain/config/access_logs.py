@@ -1,7 +1,7 @@
-"""Access logs of buckets: their configuration, the keys of log objects, and the format of a record.
+"""Server access logging: the bucket configuration, the keys of log objects, and the log record format.
 
-The configuration is a document of the bucket, stored as JSON (`dump`, `load`). Source: "Logging requests with server
-access logging" and "Amazon S3 server access log format", AWS S3 user guide.
+The configuration is stored with the bucket as JSON (`dump`, `load`).
+Source: "Logging requests with server access logging" and "Amazon S3 server access log format", AWS S3 user guide.
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ from bleepstore.domain.acl import Grant, GranteeType, Permission
 from bleepstore.domain.config.names import ACCESS_LOG
 from bleepstore.domain.names import ACCOUNT_ID
 
-DOCUMENT: Final = ACCESS_LOG  # kind of the bucket's document
+DOCUMENT: Final = ACCESS_LOG  # key in `Bucket.documents`
 ABSENT: Final = "-"
 
 _DAY_MS = 86_400_000
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
-# Everything but printable ASCII, and the quote that ends a quoted field.
+# Matches any character that is not printable ASCII, and the quote that would end a quoted field.
 _UNPRINTABLE = re.compile("[^ !#-~]")
 
 
 class KeyFormat(enum.StrEnum):
-    """How log objects are named. The last two are PartitionedPrefix with its source of dates."""
+    """The naming scheme for log objects. EVENT_TIME and DELIVERY_TIME are the two date sources of PartitionedPrefix."""
 
     SIMPLE = "SimplePrefix"
     EVENT_TIME = "EventTime"
@@ -36,7 +36,7 @@ class KeyFormat(enum.StrEnum):
 
 
 class Configuration(NamedTuple):
-    """Where a bucket's records are delivered. `key_format` is None if the client named none, which means SIMPLE."""
+    """The destination of a bucket's access logs. `key_format` is None if the client chose none, which means SIMPLE."""
 
     target_bucket: str
     target_prefix: str
@@ -50,7 +50,7 @@ def dump(configuration: Configuration) -> str:
 
 
 def load(text: str) -> Configuration:
-    """Raises: ValueError, TypeError."""
+    """Parse the output of `dump`. Raises: ValueError, TypeError."""
     bucket, prefix, grants, key_format = json.loads(text)
     return Configuration(
         bucket,
@@ -61,7 +61,7 @@ def load(text: str) -> Configuration:
 
 
 class Source(NamedTuple):
-    """The bucket that records are about. `configuration` is its document."""
+    """The bucket whose requests are logged. `configuration` is its stored logging configuration."""
 
     bucket: str
     owner_id: str
@@ -70,7 +70,7 @@ class Source(NamedTuple):
 
 
 def object_key(source: Source, configuration: Configuration, event_ms: int, delivery_ms: int, unique: str) -> str:
-    """Return the key of a log object. `event_ms` is the time of any of its records, which must be of one `event_day`."""
+    """Return the key of a log object. All its records must share an `event_day`. `event_ms` is the time of any one."""
     key_format = configuration.key_format or KeyFormat.SIMPLE
     if key_format is KeyFormat.SIMPLE:
         return f"{configuration.target_prefix}{_stamp(delivery_ms)}-{unique}"
@@ -81,7 +81,7 @@ def object_key(source: Source, configuration: Configuration, event_ms: int, deli
 
 
 def event_day(configuration: Configuration, event_ms: int) -> int:
-    """Return a number that is equal for records that may be in one log object."""
+    """Return a grouping key: records may share a log object only if this value is the same for all of them."""
     return event_ms // _DAY_MS if configuration.key_format is KeyFormat.EVENT_TIME else 0
 
 
@@ -90,9 +90,9 @@ def _stamp(moment_ms: int) -> str:
 
 
 class Record(NamedTuple):
-    """The fields of a record in their order. None stands for what is unknown or does not apply.
+    """An access log record, with its fields in log order. A field is None if it is unknown or does not apply.
 
-    `key` is the plain key. `request_uri`, `referer` and `user_agent` are quoted in the record, unless they are None.
+    `key` is not yet URL-encoded. `request_uri`, `referer` and `user_agent` are written in quotes, unless they are None.
     """
 
     bucket_owner: str
@@ -124,11 +124,11 @@ class Record(NamedTuple):
     source_region: str | None = None
 
     def line(self) -> str:
-        """Return the record as one line of ASCII, without its end."""
+        """Return the record as one line of ASCII, without a newline."""
         fields: list[str | int | None] = [*self]
         fields[_TIME] = f"[{log_time(self.time_ms // 1_000)}]"
         if self.key is not None:
-            # AWS encodes the key twice, so a blank is %2520.
+            # AWS encodes the key twice, so a space becomes %2520.
             once = quote(self.key, safe="/", errors="surrogatepass")
             fields[_KEY] = quote(once) if "%" in once else once
         for at in _QUOTED:
@@ -142,13 +142,13 @@ class Record(NamedTuple):
 
 _TIME, _KEY = (Record._fields.index(name) for name in ("time_ms", "key"))
 _QUOTED = tuple(Record._fields.index(name) for name in ("request_uri", "referer", "user_agent"))
-# Other fields with text from the client, in which a blank would begin the next field.
+# Unquoted fields that the client controls. A space in them must be escaped, or it would start the next field.
 _OF_CLIENT = tuple(Record._fields.index(name) for name in ("remote_ip", "version_id", "host_header"))
 
 
 @lru_cache(maxsize=16)
 def log_time(moment_s: int) -> str:
-    """Return a moment as "06/Feb/2019:00:00:38 +0000"."""
+    """Format a time like "06/Feb/2019:00:00:38 +0000"."""
     at = time.gmtime(moment_s)
     return (
         f"{at.tm_mday:02d}/{_MONTHS[at.tm_mon - 1]}/{at.tm_year:04d}:"
@@ -157,10 +157,10 @@ def log_time(moment_s: int) -> str:
 
 
 def _plain(text: str) -> str:
-    """Return a client's text with everything percent-encoded that could end the field or the line."""
+    """Percent-encode every character in a client-supplied string that could end the field or the line."""
     if not _UNPRINTABLE.search(text):
         return text
-    # Text from headers has one character for each byte.
+    # Header values are decoded as latin-1, one character per byte.
     return _UNPRINTABLE.sub(lambda found: quote(found[0], safe="", encoding="latin-1", errors="replace"), text)
 
 

@@ -1,4 +1,4 @@
-"""A bucket's CORS rules: which pages of other origins may use it, and for what.
+"""A bucket's CORS rules, which define the cross-origin requests that browsers may send to it.
 
 Source: "Elements of a CORS configuration", AWS S3 user guide; specs/cors.md.
 """
@@ -15,14 +15,14 @@ from bleepstore.domain.config.names import CORS
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 from bleepstore.domain.policy.globs import Glob
 
-DOCUMENT: Final = CORS  # kind of the bucket's document, as `dump` writes it
+DOCUMENT: Final = CORS  # key in `Bucket.documents`; the value is written by `dump`
 METHODS: Final = ("GET", "PUT", "HEAD", "POST", "DELETE")
 RULES_MAX: Final = 100
 ID_MAX: Final = 255
-REQUESTED_HEADERS_MAX: Final = 200  # compared with each AllowedHeader; browsers ask for a few
+REQUESTED_HEADERS_MAX: Final = 200  # each is compared with every AllowedHeader; browsers request only a few
 
 _HEADER_NAME = re.compile(r"[!#$%&'+.^_`|~0-9A-Za-z-]*")  # RFC 9110 section 5.6.2, without "*"
-# Browsers ignore "*" if the request has cookies, so the usual headers are named too.
+# Browsers ignore "*" if the request has cookies, so the common headers are also listed by name.
 _ALL_HEADERS = (
     "*", "Accept-Ranges", "Content-Disposition", "Content-Encoding", "Content-Range", "Date", "ETag",
     "x-amz-request-id", "x-amz-version-id",
@@ -30,7 +30,7 @@ _ALL_HEADERS = (
 
 
 class Rule(NamedTuple):
-    """One CORSRule. An origin or an allowed header may contain one "*", which stands for any text."""
+    """One CORSRule. An origin or an allowed header may contain one "*", which matches any string."""
 
     origins: tuple[str, ...]
     methods: tuple[str, ...]
@@ -41,7 +41,7 @@ class Rule(NamedTuple):
 
 
 def check(rules: Sequence[Rule]) -> None:
-    """Raises: InvalidRequest, InvalidArgument."""
+    """Validate a bucket's CORS rules. Raises: InvalidRequest, InvalidArgument."""
     if len(rules) > RULES_MAX:
         raise InvalidRequest(f"The number of CORS rules should not exceed allowed limit of {RULES_MAX} rules.")
     for rule in rules:
@@ -64,19 +64,20 @@ def check(rules: Sequence[Rule]) -> None:
 
 
 def of_server(patterns: Collection[str], origin: str) -> tuple[Rule, ...]:
-    """Return the rules that `server.cors_origins` amounts to for a page of this origin: everything, or nothing.
+    """Return a rule that allows everything if `origin` matches `server.cors_origins`, and no rules otherwise.
 
-    As at MinIO, a pattern may have any number of the wildcards "*" and "?".
+    As in MinIO, a pattern may contain any number of "*" and "?" wildcards.
     """
     matching = {pattern for pattern in patterns if Glob([(pattern, True)]).matches(origin)}
     if not matching:
         return ()
-    # A page that "*" alone allows may not send cookies, which a proxy before the server may take for a login.
+    # An origin that matches only "*" may not send cookies, because a proxy in front of the server may accept them as a
+    # login.
     return (Rule(("*" if matching == {"*"} else origin,), METHODS, ("*",), _ALL_HEADERS),)
 
 
 def find(rules: Sequence[Rule], origin: str, method: str, requested_headers: Collection[str]) -> Rule | None:
-    """Return the first rule that allows the origin, the method and all headers, whose names are in lower case."""
+    """Return the first rule that allows the origin, the method and all requested headers (given in lower case)."""
     if len(requested_headers) > REQUESTED_HEADERS_MAX:
         return None
     for rule in rules:
@@ -109,7 +110,7 @@ def dump(rules: Sequence[Rule]) -> str:
 
 @lru_cache(maxsize=64)
 def load(text: str) -> tuple[Rule, ...]:
-    """Raises: ValueError, TypeError for a text that `dump` has not written."""
+    """Parse the output of `dump`. Raises: ValueError or TypeError for any other input."""
     return tuple(
         Rule(tuple(origins), tuple(methods), tuple(allowed), tuple(exposed), max_age_s, id_)
         for origins, methods, allowed, exposed, max_age_s, id_ in json.loads(text)

@@ -1,6 +1,6 @@
-"""Lifecycle rules: when objects, noncurrent versions, delete markers and unfinished uploads are deleted or moved.
+"""Lifecycle rules, which expire or transition objects and noncurrent versions, and clean up delete markers and uploads.
 
-Days end at midnight UTC: what was written at noon with a rule of one day is due at the second midnight after that.
+Due times are rounded up to midnight UTC. With a one-day rule, an object written at noon is due 36 hours later.
 Source: "Lifecycle configuration elements", AWS S3 user guide; specs/lifecycle.md.
 """
 
@@ -16,13 +16,13 @@ from typing import Any, Final, NamedTuple
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Tags, Upload, Version
 
-DOCUMENT: Final = "lifecycle"  # kind of the bucket's document, as `dump` writes it
+DOCUMENT: Final = "lifecycle"  # key in `Bucket.documents`; the value is written by `dump`
 RULES_MAX: Final = 1_000
 ID_MAX: Final = 255
 NEWER_NONCURRENT_MAX: Final = 100
 DAY_MS: Final = 86_400_000
 
-# Small objects are not moved, unless a rule's filter names a size. The second policy moves them to archives.
+# Objects below this size are not transitioned unless the rule has a size filter. BY_CLASS exempts the archive classes.
 SMALL_MAX_BYTES: Final = 128 << 10
 ALL_CLASSES: Final = "all_storage_classes_128K"
 BY_CLASS: Final = "varies_by_storage_class"
@@ -30,18 +30,18 @@ _ARCHIVES: Final = ("GLACIER", "DEEP_ARCHIVE")
 
 
 class Action(enum.StrEnum):
-    EXPIRE = "expire"  # delete the current object; where versions are kept, a delete marker hides it
-    DELETE_VERSION = "delete version"  # delete a noncurrent version for good
-    DELETE_MARKER = "delete marker"  # delete a delete marker that hides nothing
+    EXPIRE = "expire"  # delete the current object; a versioned bucket gets a delete marker instead
+    DELETE_VERSION = "delete version"  # permanently delete a noncurrent version
+    DELETE_MARKER = "delete marker"  # remove a delete marker that has no versions left under it
     ABORT_UPLOAD = "abort upload"
-    TRANSITION = "move"  # to another storage class
+    TRANSITION = "move"  # move to another storage class
 
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """Objects must meet all conditions. The sizes themselves are excluded.
+    """The filter of a lifecycle rule. An object must meet all conditions, and both size bounds are exclusive.
 
-    `is_combined` only says how the rule was written: with an And element.
+    `is_combined` only records that the filter was written with an And element.
     """
 
     prefix: str | None = None
@@ -65,10 +65,10 @@ class Filter:
 
 @dataclass(frozen=True, slots=True)
 class Transition:
-    """Moves an object to a storage class after `days` or at a date.
+    """An action that moves an object to another storage class, after `days` or on a date.
 
-    For noncurrent versions, days count from the moment when a newer version came, and the `newer_noncurrent` newest
-    noncurrent versions stay.
+    For a noncurrent version, `days` counts from the creation of the next newer version. The newest `newer_noncurrent`
+    noncurrent versions are not moved.
     """
 
     storage_class: str
@@ -79,10 +79,10 @@ class Transition:
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One rule. Actions that it does not have are None or empty.
+    """One lifecycle rule. The fields of actions that it does not have are None or empty.
 
-    `has_old_form`: the prefix was written in the rule itself and not in a filter. `newer_noncurrent` without
-    `noncurrent_days` is MinIO's extension: older versions are due as soon as there are too many.
+    `has_old_form` is true if the prefix was written directly in the rule instead of in a filter. Setting
+    `newer_noncurrent` without `noncurrent_days` is a MinIO extension: excess noncurrent versions expire immediately.
     """
 
     id: str
@@ -101,7 +101,8 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """A bucket's rules, and the policy for moving small objects: ALL_CLASSES or BY_CLASS."""
+    """A bucket's lifecycle rules. `small_objects` is the transition policy for small objects: ALL_CLASSES or BY_CLASS.
+    """
 
     rules: tuple[Rule, ...]
     small_objects: str = ALL_CLASSES
@@ -112,10 +113,10 @@ class Configuration:
 
 
 class Standing(NamedTuple):
-    """How a version stands among the versions of its key.
+    """A version's position in the history of its key.
 
-    `superseded_ms` is when the next newer version came, None for the current one. `newer_noncurrent` counts the newer
-    versions except the current one. `is_alone`: the key has no other version.
+    `superseded_ms` is when the next newer version was created, or None for the current version. `newer_noncurrent` is
+    the number of newer noncurrent versions. `is_alone` is true if the key has no other version.
     """
 
     superseded_ms: int | None = None
@@ -124,9 +125,9 @@ class Standing(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """What a rule does with a version or an upload, and from when on.
+    """An action that a lifecycle rule takes on a version or an upload, and the time when it becomes due.
 
-    `newer_noncurrent`: so many newer noncurrent versions must exist for it.
+    The action applies only if at least `newer_noncurrent` newer noncurrent versions exist.
     """
 
     due_ms: int
@@ -136,7 +137,7 @@ class Verdict(NamedTuple):
     newer_noncurrent: int = 0
 
 
-# -- when ----------------------------------------------------------------------------------------------------------
+# -- Evaluation ----------------------------------------------------------------------------------------------------
 
 
 def due_after(since_ms: int, days: int, day_ms: int = DAY_MS) -> int:
@@ -145,7 +146,7 @@ def due_after(since_ms: int, days: int, day_ms: int = DAY_MS) -> int:
 
 
 def verdicts(configuration: Configuration, version: Version, standing: Standing, day_ms: int = DAY_MS) -> list[Verdict]:
-    """Return everything that the enabled rules do with a version, now or later, in the order of the rules."""
+    """Return all actions that the enabled rules take on a version, whether or not they are due yet, in rule order."""
     found: list[Verdict] = []
     for rule in configuration.enabled:
         if version.is_delete_marker:
@@ -160,7 +161,10 @@ def verdicts(configuration: Configuration, version: Version, standing: Standing,
 
 
 def chosen(found: Iterable[Verdict], storage_class: str, now_ms: int) -> Verdict | None:
-    """Return the verdict to carry out now on a version of this class: a deletion first, else the last move due."""
+    """Return the action to take now: a due deletion if there is one, otherwise the transition that became due last.
+
+    Return None if nothing is due, or if that transition's target is the version's present `storage_class`.
+    """
     due = [each for each in found if each.due_ms <= now_ms]
     deletion = min((each for each in due if each.action is not Action.TRANSITION), default=None)
     if deletion is not None:
@@ -185,7 +189,7 @@ def expiration(
 
 
 def abortion(configuration: Configuration, upload: Upload, day_ms: int = DAY_MS) -> Verdict | None:
-    """Return when an unfinished upload is aborted, and by which rule."""
+    """Return when an incomplete multipart upload will be aborted, and by which rule."""
     return min(
         (
             Verdict(due_after(upload.created_ms, rule.abort_days, day_ms), Action.ABORT_UPLOAD, rule.id)
@@ -213,7 +217,8 @@ def _on_noncurrent(rule: Rule, superseded_ms: int, standing: Standing, day_ms: i
 
 
 def _on_marker(rule: Rule, marker: Version, standing: Standing, day_ms: int) -> Iterator[Verdict]:
-    """A delete marker has neither tags nor a size, so rules that name them do not apply to it."""
+    """Yield a rule's actions on a delete marker. Markers have no tags or size, so rules that filter on these skip them.
+    """
     if rule.filter.tags or rule.filter.names_size or not marker.key.startswith(rule.filter.prefix or ""):
         return
     if standing.superseded_ms is not None:
@@ -241,11 +246,11 @@ def _transitions(
             yield Verdict(due_ms, Action.TRANSITION, rule.id, each.storage_class)
 
 
-# -- what a configuration must be ----------------------------------------------------------------------------------
+# -- Validation ----------------------------------------------------------------------------------------------------
 
 
 def check(configuration: Configuration) -> None:
-    """Raises: InvalidArgument, InvalidRequest, as AWS does."""
+    """Validate a lifecycle configuration. Raises: InvalidArgument or InvalidRequest, as AWS does."""
     ids: set[str] = set()
     if len(configuration.rules) > RULES_MAX:
         raise InvalidRequest(f"A lifecycle configuration can have {RULES_MAX} rules at most.")
@@ -303,7 +308,7 @@ def _kept(rule: Rule) -> Sequence[int | None]:
 
 
 def _check_order(rule: Rule) -> None:
-    """An object must not expire before it is moved. Dates and days cannot be compared, and AWS refuses the mixture."""
+    """Check that a rule's transitions come before its expiration. Like AWS, reject a mixture of dates and days."""
     by_date = {each.days is None for each in rule.transitions}
     if rule.expiration_days is not None or rule.expiration_date_ms is not None:
         by_date.add(rule.expiration_days is None)
@@ -324,24 +329,24 @@ def _invalid(message: str, name: str, value: str) -> InvalidArgument:
     return InvalidArgument(message, ArgumentName=name, ArgumentValue=value)
 
 
-# -- the bucket's document -----------------------------------------------------------------------------------------
+# -- Serialisation -------------------------------------------------------------------------------------------------
 
 
 def dump(configuration: Configuration) -> str:
-    """Return the text that the bucket keeps. Fields that have their defaults are left out."""
+    """Return the JSON that is stored with the bucket. Empty fields are omitted."""
     rules = [_given(rule) for rule in configuration.rules]
     return json.dumps([configuration.small_objects, rules], separators=(",", ":"), ensure_ascii=False)
 
 
 @lru_cache(maxsize=256)
 def load(text: str) -> Configuration:
-    """Undo `dump`. Raises: ValueError, TypeError, KeyError for a text that it has not written."""
+    """Parse the output of `dump`. Raises: ValueError, TypeError or KeyError for any other input."""
     small_objects, rules = json.loads(text)
     return Configuration(tuple(map(_rule, rules)), small_objects)
 
 
 def _given(value: Any) -> dict[str, Any]:
-    """Return a dataclass's fields that are not empty, with those of the dataclasses in it."""
+    """Return the non-empty fields of a dataclass as a dict, converting nested dataclasses too."""
     fields: dict[str, Any] = {}
     for name in value.__dataclass_fields__:
         field = getattr(value, name)

@@ -1,4 +1,4 @@
-"""Names of the documents that many requests look for. The modules that read them are loaded when a bucket has one."""
+"""Keys in `Bucket.documents` that many requests check. They are defined here so that their parsers can load lazily."""
 
 from __future__ import annotations
 

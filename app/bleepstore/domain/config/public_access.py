@@ -1,6 +1,6 @@
-"""The public access block of a bucket: four switches that overrule public ACLs and public policies.
+"""A bucket's public access block: four settings that override public ACLs and public policies.
 
-It is stored as a JSON object with the names that AWS gives the switches, and is absent unless somebody sets it.
+It is stored as a JSON object under AWS's names for the settings. A bucket has none by default.
 Source: "Blocking public access to your Amazon S3 storage", AWS S3 user guide; specs/public-access.md.
 """
 
@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-DOCUMENT: Final = "public_access_block"  # kind of the bucket's document
+DOCUMENT: Final = "public_access_block"  # key in `Bucket.documents`
 
 
 class PublicAccessBlock(NamedTuple):
-    """The first and the third switch concern what is put from now on, the other two what is there already."""
+    """The two `blocks_…` settings reject new public ACLs and policies. The other two override existing ones."""
 
     blocks_public_acls: bool = False
     ignores_public_acls: bool = False
@@ -23,13 +23,13 @@ class PublicAccessBlock(NamedTuple):
     restricts_public_buckets: bool = False
 
 
-# AWS's names, in the order of the fields.
+# AWS's names for the settings, in field order.
 SWITCHES: Final = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
 _NOTHING: Final = PublicAccessBlock()
 
 
 def block_of(documents: Mapping[str, str]) -> PublicAccessBlock:
-    """Return the block among a bucket's documents. Without one, nothing is blocked."""
+    """Return a bucket's public access block, or one that blocks nothing if the bucket has none."""
     text = documents.get(DOCUMENT)
     return _NOTHING if text is None else load(text)
 
@@ -38,7 +38,7 @@ def dump(block: PublicAccessBlock) -> str:
     return json.dumps(dict(zip(SWITCHES, block, strict=True)), separators=(",", ":"))
 
 
-@lru_cache(maxsize=16)  # the number of different blocks
+@lru_cache(maxsize=16)  # four booleans have 16 combinations
 def load(text: str) -> PublicAccessBlock:
     stored = json.loads(text)
     return PublicAccessBlock(*(stored[name] for name in SWITCHES))

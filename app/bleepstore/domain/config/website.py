@@ -1,4 +1,4 @@
-"""A bucket's website configuration, and what it says about a request. Source: specs/websites.md."""
+"""A bucket's static website configuration and its redirect rules. Source: specs/websites.md."""
 
 from __future__ import annotations
 
@@ -8,21 +8,22 @@ from urllib.parse import quote
 
 from bleepstore.domain.errors import InvalidArgument, InvalidRequest
 
-DOCUMENT: Final = "website"  # kind of the bucket's document, as `dump` writes it
+DOCUMENT: Final = "website"  # key in `Bucket.documents`; the value is written by `dump`
 RULES_MAX: Final = 50
 PROTOCOLS: Final = ("http", "https")
 REDIRECT_CODES: Final = (301, 302, 303, 307, 308)
 
-# What a path may hold unescaped besides letters and digits (RFC 3986 section 3.3).
+# Characters other than letters and digits that a URL path may contain unescaped (RFC 3986, section 3.3).
 _OF_PATHS = "/~!$&'()*+,;=:@"
-# A replacement is written by the site's owner. It may have a query or a fragment, and escapes of its own.
+# The site's owner writes the replacement keys, which may contain a query, a fragment and percent escapes.
 _OF_REPLACEMENTS = _OF_PATHS + "?#%"
 
 
 class Redirect(NamedTuple):
-    """Where a request is sent instead. None stands for what the request itself has.
+    """The target of a redirect. Fields that are None keep the value from the request.
 
-    A configuration never has both `key_prefix` and `key`, which replace the prefix of the rule's condition, or the key.
+    `key_prefix` replaces the prefix that the rule matched, and `key` replaces the whole key. At most one of them is
+    set.
     """
 
     host: str | None = None
@@ -33,7 +34,10 @@ class Redirect(NamedTuple):
 
 
 class Rule(NamedTuple):
-    """A redirect for keys that begin with `key_prefix`. With `error_status`, only if reading the key gives that status."""
+    """A routing rule that redirects keys starting with `key_prefix`.
+
+    If `error_status` is set, the rule applies only when reading the key fails with that status.
+    """
 
     redirect: Redirect
     key_prefix: str | None = None
@@ -41,7 +45,7 @@ class Rule(NamedTuple):
 
 
 class Configuration(NamedTuple):
-    """Either `everything` is set, which redirects all requests, or `index_suffix` and perhaps the others."""
+    """A website configuration. Either `everything` redirects all requests, or `index_suffix` is set."""
 
     index_suffix: str = ""
     error_key: str | None = None
@@ -49,7 +53,8 @@ class Configuration(NamedTuple):
     everything: Redirect | None = None
 
     def rule_for(self, key: str, error_status: int | None = None) -> Rule | None:
-        """Return the first rule for a key that is about to be read, or for one whose reading gave `error_status`."""
+        """Return the first rule that matches `key`. Pass `error_status` after a failed read, and None before the read.
+        """
         for rule in self.rules:
             if rule.error_status == error_status and key.startswith(rule.key_prefix or ""):
                 return rule
@@ -57,7 +62,7 @@ class Configuration(NamedTuple):
 
 
 class Visited(NamedTuple):
-    """The address that a client asked for. `host` has the port if the client named one; `query` is as received."""
+    """The URL that a client requested. `host` includes the port if the client sent one. `query` is as received."""
 
     protocol: str
     host: str
@@ -66,7 +71,8 @@ class Visited(NamedTuple):
 
 
 def check(configuration: Configuration) -> None:
-    """Raises: InvalidArgument, InvalidRequest, with AWS's messages where it has some."""
+    """Validate a website configuration. Raises: InvalidArgument or InvalidRequest, with AWS's message where it has one.
+    """
     if configuration.everything is not None:
         _check_redirect(configuration.everything)
         return
@@ -106,7 +112,7 @@ def _check_redirect(redirect: Redirect) -> None:
 
 
 def location(redirect: Redirect, visited: Visited, matched_prefix: str = "") -> str:
-    """Return the value of the Location header: a path, or a whole URL if host or protocol differ from the request's."""
+    """Return the Location header of a redirect: a path, or an absolute URL if the redirect sets a host or protocol."""
     if redirect.key is not None:
         path = quote(redirect.key, safe=_OF_REPLACEMENTS)
     elif redirect.key_prefix is not None:
@@ -115,7 +121,7 @@ def location(redirect: Redirect, visited: Visited, matched_prefix: str = "") -> 
     else:
         path = quote(visited.key, safe=_OF_PATHS)
     path = _with_query("/" + path, visited.query)
-    # A path that begins with "//" would name another host.
+    # A browser would read a path that starts with "//" as the name of another host.
     if redirect.host is None and redirect.protocol is None and not path.startswith("//"):
         return path
     return f"{redirect.protocol or visited.protocol}://{redirect.host or visited.host}{path}"
@@ -133,7 +139,7 @@ def dump(configuration: Configuration) -> str:
 
 
 def load(text: str) -> Configuration:
-    """Raises: ValueError, TypeError for a text that `dump` has not written."""
+    """Parse the output of `dump`. Raises: ValueError or TypeError for any other input."""
     suffix, error_key, rules, everything = json.loads(text)
     return Configuration(
         suffix,

@@ -83,7 +83,7 @@ class AccessDenied(S3Error):
 
 
 class ObjectLocked(AccessDenied):
-    """A retention or legal hold protects the version."""
+    """The version is protected by a retention period or a legal hold."""
 
     default = "Access Denied because object protected by object lock."
 
@@ -105,7 +105,7 @@ class InvalidAccessKeyId(S3Error):
 
 
 class QuotaExceeded(S3Error):
-    """S3 has no quotas. Ceph's gateway answers with this code and status, and clients do not repeat the request."""
+    """A write would exceed a quota. S3 has no quotas, so code and status are Ceph's, which clients do not retry."""
 
     code, status, default = "QuotaExceeded", 403, "The quota of the bucket would be exceeded."
 

@@ -6,9 +6,10 @@ from typing import ClassVar
 
 
 class S3Error(Exception):
-    """A response that is not a success. `fields` become elements of the error document, in the order given.
+    """The base class of every response that is not a success.
 
-    `headers` are sent with it, for example a delete marker's id, or the object's size in a 416.
+    `fields` become elements of the error document, in the order given. `headers` are added to the response, for example
+    a delete marker's id, or the object's size in a 416.
     """
 
     code: ClassVar[str] = "InternalError"
@@ -27,7 +28,8 @@ class InternalError(S3Error):
 
 
 class BlobMissing(InternalError):
-    """The blob that a row refers to does not exist. Never a 404, because the row shows that the object exists."""
+    """A row refers to a blob that does not exist. This is never a 404, because the row proves that the object exists.
+    """
 
 
 class BadDigest(S3Error):
@@ -103,7 +105,7 @@ class UnexpectedContent(S3Error):
 
 
 class MethodNotAllowed(S3Error):
-    """Its `Allow` header is empty unless one is given: the resource allows no method (RFC 9110, section 15.5.6)."""
+    """A 405, which must have an `Allow` header (RFC 9110, section 15.5.6). The header is empty unless one is given."""
 
     code, status, default = "MethodNotAllowed", 405, "The specified method is not allowed against this resource."
 
@@ -125,7 +127,7 @@ class MissingContentLength(S3Error):
 
 
 class S3NotImplemented(S3Error):
-    """S3's NotImplemented, under a name that differs from Python's built-in."""
+    """S3's NotImplemented error, renamed so that it does not shadow the Python built-in."""
 
     code, status, default = (
         "NotImplemented",

@@ -1,4 +1,4 @@
-"""Attribute-based access control: whether a bucket's policy can test the tags of the bucket.
+"""Attribute-based access control (ABAC), which lets a bucket's policy test the bucket's tags.
 
 Source: "Using tags with S3 general purpose buckets", AWS S3 user guide; specs/public-access.md.
 """
@@ -12,14 +12,14 @@ from typing import Final
 
 from bleepstore.domain.policy.condition_keys import BUCKET_TAGS
 
-DOCUMENT: Final = "abac"  # kind of the bucket's document, which is there while the control is enabled
+DOCUMENT: Final = "abac"  # key in `Bucket.documents`, present only while ABAC is enabled
 DISABLED: Final = "Disabled"
 
-_TAGGING: Final = "tagging"  # kind of the document with the bucket's tags, see `bleepstore.core.buckets.crud`
+_TAGGING: Final = "tagging"  # key of the bucket's tags in `Bucket.documents`; see `bleepstore.core.buckets.crud`
 
 
 def is_bucket_tag(name: str) -> bool:
-    """Return whether a condition key stands for one of the bucket's tags."""
+    """Return whether a condition key refers to a bucket tag."""
     return name.lower().startswith(BUCKET_TAGS)
 
 

@@ -1,4 +1,4 @@
-"""The actions that a bucket policy can name: those on buckets and those on objects.
+"""The bucket actions and object actions that a bucket policy can name.
 
 Source: "Actions, resources, and condition keys for Amazon S3", service authorisation reference.
 """

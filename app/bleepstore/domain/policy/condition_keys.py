@@ -1,15 +1,15 @@
 """The condition keys that a bucket policy may use.
 
-AWS documents which requests have each key ("Availability"). Keys that requests to this server can have are in PRESENT,
-and `app/bleepstore/s3/access/policy_context.py` gives their values. Those in ABSENT are valid in a policy, but no request has
-them.
+AWS documents which requests have each key ("Availability"). PRESENT lists the keys that a request to this server can
+have, and `s3/access/policy_context.py` supplies their values. The keys in ABSENT are valid in a policy, but no request
+has them.
 Source: "AWS global condition context keys", AWS IAM user guide; "Actions, resources, and condition keys for Amazon S3",
 service authorisation reference.
 """
 
 from __future__ import annotations
 
-# Keys of every request, of every signed request, of temporary credentials, or of requests that have the corresponding
+# Some of these keys are set on every request. Others require a signature, temporary credentials, or the corresponding
 # header or parameter.
 PRESENT = (
     "aws:CurrentTime", "aws:EpochTime", "aws:FederatedProvider", "aws:MultiFactorAuthPresent",
@@ -27,7 +27,7 @@ PRESENT = (
     "s3:x-amz-server-side-encryption-customer-algorithm", "s3:x-amz-storage-class",
     "s3:x-amz-website-redirect-location",
 )  # fmt: skip
-# Keys of one-time passwords, AWS's services, organisations, VPCs, access points and the TLS version.
+# These keys describe MFA, AWS services, organisations, VPCs, access points and the TLS version.
 ABSENT = (
     "aws:MultiFactorAuthAge",
     "aws:PrincipalServiceName", "aws:SourceAccount", "aws:SourceArn", "aws:SourceOrgID", "aws:SourceOwner",
@@ -39,12 +39,12 @@ ABSENT = (
 KEYS = frozenset(key.lower() for key in (*PRESENT, *ABSENT))
 
 EXISTING_TAG, REQUEST_TAG = "s3:existingobjecttag/", "s3:requestobjecttag/"
-BUCKET_TAGS = ("aws:resourcetag/", "s3:buckettag/")  # for objects too: the tags of the bucket that they are in
+BUCKET_TAGS = ("aws:resourcetag/", "s3:buckettag/")  # in an object request, these also refer to the bucket's tags
 NEW_BUCKET_TAG = "aws:requesttag/"
-# Prefixes that a tag's name follows.
+# Key prefixes that are followed by a tag name.
 FAMILIES = (EXISTING_TAG, REQUEST_TAG, *BUCKET_TAGS, "aws:principaltag/", NEW_BUCKET_TAG)
 
-# Keys that can restrict "everybody" to certain callers, so that a policy is not public. Only fixed values do that.
+# A statement for everybody is not public if a condition restricts one of these keys to fixed values.
 # Source: "The meaning of 'public'" in "Blocking public access to your Amazon S3 storage", AWS S3 user guide.
 NARROWING = frozenset(
     {"aws:sourceip", "aws:sourcearn", "aws:sourceaccount", "aws:sourceowner", "aws:sourcevpc", "aws:sourcevpce",

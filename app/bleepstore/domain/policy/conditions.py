@@ -1,7 +1,7 @@
-"""Conditions of a bucket policy, such as `"IpAddress": {"aws:SourceIp": ["10.0.0.0/8"]}`.
+"""Compiles and evaluates policy conditions, such as `"IpAddress": {"aws:SourceIp": ["10.0.0.0/8"]}`.
 
-All operators and keys of a statement must hold. A key holds if one of the values listed for it matches or, for a
-negated operator, if none does. If the request does not have the key, a negated operator is true and any other is false.
+All conditions of a statement must hold. A condition holds if any of its values matches the request or, for a negated
+operator, if none does. If the request lacks the key, a negated operator is true and any other operator is false.
 Source: "IAM JSON policy elements: Condition operators" and "Conditions with multiple context keys or values", AWS IAM
 user guide.
 """
@@ -21,7 +21,8 @@ from bleepstore.domain.policy.networks import Networks, read_network
 from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 
 Patterns = Iterable[Pattern]
-# A test whether a value of the request matches the policy's values, and a function that makes such a test from them.
+# A Test returns whether a value from the request matches the policy's values. A MakeTest builds a Test from those
+# values.
 Test = Callable[[str], bool]
 MakeTest = Callable[[Patterns, Values], Test]
 
@@ -33,10 +34,10 @@ class Malformed(ValueError):
 
 
 class Over(enum.Enum):
-    """How many of the request's values must match, for a key that can have several."""
+    """How many values of a multivalued condition key must match."""
 
     ONE = enum.auto()
-    ALL = enum.auto()  # ForAllValues: each of them; true also if there is none
+    ALL = enum.auto()  # ForAllValues: every value, which is also true if there are none
     ANY = enum.auto()  # ForAnyValue: at least one
 
 
@@ -56,7 +57,7 @@ class Condition:
         self._negates = operator in _NEGATED
         make = _TESTS[_NEGATED.get(operator, operator)]
         self._make: MakeTest = partial(_in_any_spelling, make) if key == _KEY_ID else make
-        # Null takes "true" or "false". A variable in place of these counts as false.
+        # Null expects "true" or "false". A variable in that position counts as false.
         self._open = tuple(pattern for pattern in wanted if pattern.has_variables and operator != "Null")
         known = wanted if not self._open else [pattern for pattern in wanted if not pattern.has_variables]
         self._has_known = self._make(known, no_values)
@@ -65,12 +66,12 @@ class Condition:
             key in NARROWING
             and operator in _NARROWING_OPERATORS
             and not if_exists
-            and over is not Over.ALL  # which holds if the request does not have the key
+            and over is not Over.ALL  # ForAllValues is true if the request lacks the key
             and all(_is_fixed(key, pattern) for pattern in wanted)
         )
 
     def asks(self, names: tuple[str, ...]) -> bool:
-        """Return whether the condition uses a key whose name, in lower case, begins with one of `names`."""
+        """Return whether the condition uses a key whose lower-case name starts with one of `names`."""
         return self.key.startswith(names) or any(pattern.asks(names) for pattern in self._open)
 
     def holds(self, values: Values) -> bool:
@@ -90,7 +91,7 @@ class Condition:
 
 
 def _is_fixed(key: str, pattern: Pattern) -> bool:
-    """Return whether a value of the key stands for certain callers. Source: as for `NARROWING`."""
+    """Return whether a condition value identifies specific callers. See `NARROWING` for the source."""
     text = pattern.text
     if pattern.has_variables:
         return False
@@ -113,7 +114,8 @@ def read_condition(
 ) -> Condition:
     """Compile one condition. Raises: Malformed.
 
-    `is_accepted`: its values were checked when the policy was stored. `takes_any_key`: keys of other services are valid.
+    `is_accepted` skips validation of the values, because the policy is already stored. `takes_any_key` permits the
+    condition keys of other services.
     """
     over, plain, if_exists = _read_operator(operator)
     check = None if is_accepted else _CHECKS.get(_NEGATED.get(plain, plain))
@@ -146,7 +148,7 @@ def _read_key(text: str, takes_any_key: bool) -> str:
     return text.lower()
 
 
-# -- tests of a request's value against the policy's values --------------------------------------------------------
+# -- Operators -----------------------------------------------------------------------------------------------------
 
 
 def _equals(wanted: Patterns, values: Values) -> Test:
@@ -184,18 +186,18 @@ def _compares(read: Callable[[str], float | None], holds: Callable[[float, float
 
 
 def _in_any_spelling(make: MakeTest, wanted: Patterns, values: Values) -> Test:
-    """Return a test of a master key's id whose result does not depend on how the request spells it."""
+    """Return a test for a master key id that gives the same result for every spelling of the id."""
     tests = [(make([pattern], values), pattern.expanded(values) or "") for pattern in wanted]
     return lambda key_id: any(test(_spelled_like(text, key_id)) for test, text in tests)
 
 
 def _spelled_like(text: str, key_id: str) -> str:
-    """Return a master key's id with the prefixes that a policy's text uses.
+    """Rewrite a master key id to use the same prefixes as the policy value `text`.
 
-    To try all spellings instead would widen wildcards: "a*" matches every key as arn:aws:kms:NAME.
+    Trying every spelling instead would widen wildcards: "a*" would match any key when spelled arn:aws:kms:NAME.
     """
     name = key_name(key_id)
-    if not name or ":" in name:  # the default key, or an ARN of AWS
+    if not name or ":" in name:  # the default key, or an AWS ARN
         return name
     if "/" not in text:
         name = name.removeprefix(VAULT_MOUNT)
@@ -205,7 +207,7 @@ def _spelled_like(text: str, key_id: str) -> str:
 
 
 def _texts(wanted: Patterns, values: Values) -> Iterator[str]:
-    """Return the texts with their variables replaced. Texts with a variable that has no value are left out."""
+    """Yield each pattern with its variables substituted. Skip patterns that use a variable without a value."""
     return (text for pattern in wanted if (text := pattern.expanded(values)) is not None)
 
 
@@ -218,7 +220,7 @@ def read_number(text: str) -> float | None:
 
 
 def read_moment(text: str) -> float | None:
-    """Return the seconds since the epoch that an ISO 8601 date or a number of seconds stands for, or None."""
+    """Parse an ISO 8601 date or an epoch time into seconds since the epoch. Return None if it is invalid."""
     if text.isascii() and text.isdigit():
         return read_number(text)
     try:

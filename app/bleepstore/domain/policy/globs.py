@@ -1,8 +1,8 @@
-"""Matching of the wildcards `*` and `?` in time that grows with the length of the pattern, whatever its form.
+"""Matches the wildcards `*` and `?` without backtracking, so that no pattern can make matching blow up.
 
-A glob is split at its stars into runs. A run consists of pieces, in which an empty one stands for a question mark:
-`ab*c?d` is `(("ab",), ("c", "", "d"))`. The value of a variable stays a piece of its own and is never copied, because a
-short pattern can name a long value a thousand times.
+A glob is split at each `*` into runs. A run is a tuple of literal pieces, in which an empty string stands for `?`. For
+example, `ab*c?d` becomes `(("ab",), ("c", "", "d"))`. A variable's value stays a separate piece and is never copied,
+because a short pattern can refer to a long value a thousand times.
 """
 
 from __future__ import annotations
@@ -12,18 +12,19 @@ from functools import lru_cache
 
 Run = tuple[str, ...]
 
-# `str.find` needs the product of both lengths at worst. Longer texts and pieces are searched with bit masks instead.
+# In the worst case, `str.find` takes time proportional to the product of both lengths. Above these limits, the search
+# uses bit masks instead.
 SEARCHED_MAX_CHARS = 2_048
 SHORT_PIECE_MAX_CHARS = 64
 
 
 class Glob:
-    """`runs` are the parts between stars; adjacent stars count as one."""
+    """A compiled wildcard pattern. `runs` are the parts between the stars. Adjacent stars count as one."""
 
     __slots__ = ("chars_min", "runs")
 
     def __init__(self, pieces: Iterable[tuple[str, bool]]) -> None:
-        """`pieces` are pairs of a text and whether `*` and `?` in it are wildcards."""
+        """Compile (string, has_wildcards) pairs. If `has_wildcards` is false, `*` and `?` in the string are literal."""
         runs: list[list[str]] = [[]]
         for text, has_wildcards in pieces:
             for number, between in enumerate(text.split("*") if has_wildcards else (text,)):
@@ -59,7 +60,7 @@ class Glob:
 
 
 class AnyOf:
-    """Many globs, matched together. Plain texts and plain prefixes are each checked in a single call."""
+    """Matches a string against many globs. All literals are checked in one call, and so are all plain prefixes."""
 
     __slots__ = ("_globs", "_heads", "_texts")
 
@@ -86,7 +87,7 @@ class AnyOf:
         return False
 
     def matches_below(self, text: str) -> bool:
-        """Return whether all texts that begin with `text` match one of the plain prefixes."""
+        """Return whether a plain prefix glob matches every string that starts with `text`."""
         return text.startswith(self._heads)
 
 
@@ -110,7 +111,7 @@ def _find(text: str, run: Run, start: int, end: int) -> int:
     last = end - _chars(run)
     if last < start:
         return -1
-    # One bit for each position where the run may begin. Each piece clears the positions that do not fit.
+    # Keep one bit for each position where the run could start. Each piece clears the positions where it does not match.
     left = ((1 << (last - start + 1)) - 1) << start
     offset = 0
     for piece in run:
@@ -132,11 +133,11 @@ def _starts(text: str, piece: str) -> int:
     return found
 
 
-_starts_of_long = lru_cache(maxsize=64)(_starts)  # many patterns may have the same variable
+_starts_of_long = lru_cache(maxsize=64)(_starts)  # many patterns may use the same variable
 
 
 class _Places(dict[str, int]):
-    """The positions of each character in a text as a bit mask, found when they are first asked for."""
+    """Maps each character to a bit mask of its positions in a string. Masks are computed on first use."""
 
     def __init__(self, text: str) -> None:
         self._backwards = text[::-1]
@@ -148,4 +149,4 @@ class _Places(dict[str, int]):
         return mask
 
 
-_places = lru_cache(maxsize=16)(_Places)  # a policy matches many globs against the same few texts
+_places = lru_cache(maxsize=16)(_Places)  # a policy matches many globs against the same few strings

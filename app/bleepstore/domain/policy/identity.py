@@ -1,8 +1,8 @@
-"""Compiles the policies of users, groups and roles, and those that say who may assume a role.
+"""Compiles identity policies (of users, groups and roles) and the trust policies of roles.
 
-Unlike a bucket's policy, an identity's names no principals, and resources by their whole ARN. Actions, condition keys
-and resources of services that this server does not have are accepted, because policies are often written for AWS as a
-whole. Source: "IAM JSON policy elements reference", AWS IAM user guide; specs/identities.md.
+Unlike a bucket policy, an identity policy has no principals and names resources by their full ARN. It may use actions,
+condition keys and resources of services that this server does not implement, because policies are often written for all
+of AWS. Source: "IAM JSON policy elements reference", AWS IAM user guide; specs/identities.md.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from bleepstore.domain.policy.model import PROVIDER, Policy, Principals
 from bleepstore.domain.policy.parser import EVERYBODY, Checks, Loaded, Reader, check_syntax, either
 from bleepstore.domain.policy.patterns import Pattern
 
-IDENTITY_POLICY_MAX_CHARS = 6_144  # as at AWS, which does not count blanks
-ADMIN_POLICY_MAX_CHARS = 20_480  # for managed policies from the admin APIs; MinIO takes 20 KiB
+IDENTITY_POLICY_MAX_CHARS = 6_144  # as at AWS, not counting white space
+ADMIN_POLICY_MAX_CHARS = 20_480  # for managed policies created through the admin APIs; MinIO allows 20 KiB
 _FIELDS = frozenset({"Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Condition"})
 _ACTION = re.compile(r"[A-Za-z0-9-]+:[A-Za-z0-9*?]+")
 _ARN = re.compile(r"arn:[^:]*:[^:]*:[^:]*:[^:]*:.+", re.DOTALL)
 _ACCOUNT_OF = re.compile(r"(?:arn:[^:]*:(?:iam|sts)::)?([0-9]{12})(?::|$)")
 _ACCOUNT_IN_TEXT = re.compile(r'(?:::|")([0-9]{12})[:"]')
-_WITHOUT_RESOURCES = ("admin:", "kms:", "sts:")  # MinIO's policies name no resources for these
+_WITHOUT_RESOURCES = ("admin:", "kms:", "sts:")  # MinIO's policies omit Resource for these actions
 
 
 class _IdentityReader(Reader):
@@ -53,15 +53,15 @@ class _IdentityReader(Reader):
         return Pattern(text, with_variables=self._has_variables)
 
     def _check_actions(self, actions: list[Pattern], resources: list[Pattern], bucket: str) -> None:
-        """Accept all: which actions a resource of another service has is not known here."""
+        """Accept every action, because the server does not know which actions apply to other services' resources."""
 
 
 class _TrustReader(_IdentityReader):
-    """`checks.is_user` is asked for names of users, and for "role/NAME" and "provider/NAME"."""
+    """Compiles a trust policy. It calls `checks.is_user` with user names, "role/NAME" and "provider/NAME"."""
 
     fields = frozenset({"Sid", "Effect", "Principal", "Action", "NotAction", "Condition"})
 
-    _allows = False  # whether the statement that is being read does
+    _allows = False  # whether the current statement is an Allow
 
     def _who(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:
         self._allows = entry["Effect"] == "Allow"
@@ -73,7 +73,8 @@ class _TrustReader(_IdentityReader):
     def _principal(self, kind: str, text: str) -> Principals:
         account = _ACCOUNT_OF.match(text)
         if self._allows and account is not None and account[1] != ACCOUNT_ID:
-            return Principals()  # nobody here is in that account. In doubt a denial holds, so it ignores the account
+            # An Allow for another account matches no caller. A Deny ignores the account, to fail safe.
+            return Principals()
         if kind == "Federated":
             name = text.rpartition("oidc-provider/")[2]
             self._require_user(f"provider/{name}")
@@ -86,23 +87,22 @@ class _TrustReader(_IdentityReader):
 
 _EVERYBODY = Principals(everybody=True)
 
-# Return the compiled form of a stored policy, which was checked when it was put.
+# These compile a stored policy, with caching. They skip validation, which was done when the policy was stored.
 load = Loaded(lambda: _IdentityReader(None)).get
 load_trust = Loaded(lambda: _TrustReader(None)).get
 
 
 def check(text: str, max_chars: int = IDENTITY_POLICY_MAX_CHARS) -> str:
-    """Check a new policy of an identity, and return it. Raises: Malformed, with a message for the policy's author."""
+    """Validate a new identity policy and return the text to store. Raises: Malformed."""
     text = _trimmed(text, max_chars)
     _IdentityReader(Checks("", lambda _: True, lambda: None)).read(text)
     return text
 
 
 def check_trust(text: str, is_known: Callable[[str], bool]) -> str:
-    """Check a new policy that says who may assume a role, and return it.
+    """Validate a new trust policy and return the text to store. Raises: Malformed.
 
-    `is_known` tells whether there is a user of this name or id; or for "role/NAME" the role, and for "provider/NAME" the
-    identity provider. Raises: Malformed.
+    `is_known` returns whether a principal exists. It receives a user's name or id, "role/NAME" or "provider/NAME".
     """
     text = _trimmed(text, IDENTITY_POLICY_MAX_CHARS)
     _TrustReader(Checks("", is_known, lambda: None)).read(text)
@@ -110,25 +110,23 @@ def check_trust(text: str, is_known: Callable[[str], bool]) -> str:
 
 
 def other_accounts(trust: str) -> list[str]:
-    """Return the numbers of other accounts that occur in a trust policy."""
+    """Return the ids of other accounts that a trust policy mentions."""
     return sorted(set(_ACCOUNT_IN_TEXT.findall(trust)) - {ACCOUNT_ID})
 
 
 def allows_only_sts(policy: Policy) -> bool:
-    """Return whether the policy allows no action of another service than STS."""
+    """Return whether the policy allows nothing but STS actions."""
     allowed = [each.actions for each in policy.statements if not each.denies]
     return all(not each.negated and all(text.startswith("sts:") for text in each.texts) for each in allowed)
 
 
 def size_chars(text: str) -> int:
-    """Return the size of a policy as its limits count it: without white space."""
+    """Return a policy's length without white space, which is the size that the limits apply to."""
     return sum(map(len, text.split()))
 
 
 def _trimmed(text: str, max_chars: int) -> str:
-    """Return the text without blanks around it, and without the mark with which some editors begin a file.
-
-    Raises: Malformed.
+    """Check a policy's size and syntax, and strip its byte order mark and surrounding white space. Raises: Malformed.
     """
     if size_chars(text) > max_chars:
         raise Malformed(f"Policy exceeds the maximum of {max_chars} characters, blanks not counted")
@@ -138,7 +136,7 @@ def _trimmed(text: str, max_chars: int) -> str:
 
 
 def built_in() -> Iterator[tuple[str, str, str]]:
-    """Yield the name, the description and the text of each policy that every server has."""
+    """Yield the name, description and text of each built-in policy."""
 
     def text(*statements: tuple[list[str], str]) -> str:
         return json.dumps(
@@ -152,7 +150,7 @@ def built_in() -> Iterator[tuple[str, str, str]]:
         )
 
     everything = "arn:aws:s3:::*"
-    # With MinIO's names and the same rights.
+    # These policies have the same names and permissions as MinIO's.
     yield "readonly", "Read all objects", text((["s3:GetBucketLocation", "s3:GetObject"], everything))
     yield "writeonly", "Write objects to all buckets", text((["s3:PutObject"], everything))
     yield "readwrite", "Everything in all buckets", text((["s3:*"], everything))
@@ -166,7 +164,7 @@ def built_in() -> Iterator[tuple[str, str, str]]:
         "Read the state of the server",
         text((["admin:ServerInfo", "admin:StorageInfo", "admin:Prometheus"], "*")),
     )
-    # With AWS's names, for scripts that attach them.
+    # These policies have AWS's names, so that scripts written for AWS can attach them.
     yield "AdministratorAccess", "Everything", text((["*"], "*"))
     yield "AmazonS3FullAccess", "Everything in all buckets", text((["s3:*"], "*"))
     yield "AmazonS3ReadOnlyAccess", "Read everything in all buckets", text((["s3:Get*", "s3:List*"], "*"))

@@ -1,6 +1,6 @@
-"""Bucket policies: who may do what to which resources, and whether a policy allows or denies a request.
+"""Compiled policies, and their evaluation for a request. `parser.py` builds them from JSON.
 
-A statement that denies overrides all that allow. app/bleepstore/domain/policy/parser.py compiles policies from JSON.
+A statement that denies a request overrides all statements that allow it.
 Source: "IAM JSON policy elements reference", AWS IAM user guide, and "Policies and permissions in Amazon S3", AWS S3
 user guide; specs/policies.md.
 """
@@ -18,9 +18,9 @@ from bleepstore.domain.policy.globs import AnyOf, Glob
 from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 from bleepstore.domain.principals import Principal
 
-# Before the name of an identity provider, among names of roles: none can begin like this.
+# The prefix of an identity provider's name in `Principals.roles`. No role name can start with it.
 PROVIDER: Final = ":provider/"
-SERVICE: Final = ":service/"  # likewise before the name of one of AWS's services
+SERVICE: Final = ":service/"  # the same for the name of an AWS service
 
 
 class Verdict(enum.Enum):
@@ -31,11 +31,11 @@ class Verdict(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Principals:
-    """The callers that a statement names: everybody, users by canonical id or by name, or the root user.
+    """The callers that a statement names: everybody, the root user, or users by canonical id or by name.
 
-    `roles` are names of roles, or "ROLE/SESSION" for one session of a role; in trust policies also identity providers.
-    `are_federated`: the statement also names an identity provider. None of its users can be a caller here, but AWS calls
-    the policy public.
+    `roles` holds role names, and "ROLE/SESSION" for a single session. In a trust policy it also holds identity
+    providers. `are_federated` is true if a bucket policy's statement names an identity provider. That matches no caller
+    here, but AWS considers such a policy public.
     """
 
     everybody: bool = False
@@ -46,10 +46,10 @@ class Principals:
     roles: frozenset[str] = frozenset()
 
     def cover(self, principal: Principal, *, with_account: bool = False) -> bool:
-        """Return whether the caller is one of them.
+        """Return whether these principals include the caller.
 
-        `with_account`: a statement that names the account is about all its users. Otherwise it is about the root user
-        only, and leaves the others to their own policies.
+        If `with_account` is true, naming the account includes all its users. Otherwise it includes only the root user,
+        and the other users depend on their own policies.
         """
         if self.everybody:
             return True
@@ -64,7 +64,7 @@ class Principals:
 
 
 class Choice:
-    """The texts that match one of several patterns or, if `negated`, none of them."""
+    """A statement's actions or resources: the strings that match any of the patterns or, if `negated`, none of them."""
 
     __slots__ = ("_heads", "_known", "_open", "negated", "texts")
 
@@ -81,18 +81,19 @@ class Choice:
         return bool(self._open)
 
     def holds(self, text: str) -> bool:
-        """Return whether `text` is one of them, without a request: patterns with variables match nothing."""
+        """Return whether the set contains `text`. There is no request here, so patterns with variables match nothing.
+        """
         return self._known.matches(text) != self.negated
 
     def holds_below(self, text: str) -> bool:
-        """Return whether all texts that begin with `text` are certainly among them."""
+        """Return whether the set is certain to contain every string that starts with `text`."""
         return not self.negated and self._known.matches_below(text)
 
     def asks(self, names: tuple[str, ...]) -> bool:
         return any(pattern.asks(names) for pattern in self._open)
 
     def asked_by(self, values: Values) -> Callable[[str], bool]:
-        """Return `holds` for one request, with the variables replaced by its values."""
+        """Return a version of `holds` that substitutes one request's values for the variables."""
         if not self._open:
             return self.holds
         opened: AnyOf | None = None
@@ -100,7 +101,7 @@ class Choice:
         def holds(text: str) -> bool:
             nonlocal opened
             found = self._known.matches(text)
-            # Replacing variables costs far more than matching, and most statements are about other resources.
+            # Substituting variables costs far more than matching, and most statements apply to other resources.
             if not found and text.startswith(self._heads):
                 opened = opened or AnyOf(glob for pattern in self._open if (glob := pattern.glob(values)) is not None)
                 found = opened.matches(text)
@@ -117,41 +118,41 @@ def _plain(pattern: Pattern) -> Glob | None:
 class Statement:
     denies: bool
     principals: Principals
-    others: bool  # NotPrincipal: the statement is about everybody except `principals`
+    others: bool  # NotPrincipal: the statement applies to everybody except `principals`
     actions: Choice
     resources: Choice
     conditions: tuple[Condition, ...]
 
     def is_about(self, principal: Principal, action: str) -> bool:
-        """Return whether the statement names this caller and this action, which is in lower case."""
+        """Return whether the statement applies to this caller and this action, which must be in lower case."""
         covers = self.principals.cover(principal, with_account=self.denies and not self.others)
         return covers != self.others and self.actions.holds(action)
 
     @property
     def is_public(self) -> bool:
-        """Whether it allows something to everybody. Source: as for `bleepstore.domain.policy.condition_keys.NARROWING`."""
+        """Whether the statement allows something to everybody. See `condition_keys.NARROWING` for the source."""
         if self.denies or not (self.principals.everybody or self.principals.are_federated):
             return False
         return not any(condition.is_narrow for condition in self.conditions)
 
     def asks(self, names: tuple[str, ...]) -> bool:
-        """Return whether the statement uses a condition key whose name, in lower case, begins with one of `names`."""
+        """Return whether the statement uses a condition key whose lower-case name starts with one of `names`."""
         return self.resources.asks(names) or any(condition.asks(names) for condition in self.conditions)
 
 
 class Ruling:
-    """A policy's decisions for one caller and one action, on any number of resources.
+    """Evaluates a policy for one caller and one action, on any number of resources.
 
-    Each statement's conditions are evaluated once, when a resource first needs them. Conditions that use `late` keys
-    are evaluated for each resource.
+    A statement's conditions are evaluated once, when a resource first needs them. Only conditions that use `late` keys
+    are evaluated again for each resource.
     """
 
     __slots__ = ("_statements",)
 
     def __init__(self, statements: Sequence[Statement], values: Values, late: tuple[str, ...] = ()) -> None:
-        """`values` returns the request's values of condition keys. They must not depend on the resource.
+        """`values` returns the request's value for a condition key, which must not depend on the resource.
 
-        `late` are prefixes of the names of keys whose values depend on the resource or are not known yet.
+        `late` lists the prefixes of the keys whose values depend on the resource or are not known yet.
         """
         self._statements = [
             _AskedLate(statement, values, late) if late and statement.asks(late) else _Asked(statement, values)
@@ -176,7 +177,7 @@ class Ruling:
 
 
 class _Asked:
-    """A statement that applies to the caller and action of a request."""
+    """A statement that matches a request's caller and action, bound to the request's condition values."""
 
     __slots__ = ("_conditions", "_holds", "_resources", "_values", "denies")
 
@@ -196,7 +197,7 @@ class _Asked:
 
 
 class _AskedLate(_Asked):
-    """Like `_Asked`, for a statement that uses late keys."""
+    """A bound statement that uses late keys, whose values depend on the resource or are not known yet."""
 
     __slots__ = ("_late_conditions", "_late_resources")
 
@@ -220,10 +221,11 @@ _ANYWHERE = Choice([Pattern("*")])
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """`asks_request`: the verdict depends on more of the request than caller, action and resource.
+    """A compiled policy.
 
-    `is_public`: the policy allows something to everybody, without a condition that restricts who that is.
-    `size_chars` is the length of its text without white space. The work of a verdict is in proportion to it.
+    `asks_request` is true if the verdict depends on more than the caller, the action and the resource. `is_public` is
+    true if the policy allows something to everybody, with no condition that restricts the callers. `size_chars` is the
+    length of its text without white space, to which the cost of evaluation is proportional.
     """
 
     statements: tuple[Statement, ...]
@@ -232,7 +234,7 @@ class Policy:
     size_chars: int = 0
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Ruling:
-        """Return the decisions for one caller and one action; see `Ruling`."""
+        """Return an evaluator that decides this caller's action for any number of resources."""
         lower = action.lower()
         asked = [each for each in self.statements if each.is_about(principal, lower)]
         # Several statements may use the same value, and long values are slow to decode.
@@ -241,11 +243,14 @@ class Policy:
     def verdict(
         self, principal: Principal, action: str, resource: str, values: Values, late: tuple[str, ...] = ()
     ) -> Verdict:
-        """Return the verdict for one resource; with `late` keys, the most favourable that they could lead to."""
+        """Return the verdict for one resource.
+
+        For `late` keys, assume the values that are most favourable to the caller.
+        """
         return self.ruling(principal, action, values, late).verdict(resource)
 
     def might_allow(self, principal: Principal, action: str) -> bool:
-        """Return whether a statement could allow the action on some object. For requests that name keys in the body."""
+        """Return whether any statement could allow the action on some object. Used when the keys are in the body."""
         return any(
             not statement.denies and statement.is_about(principal, action.lower()) for statement in self.statements
         )

@@ -1,4 +1,4 @@
-"""IP networks of a policy, and the check whether an address is in one of them."""
+"""Parses the IP networks in a policy and matches addresses against them."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 _BITS = {4: 32, 6: 128}
 _LENGTH_DIGITS_MAX = 3
-_FIXED_BITS_MIN = {4: 8, 6: 32}  # a network with a shorter prefix is so large that AWS calls a policy for it public
+_FIXED_BITS_MIN = {4: 8, 6: 32}  # AWS considers a policy public if it allows a network with a shorter prefix
 
 
 class Network(NamedTuple):
-    """All addresses of IP version `version` that equal `start` after a right shift by `host_bits`."""
+    """An IP network: the addresses of one IP `version` for which `address >> host_bits == start`."""
 
     version: int
     host_bits: int
@@ -20,17 +20,17 @@ class Network(NamedTuple):
 
     @property
     def is_public(self) -> bool:
-        """Whether so many addresses are in it that it is no restriction."""
+        """Whether the network is too large to count as a restriction."""
         return _BITS[self.version] - self.host_bits < _FIXED_BITS_MIN[self.version]
 
 
 class Networks:
-    """A set of networks. A lookup takes one step for each distinct prefix length, however many networks there are."""
+    """A set of networks. A lookup takes one step per distinct prefix length, regardless of the number of networks."""
 
     __slots__ = ("_starts",)
 
     def __init__(self, texts: Iterable[str]) -> None:
-        """Texts that are not networks are ignored."""
+        """Parse the networks, ignoring invalid ones."""
         self._starts: dict[tuple[int, int], set[int]] = {}
         for text in texts:
             network = read_network(text)
@@ -50,11 +50,12 @@ class Networks:
 
 
 def read_network(text: str) -> Network | None:
-    """Read an address or a CIDR range, or return None. Host bits may be set, as at AWS."""
+    """Parse an address or a CIDR range, or return None if it is invalid. Host bits may be set, as at AWS."""
     written, slash, length = text.partition("/")
     try:
         if slash and not (length.isascii() and length.isdigit() and len(length) <= _LENGTH_DIGITS_MAX):
-            network = ipaddress.ip_network(text, strict=False)  # a netmask; this takes several times as long
+            # The netmask form, which is several times slower to parse.
+            network = ipaddress.ip_network(text, strict=False)
             host_bits = _BITS[network.version] - network.prefixlen
             return Network(network.version, host_bits, int(network.network_address) >> host_bits)
         address = ipaddress.ip_address(written)

@@ -1,6 +1,6 @@
-"""Compiles the JSON of a bucket policy. Unknown elements are refused, because they might be meant to deny something.
+"""Compiles a bucket policy from JSON. `identity.py` does the same for the policies of users and roles.
 
-identity.py does the same for the policies of users and roles.
+Unknown elements are rejected, because their author may have meant them to deny something.
 
     {"Version": "2012-10-17", "Id": …, "Statement": [{
        "Sid": …, "Effect": "Allow" | "Deny",
@@ -27,8 +27,8 @@ from bleepstore.domain.policy.model import SERVICE, Choice, Policy, Principals, 
 from bleepstore.domain.policy.patterns import Pattern, no_values
 
 POLICY_MAX_BYTES = 20 * 1024  # as at AWS
-LOADED_MAX_BYTES = 4 << 20  # of policy text whose compiled form is cached
-_LOADED_LEAST_BYTES = 1 << 10  # a smaller policy counts as this much
+LOADED_MAX_BYTES = 4 << 20  # the total text size of the policies in a cache
+_LOADED_LEAST_BYTES = 1 << 10  # the minimum size charged for a cached policy
 
 ARN_PREFIX = "arn:aws:s3:::"
 EVERYBODY = "*"
@@ -49,7 +49,7 @@ _ON_BUCKETS, _ON_OBJECTS = ([action.lower() for action in actions] for actions i
 
 
 class Loaded:
-    """A cache of compiled policies by their text: the most recently used, up to LOADED_MAX_BYTES of text."""
+    """An LRU cache of compiled policies, keyed by their text and limited to LOADED_MAX_BYTES of text."""
 
     def __init__(self, reader: Callable[[], Reader]) -> None:
         self._reader = reader
@@ -75,15 +75,15 @@ def _weight(text: str) -> int:
     return max(len(text), _LOADED_LEAST_BYTES)
 
 
-# Return the compiled form of a stored policy, which was checked when it was put.
+# Compiles a stored policy, with caching. It skips validation, which was done when the policy was stored.
 load = Loaded(lambda: Reader(None)).get
 
 
 def parse(text: bytes, bucket: str, is_user: Callable[[str], bool], pause: Callable[[], object] = lambda: None) -> str:
-    """Check a new policy and return the text to be stored.
+    """Validate a new bucket policy and return the text to store. Raises: Malformed.
 
-    `is_user` tells whether a user has this name or id, or for "role/NAME" whether there is this role. `pause` is called
-    between steps, because checking a large policy takes long. Raises: Malformed, with a message for the policy's author.
+    `is_user` returns whether a principal exists, given a user's name or id, or "role/NAME". `pause` is called between
+    steps, so that validating a large policy does not block other requests.
     """
     if len(text) > POLICY_MAX_BYTES:
         raise Malformed(f"Policy exceeds the maximum allowed document size of {POLICY_MAX_BYTES} bytes")
@@ -96,23 +96,23 @@ def parse(text: bytes, bucket: str, is_user: Callable[[str], bool], pause: Calla
 
 
 def check_syntax(text: str) -> None:
-    """Raise Malformed with the line and column of a syntax error. Call this before blank lines are taken off."""
+    """Raise Malformed with the line and column of a JSON syntax error. Pass the text before it is stripped."""
     try:
         json.loads(text.strip())
     except json.JSONDecodeError as error:
         at = json.JSONDecodeError(error.msg, text, error.pos + len(text) - len(text.lstrip()))
         raise Malformed(f"Policies must be valid JSON: line {at.lineno}, column {at.colno}: {at.msg}") from None
     except (ValueError, RecursionError):
-        pass  # valid syntax, but too long a number or too deep; the reader refuses it
+        pass  # the syntax is valid, but a number is too long or the nesting too deep; `Reader` rejects it
 
 
 def with_aws_id(text: str) -> str:
-    """Return a policy's text with "Id" for the field that MinIO writes as "ID". Every release can load that."""
+    """Replace MinIO's "ID" field with "Id" in a policy's text, so that every release can load the policy."""
     return _MINIOS_ID.sub(r'\1"Id"', text)
 
 
 def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Return a JSON object as a dict. Refuse duplicate names: some readers use the first value, others the last."""
+    """Build a dict from a JSON object. Reject duplicate names, because parsers disagree on which value wins."""
     if len({name for name, _ in pairs}) != len(pairs):
         raise Malformed("Invalid policy syntax: a field is given twice.")
     return dict(pairs)
@@ -128,7 +128,7 @@ def _check_fields(entry: object, known: set[str] | frozenset[str]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Checks:
-    """What a new policy is checked against."""
+    """The bucket and the callbacks that are needed to validate a new policy."""
 
     bucket: str
     is_user: Callable[[str], bool]
@@ -136,10 +136,10 @@ class Checks:
 
 
 class Reader:
-    """Compiles a policy. `checks` is None for a policy that was accepted before."""
+    """Compiles a policy. If `checks` is None, the policy is already stored and is not validated again."""
 
-    fields = _FIELDS  # that a statement may have
-    takes_any_key = False  # in conditions
+    fields = _FIELDS  # the fields that a statement may have
+    takes_any_key = False  # whether conditions may use the keys of other services
 
     def __init__(self, checks: Checks | None) -> None:
         self._checks = checks
@@ -150,7 +150,8 @@ class Reader:
             raise Malformed("Policies must be valid JSON and the first byte must be '{'")
         try:
             document = json.loads(text, object_pairs_hook=_once)
-            if self._checks is not None:  # Python reads NaN and escapes such as \ud800, which no answer can hold
+            # Python accepts NaN and escapes such as \ud800, which cannot be sent in a response.
+            if self._checks is not None:
                 json.dumps(document, ensure_ascii=False, allow_nan=False).encode()
         except (ValueError, RecursionError) as error:
             if isinstance(error, Malformed):
@@ -203,12 +204,12 @@ class Reader:
         )
 
     def _who(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:
-        """Return whom a statement names, and whether it is about all others."""
+        """Return a statement's principals, and whether they were given as NotPrincipal."""
         who, others = either(entry, "Principal")
         return self._principals(who), others
 
     def _which(self, entry: Mapping[str, Any], actions: list[Pattern]) -> tuple[Any, bool]:
-        """Return the value of a statement's resources, and whether it is about all others."""
+        """Return a statement's unparsed resources, and whether they were given as NotResource."""
         return either(entry, "Resource")
 
     def _action(self, text: str) -> Pattern:
@@ -220,21 +221,22 @@ class Reader:
         return pattern
 
     def _resource(self, text: str) -> Pattern:
-        """Return the pattern of a resource without its ARN prefix. Like AWS, refuse resources in other buckets."""
+        """Return a resource pattern without its ARN prefix. Like AWS, reject resources in other buckets."""
         if text == EVERYBODY:
             return Pattern(text)
         if not text.startswith(ARN_PREFIX) or text == ARN_PREFIX:
             raise Malformed("Policy has invalid resource")
         pattern = Pattern(text.removeprefix(ARN_PREFIX), with_variables=self._has_variables)
         if self._checks is not None:
-            # The part before the slash must match this bucket's name. If it has a variable, only a request can tell.
+            # The part before the slash must match this bucket's name. If it contains a variable, it cannot be checked
+            # here.
             named = Pattern(pattern.text.partition("/")[0], with_variables=self._has_variables)
             if not named.has_variables and not named.matches(self._checks.bucket, no_values):
                 raise Malformed("Policy has invalid resource")
         return pattern
 
     def _check_actions(self, actions: list[Pattern], resources: list[Pattern], bucket: str) -> None:
-        """Refuse an action that applies to none of the statement's resources, such as GetObject on a bucket."""
+        """Reject an action that applies to none of the statement's resources, such as GetObject on a bucket."""
         on_bucket = any(pattern.has_variables or pattern.matches(bucket, no_values) for pattern in resources)
         on_objects = any(
             pattern.has_variables or "/" in pattern.text or pattern.text.endswith("*") for pattern in resources
@@ -278,7 +280,7 @@ class Reader:
         arn = _IAM_ARN.fullmatch(text)
         if kind != "AWS" or (arn is None and not _ACCOUNT.fullmatch(text)):
             if self._checks is None:
-                return Principals()  # of a policy that an older version accepted
+                return Principals()  # an older release accepted this principal, which matches nobody
             raise Malformed("Invalid principal in policy")
         if arn is None or arn.group(2) == "root":
             return Principals(root=True)
@@ -313,7 +315,7 @@ class Reader:
 
 
 def _named(action: Pattern) -> tuple[bool, bool]:
-    """Return whether the pattern matches an action on buckets, and whether it matches one on objects."""
+    """Return whether the pattern matches any bucket action, and whether it matches any object action."""
     glob = action.glob(no_values)
     if glob is None:
         return False, False
@@ -321,7 +323,7 @@ def _named(action: Pattern) -> tuple[bool, bool]:
 
 
 def either(entry: Mapping[str, Any], name: str) -> tuple[Any, bool]:
-    """Return the value of the field `name` or of its opposite `Not…`, and whether it is the opposite."""
+    """Return the value of the field `name` or of its negation `Not…`, and whether the negation was used."""
     given = [known for known in (name, f"Not{name}") if known in entry]
     if not given:
         raise Malformed(f"Missing required field {name}")

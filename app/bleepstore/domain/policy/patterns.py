@@ -1,7 +1,7 @@
-"""Patterns of a policy: `*` is any text, `?` one character, `${name}` a value of the request.
+"""Policy patterns, in which `*` matches any string, `?` matches one character, and `${name}` is a request value.
 
-`${*}`, `${?}` and `${$}` stand for the characters themselves. `${name, 'text'}` has a default for requests without the
-value. Source: "IAM JSON policy elements: Resource" and "Variables and tags", AWS IAM user guide.
+`${*}`, `${?}` and `${$}` stand for the literal characters. `${name, 'text'}` supplies a default for requests that lack
+the value. Source: "IAM JSON policy elements: Resource" and "Variables and tags", AWS IAM user guide.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ Values = Callable[[str], tuple[str, ...] | None]
 
 
 def no_values(_: str) -> None:
-    """Return None for every key. For patterns that are matched without a request."""
+    """Return None for every condition key. Use this to match patterns outside a request."""
     return
 
 
@@ -32,7 +32,7 @@ class Variable(NamedTuple):
 
 
 class Pattern:
-    """One pattern, parsed once. Without variables (`has_variables`), matching it needs no request."""
+    """A parsed policy pattern. Unless `has_variables` is true, it can be matched without a request."""
 
     __slots__ = ("_pieces", "has_variables", "text")
 
@@ -43,15 +43,15 @@ class Pattern:
 
     @property
     def head(self) -> str:
-        """What every matching text begins with, whatever the variables' values are."""
+        """The literal prefix of the pattern, up to its first wildcard or variable."""
         first = self._pieces[0]
         return first.partition("*")[0].partition("?")[0] if isinstance(first, str) else ""
 
     def glob(self, values: Values) -> Glob | None:
         """Return the pattern as a glob, with the variables replaced by their values.
 
-        Wildcards in a value are literal, so a user called `*` cannot widen a policy. The result is None if a variable
-        has no default and not exactly one value in this request: the pattern then matches nothing.
+        Wildcards in a value are literal, so a user called `*` cannot widen a policy. Return None if a variable has no
+        default and the request does not have exactly one value for it. The pattern then matches nothing.
         """
         if not self.has_variables:
             return Glob(((self.text, True),))
@@ -60,7 +60,7 @@ class Pattern:
         return Glob(found) if len(found) == len(pieces) else None
 
     def asks(self, names: tuple[str, ...]) -> bool:
-        """Return whether the pattern has a variable whose name, in lower case, begins with one of `names`."""
+        """Return whether the pattern uses a variable whose lower-case name starts with one of `names`."""
         return self.has_variables and any(
             isinstance(piece, Variable) and piece.name.lower().startswith(names) for piece in self._pieces
         )
@@ -70,7 +70,9 @@ class Pattern:
         return glob is not None and glob.matches(text)
 
     def expanded(self, values: Values) -> str | None:
-        """Return the text with its variables replaced and its wildcards unchanged. None: as for `glob`."""
+        """Return the text with its variables substituted and its wildcards unchanged, or None if a variable has no
+        value.
+        """
         if not self.has_variables:
             return self.text
         parts = [piece if isinstance(piece, str) else _value(piece, values) for piece in self._pieces]

@@ -10,7 +10,10 @@ T_co = TypeVar("T_co", covariant=True)
 
 @dataclass(frozen=True, slots=True)
 class BucketQuery:
-    """Buckets by name: at most `limit` that begin with `prefix` and sort after `after`. `owner_id` None: of all owners."""
+    """A query for up to `limit` buckets whose names start with `prefix` and sort after `after`, in name order.
+
+    If `owner_id` is None, the buckets of all owners are listed.
+    """
 
     owner_id: str | None
     prefix: str = ""
@@ -21,14 +24,17 @@ class BucketQuery:
 
 @dataclass(frozen=True, slots=True)
 class ListQuery:
-    """The current objects of a bucket in key order (I6), without delete markers: at most `limit` entries and prefixes.
+    """A query for a bucket's current objects in key order (I6). Delete markers are not listed.
 
-    With a delimiter, all keys that contain it after the prefix are combined into common prefixes, which end with the
-    delimiter. Only keys > `after` are listed. If `after` is itself a common prefix of this query, all keys under it are
-    skipped. A limit of 0 gives an empty page that is not truncated.
+    A page has at most `limit` entries and common prefixes in total. A limit of 0 returns an empty page that is not
+    truncated.
 
-    `with_owners` says whether the entries of a brief page need their `owner_id`, which may cost one read for each.
-    Whole rows always have it.
+    Keys that contain `delimiter` after the prefix are rolled up into common prefixes, which end with the delimiter.
+    Only keys greater than `after` are listed. If `after` is itself a common prefix of this query, all keys under it are
+    skipped.
+
+    If `with_owners` is false, a brief listing may omit `owner_id`, which can save one read per entry. Full rows always
+    include it.
     """
 
     bucket: str
@@ -41,9 +47,9 @@ class ListQuery:
 
 @dataclass(frozen=True, slots=True)
 class VersionQuery:
-    """Like `ListQuery`, for all versions.
+    """A query for all versions in a bucket. The fields are as in `ListQuery`.
 
-    With `after_version_id`, the page continues in key `after`, behind that version.
+    If `after_version_id` is set, the listing resumes after that version of the key `after`.
     """
 
     bucket: str
@@ -56,9 +62,10 @@ class VersionQuery:
 
 @dataclass(frozen=True, slots=True)
 class UploadQuery:
-    """Like `ListQuery`, for open uploads. Those of one key are ordered by creation time and id.
+    """A query for a bucket's open multipart uploads. The fields are as in `ListQuery`.
 
-    With `after_upload_id`, the page continues in key `after`, behind that upload.
+    The uploads of one key are ordered by creation time and id. If `after_upload_id` is set, the listing resumes after
+    that upload of the key `after`.
     """
 
     bucket: str
@@ -70,7 +77,7 @@ class UploadQuery:
 
 
 class Listed(Protocol):
-    """What a listing shows of a current object. Either a `Version` or an engine's own row with fewer fields."""
+    """An entry in an object listing: either a `Version`, or an engine's own row type with only these fields."""
 
     @property
     def key(self) -> str: ...
@@ -91,7 +98,7 @@ class Listed(Protocol):
 
 
 class ListedVersion(Listed, Protocol):
-    """What a listing of versions shows of each version."""
+    """An entry in a version listing."""
 
     @property
     def version_id(self) -> str: ...
@@ -103,11 +110,11 @@ class ListedVersion(Listed, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Page(Generic[T_co]):
-    """Entries and common prefixes of one page, each in order; together at most as many as the query's limit.
+    """One page of a listing. Entries and common prefixes are each sorted, and together do not exceed the query's limit.
 
-    `is_truncated` is exact. `last` is the last key or common prefix of the page, and `after` for the next page.
-    `last_id` is the version or upload id that belongs to `last`, if the page ended with an entry and the listing has
-    ids.
+    `is_truncated` is true only if more results exist. `last` is the page's last key or common prefix: pass it as
+    `after` to get the next page. `last_id` is the version id or upload id of the last entry, if the listing has such
+    ids and the page does not end with a common prefix.
     """
 
     entries: tuple[T_co, ...]

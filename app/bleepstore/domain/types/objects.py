@@ -12,7 +12,7 @@ from bleepstore.domain.encryption import Encryption, Seal
 from bleepstore.domain.object_lock import Lock, LockChange
 from bleepstore.domain.types.store import Bucket, Versioning
 
-# Refers to one blob of a storage back end. Opaque to all code but the back end that made it.
+# A reference to a blob in a storage backend. Only the backend that created it may interpret it.
 BlobRef = NewType("BlobRef", str)
 
 
@@ -21,19 +21,22 @@ NULL_VERSION = "null"
 
 @dataclass(frozen=True, slots=True)
 class FileSpan:
-    """The bytes [offset, offset + length) of an open file. The sender of the body closes `fd`."""
+    """The bytes [offset, offset + length) of an open file. The code that sends the body must close `fd`."""
 
     fd: int
     offset: int
     length: int
 
 
-# The body of a response. Its sender closes an iterator that has a method `close`.
+# The body of a response. If it is an iterator with a `close` method, the code that sends it must call that method.
 Body = bytes | FileSpan | Iterator[bytes]
 
 
 class Checksum(NamedTuple):
-    """`value` is base64; a composite one ends in "-N", as in S3. `algorithm` is S3's name, such as "CRC64NVME"."""
+    """An S3 checksum. `algorithm` is S3's name for it, such as "CRC64NVME".
+
+    `value` is base64. A composite value ends in "-N", as in S3.
+    """
 
     algorithm: str
     value: str
@@ -41,9 +44,9 @@ class Checksum(NamedTuple):
 
 
 class Restored(NamedTuple):
-    """An object of a storage class with its own back end, whose bytes are back on that of its bucket until `until_ms`.
+    """The state of an object that RestoreObject brings back from the backend of its storage class.
 
-    `is_done` is false as long as they are on their way.
+    The bytes stay on the bucket's backend until `until_ms`. `is_done` is false while they are still being transferred.
     """
 
     until_ms: int
@@ -51,10 +54,10 @@ class Restored(NamedTuple):
 
 
 class Attributes(NamedTuple):
-    """What a client stores with an object besides its bytes, and gets back unchanged."""
+    """The metadata that a client stores with an object and gets back unchanged."""
 
     headers: tuple[tuple[str, str], ...] = ()  # Content-Type, Cache-Control, …: canonical name, value as received
-    user_metadata: tuple[tuple[str, str], ...] = ()  # name without "x-amz-meta-", lower case
+    user_metadata: tuple[tuple[str, str], ...] = ()  # lower-case names, without "x-amz-meta-"
     storage_class: str = "STANDARD"
     website_redirect: str | None = None
     restored: Restored | None = None  # set by the server
@@ -65,7 +68,7 @@ Tags = tuple[tuple[str, str], ...]
 
 @dataclass(frozen=True, slots=True)
 class PartRun:
-    """`count` parts, numbered consecutively from `first_number`, of `size_bytes` each."""
+    """A run of `count` consecutively numbered parts, starting at `first_number`, each of `size_bytes`."""
 
     first_number: int
     count: int
@@ -74,7 +77,7 @@ class PartRun:
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """The parts of an upload, in order, as the content of an object. Copies of the object share its manifest."""
+    """The ordered list of uploaded parts that make up an object. Copies of the object share its manifest."""
 
     upload_id: str
     runs: tuple[PartRun, ...]
@@ -85,9 +88,9 @@ class Manifest:
 
 
 class Content(NamedTuple):
-    """Where a version's bytes are: in `blob`, in the parts of `manifest`, or inline. A delete marker has none of these.
+    """The location of a version's bytes: in `blob`, in the parts of `manifest`, or inline in the row.
 
-    If `is_inline` is true and `inline` is None, the version was read without its bytes.
+    A delete marker has none of these. If `is_inline` is true but `inline` is None, the row was read without its bytes.
     """
 
     blob: BlobRef | None = None
@@ -97,7 +100,7 @@ class Content(NamedTuple):
 
 
 class NewVersion(NamedTuple):
-    """A version to be published. Unless versioning is enabled, the engine replaces `version_id` by "null"."""
+    """A version to be published. Unless versioning is enabled, the engine replaces `version_id` with "null"."""
 
     bucket: str
     key: str
@@ -109,14 +112,14 @@ class NewVersion(NamedTuple):
     content: Content
     attributes: Attributes = Attributes()
     tags: Tags = ()
-    acl: Acl | None = None  # None: private to the owner
+    acl: Acl | None = None  # None means private to the owner
     checksum: Checksum | None = None
-    # Only for CompleteMultipartUpload: the upload, and the revision of its part list that was validated. If the list
-    # has changed since, the publish is refused.
+    # Set only by CompleteMultipartUpload: the upload, and the revision of its part list that was validated. If the list
+    # has changed since, the publish is rejected.
     completes: Completion | None = None
     lock: Lock | None = None
-    encryption: Encryption | None = None  # of the content's bytes, inline ones included
-    writer: str | None = None  # whose quota it counts towards; None: the owner's
+    encryption: Encryption | None = None  # also applies to inline content
+    writer: str | None = None  # the user whose quota is charged; None means the owner
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +129,7 @@ class Completion:
 
 
 class Version(NamedTuple):
-    """One row: a version of an object, or a delete marker. `sequence` orders the versions of a key, never a clock."""
+    """A stored version of an object, or a delete marker. A key's versions are ordered by `sequence`, never by time."""
 
     bucket: str
     key: str
@@ -144,8 +147,8 @@ class Version(NamedTuple):
     acl: Acl | None = None
     checksum: Checksum | None = None
     lock: Lock | None = None
-    encryption: Encryption | None = None  # of the content's bytes, inline ones included
-    writer: str | None = None  # whose quota it counts towards; None: the owner's
+    encryption: Encryption | None = None  # also applies to inline content
+    writer: str | None = None  # the user whose quota is charged; None means the owner
 
     @property
     def storage_class(self) -> str:
@@ -162,10 +165,10 @@ class Version(NamedTuple):
 
 @dataclass(slots=True)
 class Lookup:
-    """A bucket and one of its versions, read in one snapshot. `version` is None if the key or version id is unknown.
+    """A bucket and one of its versions, read from one snapshot. `version` is None if the key or version id is unknown.
 
-    `described` caches the header sections of responses that send this version or its tags, by the form of the request
-    (`s3/pipeline.py`). They are kept as long as this lookup.
+    `described` caches the rendered headers of responses that return this version or its tags. It is keyed by the form
+    of the request (see `s3/pipeline.py`) and lives as long as this lookup.
     """
 
     bucket: Bucket
@@ -174,14 +177,15 @@ class Lookup:
 
 
 class Described(NamedTuple):
-    """The header section of a response that sends a whole version, in two parts: before and behind the request's id.
+    """The rendered headers of a response that returns a whole version, split around the request id.
 
-    `behind` includes the empty line at the end. `document` is the body if it is not the version's bytes.
+    `before` precedes the request id. `behind` follows it and includes the final empty line. `document` is the response
+    body, if the body is not the version's content.
     """
 
     before: bytes
     behind: bytes
-    place: int  # where the metrics count such responses (observe/metrics/requests.py); 0: nowhere
+    place: int  # where the metrics count this response (observe/metrics/requests.py); 0 if it is not counted
     document: bytes | None = None
 
 
@@ -189,16 +193,17 @@ class Published(NamedTuple):
     version_id: str
     sequence: int
     modified_ms: int
-    versioning: Versioning  # of the bucket at the commit; decides whether the response names the version
+    versioning: Versioning  # the bucket's state at the commit, which decides whether the response has a version id
 
 
 class Premise(NamedTuple):
-    """What a lifecycle rule's verdict on a row rests on. The row is removed only if all of it holds at the commit.
+    """The facts on which a lifecycle rule decided to remove a row. The row is removed only if they hold at the commit.
 
-    The row has this `sequence` (an id is not enough: "null" is given out again) and still has these `tags`. With
-    `newer_min` 0 it is its key's newest row. Otherwise the key has at least so many newer rows, and still has the row
-    `Removal.newest`, so this one has not been current since. `is_alone`: the key has no older row. `generation` is that
-    of the bucket, whose rules were applied.
+    * The bucket, and therefore its set of rules, still has this `generation`.
+    * The row has this `sequence` and still has these `tags`. A version id is not enough, because "null" is reused.
+    * If `newer_min` is 0, the row is the newest of its key. Otherwise the key has at least `newer_min` newer rows and
+      still has the row `Removal.newest`, which proves that this row has not been current in the meantime.
+    * If `is_alone` is true, the key has no older row.
     """
 
     generation: int
@@ -209,12 +214,13 @@ class Premise(NamedTuple):
 
 
 class Removal(NamedTuple):
-    """The arguments of DeleteObject. It deletes one version if `version_id` is given, else the current object.
+    """The arguments of DeleteObject, which deletes the version `version_id` or, if that is None, the current object.
 
-    `newest` is for callers that have looked at the key before: the sequence of its newest row, a delete marker or not.
-    The current object is deleted only if that row is still the newest. A version is deleted only if no row that was
-    newer has gone, so a noncurrent version that has become current stays. Else the removal raises PreconditionFailed.
-    So it does if the `premise` about the named version, or about the current object, does not hold.
+    A caller that has already read the key can set `newest` to the sequence of its newest row, which may be a delete
+    marker. The current object is then deleted only if that row is still the newest. A named version is deleted only if
+    no newer row has been removed, so a noncurrent version that has become current is kept.
+
+    The removal raises PreconditionFailed if the check of `newest` fails or if `premise` does not hold.
     """
 
     bucket: str
@@ -225,17 +231,17 @@ class Removal(NamedTuple):
     created_ms: int
     newest: int | None = None
     bypasses_governance: bool = False
-    date_ms: int | None = None  # by the store's clock; None: `created_ms`
+    date_ms: int | None = None  # the time by the store's clock; defaults to `created_ms`
     premise: Premise | None = None
 
     @property
     def locks_at_ms(self) -> int:
-        """The time at which the version's lock must have ended."""
+        """The time against which the version's object lock is checked."""
         return self.created_ms if self.date_ms is None else self.date_ms
 
 
 class Removed(NamedTuple):
-    """The result of DeleteObject. `version_id` is that of the marker added or of the version removed, if any."""
+    """The result of DeleteObject. `version_id` identifies the delete marker added or the version removed, if any."""
 
     versioning: Versioning
     version_id: str | None = None
@@ -244,10 +250,10 @@ class Removed(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """Conditions on the current object, or on the version that a removal names, checked inside the commit.
+    """Preconditions on the current object, or on the version to be removed. The engine checks them inside the commit.
 
-    `if_match` holds ETags without quotes, or ("*",); `if_none_match` holds ETags only. Dates are in whole seconds. A
-    current delete marker counts as no object.
+    `if_match` holds unquoted ETags, or ("*",). `if_none_match` holds only ETags. Dates are in whole seconds. If the
+    current version is a delete marker, the object counts as absent.
     """
 
     if_none_match_any: bool = False
@@ -260,13 +266,13 @@ class Condition:
 
     @property
     def needs_object(self) -> bool:
-        """Return whether the condition can only hold if there is an object."""
+        """Whether the condition can hold only if the object exists."""
         asked = (self.if_match, self.if_match_size_bytes, self.if_match_modified_s, self.if_modified_since_s)
         return any(each is not None for each in asked)
 
     @property
     def compares(self) -> bool:
-        """Return whether the outcome depends on the object's ETag, size or date, not only on its existence."""
+        """Whether the outcome depends on the object's ETag, size or date, and not just on its existence."""
         if self.if_match not in (None, ("*",)) or self.if_none_match:
             return True
         asked = (
@@ -293,9 +299,10 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class VersionChange:
-    """A change that leaves ETag and Last-Modified as they are. None keeps the present value.
+    """An update to a version's metadata that leaves ETag and Last-Modified unchanged. Fields that are None are kept.
 
-    `sequence` identifies the row for which the caller was authorised. A row that has replaced it is not changed.
+    `sequence` identifies the row for which the caller was authorised. If another row has replaced it, nothing is
+    changed.
     """
 
     tags: Tags | None = None
@@ -324,7 +331,7 @@ class Upload:
     checksum_algorithm: str | None = None
     checksum_type: str | None = None
     state: UploadState = UploadState.OPEN
-    revision: int = 0  # grows with every change to the part list
+    revision: int = 0  # increases with every change to the part list
     completed: CompletedUpload | None = None
     lock: Lock | None = None
     encryption: Encryption | None = None
@@ -333,7 +340,8 @@ class Upload:
 
 @dataclass(frozen=True, slots=True)
 class CompletedUpload:
-    """Kept as long as the object's parts, so that a repeated CompleteMultipartUpload gets the same answer."""
+    """The result of CompleteMultipartUpload. It is kept as long as the parts, so that a retry gets the same response.
+    """
 
     etag: str
     version_id: str
@@ -346,8 +354,8 @@ class CompletedUpload:
 class Part:
     number: int
     size_bytes: int
-    etag: str  # hexadecimal MD5, or as many random digits
+    etag: str  # the MD5 in hexadecimal, or random digits of the same length
     modified_ms: int
     blob: BlobRef
     checksum: Checksum | None = None
-    seal: Seal | None = None  # of an encrypted upload
+    seal: Seal | None = None  # set if the upload is encrypted

@@ -15,10 +15,10 @@ class Versioning(enum.StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Bucket:
-    """`id` is never reused, so rows of a deleted bucket cannot appear in a new one of the same name.
+    """A bucket. Its `id` is never reused, so a deleted bucket's rows cannot appear in a new bucket of the same name.
 
-    `documents` are the bucket's configurations by kind ("acl", "ownership_controls", "tagging", "policy", …), each as
-    the text given to `put_document`. `generation` grows with every change to the bucket or its documents.
+    `documents` maps each kind of bucket configuration ("acl", "ownership_controls", "tagging", "policy", …) to the
+    string passed to `put_document`. `generation` increases with every change to the bucket or its configuration.
     """
 
     id: int
@@ -44,7 +44,7 @@ class NewBucket:
 class GarbageKind(enum.StrEnum):
     BLOB = "blob"  # a blob that lost a reference
     MANIFEST = "manifest"  # the parts of an upload that was aborted, or whose object lost a reference
-    UNLISTED = "unlisted"  # parts that a Complete left out of its list
+    UNLISTED = "unlisted"  # parts that CompleteMultipartUpload left out of its list
     BUCKET = "bucket"  # pending uploads of a deleted bucket
 
 
@@ -58,7 +58,10 @@ class Garbage:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One committed mutation. Written only while there is a consumer, or if the engine needs `op_id` for retries."""
+    """A change log entry for one committed mutation.
+
+    Entries are written only while the log has a consumer, or if the engine needs `op_id` to recognise retries.
+    """
 
     sequence: int
     op_id: str
@@ -71,9 +74,9 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class BucketUsage:
-    """`objects` counts current objects, `versions` also noncurrent ones. Delete markers are not counted.
+    """A bucket's usage and quota. Delete markers are not counted.
 
-    `size_bytes` is the size of all these versions. The limits are those of the bucket's quota.
+    `objects` counts current objects. `versions` and `size_bytes` cover both current and noncurrent versions.
     """
 
     bucket: str
@@ -86,7 +89,7 @@ class BucketUsage:
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """The contents of all buckets together at one moment, and of the largest buckets, those with most bytes first."""
+    """The total usage of all buckets at one point in time. `largest` lists the largest buckets by descending size."""
 
     buckets: int
     uploads_open: int
@@ -98,7 +101,7 @@ class Usage:
 
 @dataclass(frozen=True, slots=True)
 class Health:
-    """The state of one component, as it reports it. `detail` is for an operator and holds no secret."""
+    """The health that a component reports. `detail` is meant for operators and must not contain secrets."""
 
     ok: bool
     detail: str = ""
