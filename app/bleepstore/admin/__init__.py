@@ -1,4 +1,4 @@
-"""The administration APIs over HTTP: our own, with one module for each resource, and MinIO's in `minio`.
+"""The HTTP administration APIs: BleepStore's own, with one module per resource, and MinIO's in `minio`.
 
-May import `s3`, `core` and everything below them.
+This package may import `s3`, `core` and the layers below them.
 """

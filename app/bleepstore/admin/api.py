@@ -1,8 +1,10 @@
-"""The administration API as a Flask blueprint: what happens before and after each view, and how errors look.
+"""The Flask blueprint of the administration API: routing, authentication, request logging and error responses.
+
+An error response looks like this:
 
     {"code": "NoSuchEntity", "message": "The user with name ann cannot be found.", "request_id": "…"}
 
-Only the listener `server.admin_bind` answers it. schemas/admin-api.openapi.yaml describes every operation.
+The API is served only on the `server.admin_bind` listener. schemas/admin-api.openapi.yaml describes every operation.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ _log = logging.getLogger("bleepstore.admin")
 
 
 def admin_blueprint(server: Server) -> flask.Blueprint:
-    """Return all routes of the API."""
+    """Return a blueprint with all routes of the API."""
     api = flask.Blueprint("admin", __name__, url_prefix="/admin")
     for blueprint in BLUEPRINTS:
         api.register_blueprint(blueprint)
@@ -62,7 +64,7 @@ def admin_blueprint(server: Server) -> flask.Blueprint:
 
 
 def _route_by_raw_path(application: flask.Flask) -> None:
-    """Decode names after routing. WSGI does it before, so a policy's name with "%2F" would be taken for two parts."""
+    """Route on the raw path and decode names afterwards. Otherwise "%2F" in a policy name would split the path."""
     answer = application.wsgi_app
 
     def with_raw_path(environ: dict[str, Any], start_response: Any) -> Any:
@@ -77,13 +79,13 @@ def _route_by_raw_path(application: flask.Flask) -> None:
 
 
 def _operation() -> str:
-    """Return the name under which the request is logged: AdminCreateUser for the view `create_user`."""
+    """Return the operation name for the log, such as AdminCreateUser for the view `create_user`."""
     view = (flask.request.endpoint or "").rpartition(".")[2]
     return "Unknown" if view == _ELSEWHERE else f"Admin{view.title().replace('_', '')}"
 
 
 def _end(response: flask.Response) -> flask.Response:
-    """Add the headers of every answer, and log the request."""
+    """Add the common response headers and log the request."""
     outcome = call().outcome
     response.headers["x-amz-request-id"] = outcome.request_id
     response.headers.extend(SERVICE_HEADERS)
@@ -109,7 +111,7 @@ def _refuse(error: Exception) -> flask.Response:
 
 
 def _nothing_here(rest: str = "") -> flask.Response:  # noqa: ARG001 - the path's variable
-    """Refuse a request that has no view. Raises: MethodNotAllowed if its path has views for other methods."""
+    """Reject a request that matches no view. Raises: MethodNotAllowed if the path has other methods, or NotFound."""
     adapter = flask.globals.request_ctx.url_adapter
     assert adapter is not None
     allowed = []

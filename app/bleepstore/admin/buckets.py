@@ -1,4 +1,4 @@
-"""Buckets of all owners, with what they hold and may hold, and the quotas of users."""
+"""Admin API views for the usage and quotas of all buckets, and for user quotas."""
 
 from __future__ import annotations
 
@@ -67,12 +67,12 @@ def set_user_quota(name: str) -> dict[str, Any]:
 
 
 def _limits() -> Fields:
-    """Return both limits. One that is null or absent is lifted."""
+    """Return the quota fields of the request body. A limit that is null or absent is removed."""
     return call().fields("max_bytes", "max_objects")
 
 
 def _all(prefix: str, after: str) -> Iterator[Bucket]:
-    """Yield the buckets of all owners by name, from the first one behind `after`."""
+    """Yield the buckets of all owners in name order, starting after `after`."""
     while True:
         page = buckets.list_buckets(call().store, BucketQuery(None, prefix, after, _PAGE))
         yield from page.entries
@@ -87,7 +87,7 @@ def _usage() -> dict[str, BucketUsage]:
 
 
 def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
-    holds = usage.get(bucket.name) or BucketUsage(bucket.name, 0, 0, 0)  # it was created since
+    holds = usage.get(bucket.name) or BucketUsage(bucket.name, 0, 0, 0)  # the bucket may be newer than `usage`
     return {
         "name": bucket.name,
         "owner": call().store.directory.display_name(bucket.owner_id),

@@ -1,4 +1,4 @@
-"""One request to the administration API: who calls, what he may do, and what he has sent. Views get it by `call()`."""
+"""The current admin API request (`call()`): its caller, permissions and input. Also has the helpers for paging."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class Call:
-    """`principal` and `body` are those of the request once its caller has been authenticated."""
+    """One admin API request. `principal` is anonymous and `body` is empty until the caller has been authenticated."""
 
     server: Server
     outcome: Outcome
@@ -62,18 +62,18 @@ class Call:
         return Fields.read(self.body, known)
 
     def query(self, *known: str) -> Fields:
-        """Return the parameters of the query. Raises: ValidationError."""
+        """Return the query parameters. Raises: ValidationError."""
         return Fields(flask.request.args.to_dict(), known, "parameter")
 
 
 def call() -> Call:
-    """Return the request that is being answered."""
+    """Return the current request."""
     found: Call = flask.g.call
     return found
 
 
 def allowed(*actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
-    """Let a view answer only callers who may do one of these actions."""
+    """Restrict a view to callers who are allowed at least one of these actions."""
 
     def decorate(view: Callable[P, R]) -> Callable[P, R]:
         @wraps(view)
@@ -89,14 +89,14 @@ def allowed(*actions: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
 
 @dataclass(frozen=True, slots=True)
 class Paging:
-    """The part of a listing that a request asks for: at most `limit` entries behind the one named `after`."""
+    """The page of a listing that a request selects: up to `limit` entries after the entry named `after`."""
 
     after: str
     limit: int
 
     @classmethod
     def of(cls, query: Fields) -> Paging:
-        """Raises: ValidationError."""
+        """Read `after` and `limit` from the query. Raises: ValidationError."""
         text = query.text("limit") or str(PAGE_MAX)
         if not (text.isascii() and text.isdigit() and len(text) <= 9) or not 1 <= int(text) <= PAGE_MAX:
             raise ValidationError(f"limit has to be a number from 1 to {PAGE_MAX}.")
@@ -105,7 +105,7 @@ class Paging:
     def page(
         self, name: str, entries: Iterable[T], described: Callable[[T], Mapping[str, Any]], key: str = "name"
     ) -> dict[str, Any]:
-        """Return a page of `entries`, which come in order and begin behind `after`. `key` is what orders them."""
+        """Return one page of `entries`, which must be sorted by the field `key` and start after `after`."""
         found = [described(each) for each in islice(entries, self.limit + 1)]
         shown = found[: self.limit]
         return {name: shown, "next": shown[-1][key] if len(found) > self.limit else None}
@@ -115,7 +115,7 @@ PAGED: Final = ("after", "limit")
 
 
 def date(moment_ms: int | None) -> str | None:
-    """Return a moment as JSON has it; None if it is unknown."""
+    """Format a time as ISO 8601 for a JSON response, or return None if it is unknown."""
     return iso_date(moment_ms) if moment_ms else None
 
 

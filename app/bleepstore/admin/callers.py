@@ -1,6 +1,6 @@
-"""Who calls the administration API, and the body that he has sent.
+"""Authenticates admin API requests and reads their bodies.
 
-A caller proves himself by the token in `auth.admin_token`, or by a signature of Version 4, whose body has to be signed too.
+A caller sends either the bearer token in `auth.admin_token`, or a Signature Version 4 signature that covers the body.
 """
 
 from __future__ import annotations
@@ -20,22 +20,22 @@ from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.service_paths import is_bearer
 
-SERVICES: Final = ("s3", "bleepstore")  # that a signature may name
+SERVICES: Final = ("s3", "bleepstore")  # the service names that a signature's scope may use
 BODY_MAX_BYTES: Final = 256 << 10
-TOKEN_NAME: Final = "admin token"  # in logs; no user's name has a blank
+TOKEN_NAME: Final = "admin token"  # the caller's name in logs; user names cannot contain a space
 
 
 class Callers:
-    """Authenticates requests. One object for each worker."""
+    """Authenticates admin API requests. Each worker has one instance."""
 
     def __init__(self, server: Server) -> None:
         self._server = server
         self._unhashed = UnhashedBodies(server.store.monotonic)
 
     def receive(self, method: str, target: str, headers: Headers, wire: Wire) -> tuple[Principal, bytes]:
-        """Return who sends a request, and its whole body.
+        """Authenticate a request, and return its caller and its complete body.
 
-        Raises: Unauthorized, PayloadTooLarge, and the S3 errors of signatures and bodies.
+        Raises: Unauthorized, PayloadTooLarge, and the S3 errors for invalid signatures and bodies.
         """
         authorization = headers.get("authorization")
         if authorization is not None and is_bearer(authorization):
@@ -43,7 +43,7 @@ class Callers:
         try:
             return self._signed(method, target, headers, wire)
         except PayloadHashMissing:
-            # The hash is part of the signature, so such a body has to be received first.
+            # The signature covers the body's hash, which the client did not send. Read the body first to compute it.
             with self._unhashed.received(wire) as (received, sha256):
                 return self._signed(method, target, headers.added([(payload_mode.HEADER, sha256)]), received)
 
@@ -52,7 +52,7 @@ class Callers:
         given = authorization.partition(" ")[2].strip()
         if not wanted:
             raise Unauthorized("This server has no auth.admin_token, so it takes only signed requests.")
-        # In constant time, so that the time of a refusal does not tell how much of a guess is right.
+        # Compare in constant time, so that the response time does not reveal how much of a guess is correct.
         if not hmac.compare_digest(given.encode("utf-8", "surrogateescape"), wanted.encode()):
             raise WrongToken
         root = self._server.store.identities().root if self._server.store.metadata.keeps_identities else _NOBODY

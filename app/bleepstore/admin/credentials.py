@@ -1,4 +1,4 @@
-"""Access keys. The secret key is in the answer to their creation, and nowhere else."""
+"""Admin API views for access keys. A secret key is returned only once, when the access key is created."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def get_credential(access_key: str) -> dict[str, Any]:
 @bp.patch("/<access_key>")
 @allowed("admin:UpdateServiceAccount")
 def update_credential(access_key: str) -> dict[str, Any]:
-    """Change what the request names. `expires` or `policy` null: it never expires, and nothing narrows it."""
+    """Update the fields that the request contains. A null `expires` or `policy` removes the expiry or the policy."""
     fields = call().fields(*_CHANGEABLE)
     gives_access = any(map(fields.has, ("secret_key", "policy", "expires")))
     call().permissions.update_key(_owner(access_key), gives_access=gives_access)
@@ -97,7 +97,10 @@ def delete_credential(access_key: str) -> tuple[str, int]:
 
 
 def _owner(access_key: str) -> str:
-    """Return the user of an access key that is to be changed. Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied."""
+    """Check that an access key may be changed, and return its user.
+
+    Raises: NoSuchEntity, UnmodifiableEntity, AccessDenied.
+    """
     if access_key in _configured(call().identities):
         raise UnmodifiableEntity("This access key is in the server's configuration, and can only be changed there.")
     user = call().identities.need(AccessKey, access_key).user
@@ -116,13 +119,13 @@ def _need(access_key: str) -> AccessKey:
 
 
 def _configured(identities: Identities) -> dict[str, AccessKey]:
-    """Return the access keys of the configuration."""
+    """Return the access keys that are defined in the server's configuration."""
     found = {each.access_key: AccessKey(name=each.access_key, user=name) for name, each in identities.fixed.items()}
     return found | {identities.root.access_key: AccessKey(name=identities.root.access_key, user=ROOT)}
 
 
 def _all(identities: Identities, after: str) -> Iterator[AccessKey]:
-    """Yield all access keys behind `after`."""
+    """Yield all access keys in order, starting after `after`."""
     configured = _configured(identities)
     kept = (each for each in paced(identities.all(AccessKey, after)) if each.name not in configured)
     return merge((configured[name] for name in sorted(configured) if name > after), kept, key=lambda key: key.name)

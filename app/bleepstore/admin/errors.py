@@ -1,4 +1,4 @@
-"""The errors of the administration API that neither S3 nor IAM has."""
+"""Errors that are specific to the administration API."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from bleepstore.domain.errors import S3Error
 
 
 class Unauthorized(S3Error):
-    """Source: RFC 6750, section 3."""
+    """A 401 with a bearer challenge. Source: RFC 6750, section 3."""
 
     code, status = "Unauthorized", 401
     default = (

@@ -1,4 +1,4 @@
-"""The JSON object in a request's body, and its query. A name that the operation does not know is refused."""
+"""Validates the JSON body and the query parameters of an admin API request. Unknown names are rejected."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from bleepstore.util.text_files import decoded
 
 
 class Fields:
-    """A field that is null counts as absent, except for `has`."""
+    """Typed access to a request's fields. All methods except `has` treat a null field as absent."""
 
     def __init__(self, values: Mapping[str, Any], known: Collection[str], what: str = "field") -> None:
-        """Raises: ValidationError if a name is not `known`."""
+        """Raises: ValidationError if `values` has a name that is not in `known`."""
         for name in values:
             if name not in known:
                 near = nearest(shown(name), sorted(known)) if known else None
@@ -28,7 +28,7 @@ class Fields:
 
     @classmethod
     def read(cls, body: bytes, known: Collection[str]) -> Fields:
-        """Raises: ValidationError."""
+        """Parse a body that is empty or a JSON object. Raises: ValidationError."""
         text = text_of(body)
         try:
             values = read_json(text) if text.strip() else {}
@@ -42,7 +42,7 @@ class Fields:
         return name in self._values
 
     def need(self, name: str) -> str:
-        """Return a text that must be there and not be empty. Raises: ValidationError."""
+        """Return a required, non-empty string. Raises: ValidationError."""
         value = self.text(name)
         if not value:
             raise ValidationError(f"The field {name} is missing.")
@@ -57,7 +57,7 @@ class Fields:
         return value
 
     def number(self, name: str) -> int | None:
-        """Return a whole number that is not negative. Raises: ValidationError."""
+        """Return a non-negative integer, or None if the field is absent. Raises: ValidationError."""
         value = self._values.get(name)
         if value is not None and (not isinstance(value, int) or isinstance(value, bool) or value < 0):
             raise ValidationError(f"{name} has to be a whole number, or null.")
@@ -70,7 +70,7 @@ class Fields:
         return tuple(dict.fromkeys(values))
 
     def document(self, name: str) -> str | None:
-        """Return a policy as text, whether it was sent as an object or as text. Raises: ValidationError."""
+        """Return a policy as a string, whether it was sent as a JSON object or as a string. Raises: ValidationError."""
         value = self._values.get(name)
         if value is None or isinstance(value, str):
             return value
@@ -94,7 +94,7 @@ class Fields:
 
 
 def read_json(text: str) -> Any:
-    """Raises: ValueError, also for escapes such as \\ud800, which stand for no character and cannot be stored."""
+    r"""Parse JSON. Raises: ValueError, also for lone surrogates such as \ud800, which cannot be stored."""
     try:
         value = json.loads(text)
         json.dumps(value, ensure_ascii=False).encode()
@@ -104,7 +104,7 @@ def read_json(text: str) -> Any:
 
 
 def text_of(body: bytes) -> str:
-    """Return a body as text. It may begin with a byte order mark, as some editors write it. Raises: ValidationError."""
+    """Decode a body, which may start with a byte order mark. Raises: ValidationError."""
     try:
         return decoded(body)
     except ValueError as error:

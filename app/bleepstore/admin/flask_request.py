@@ -1,4 +1,4 @@
-"""Describes a request that Flask answers outside S3's pipeline, so that policies can test the same condition keys."""
+"""Builds an `S3Request` from a Flask request outside the S3 pipeline, so that policies see the same condition keys."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from bleepstore.s3.routing.target import parse_query
 
 
 def current_request(store: Store, proxies: TrustedProxies | None, caller: Principal) -> S3Request:
-    """Return Flask's current request without its body, with the client's address and protocol as trusted proxies tell."""
+    """Return the current Flask request as an `S3Request` without a body.
+
+    If the peer is a trusted proxy, the client's address and protocol are taken from the forwarding headers.
+    """
     request = flask.request
     headers, peer, is_secure = request.environ["bleepstore.fields"], request.remote_addr or "", request.is_secure
     raw_path, _, raw_query = request.environ["bleepstore.target"].partition("?")
@@ -37,7 +40,7 @@ def current_request(store: Store, proxies: TrustedProxies | None, caller: Princi
 
 
 def _unavailable(*_: object) -> NoReturn:
-    """Flask has the body and the view."""
+    """Stand in for the request's body and view. Flask handles both, so this must never be called."""
     raise InternalError
 
 

@@ -1,4 +1,4 @@
-"""Groups, whose policies all their users have."""
+"""Admin API views for groups. A group's policies apply to all its members."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def update_group(name: str) -> dict[str, Any]:
 @bp.delete("/<name>")
 @allowed("admin:RemoveUserFromGroup")
 def delete_group(name: str) -> tuple[str, int]:
-    """Delete a group without members."""
+    """Delete a group, which must have no members."""
     call().permissions.delete(Group, name)
     groups.delete_group(call().identities, call().by, name, with_policies=True)
     return "", 204

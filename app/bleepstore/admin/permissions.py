@@ -1,7 +1,7 @@
-"""What a caller may do in both admin APIs. See specs/identities.md.
+"""Authorisation for both admin APIs. See specs/identities.md.
 
-A caller needs an `admin:` action. An operation on identities is also refused if a policy denies the IAM actions that
-would do the same. Each view says which these are, before it reads or changes anything.
+Every operation requires an `admin:` action. An operation on identities is also rejected if a policy denies the
+equivalent IAM actions. Each view checks those IAM actions before it reads or changes anything.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from bleepstore.s3.request import S3Request
 
 @dataclass(frozen=True, slots=True)
 class Permissions:
-    """The permissions of the caller of `request`. Methods without a result log a refusal and raise AccessDenied."""
+    """Checks the permissions of a request's caller. Methods that return nothing log a denial and raise AccessDenied."""
 
     request: S3Request
 
@@ -35,31 +35,35 @@ class Permissions:
 
     @property
     def is_root(self) -> bool:
-        """Whether the root user calls, with credentials that no policy narrows."""
+        """Whether the caller is the root user with unrestricted credentials, or access control is disabled."""
         caller = self.request.principal
         return not self.request.enforces_access or (caller.is_root and caller.member is None)
 
     def may(self, action: str) -> bool:
-        """Return whether the caller may do an action such as "admin:CreateUser". Users of the configuration may not."""
+        """Return whether the caller may perform an admin action, such as "admin:CreateUser".
+
+        Users from the server's configuration never may, except for the root user.
+        """
         member = self.request.principal.member
         if self.is_root or not isinstance(member, Member):
             return self.is_root
         return member.account.is_root and admin_actions.allow(member.rights, action, partial(self._value, {}))
 
     def require(self, *actions: str) -> None:
-        """Check that the caller may do one of these admin actions."""
+        """Check that the caller may perform at least one of these admin actions."""
         if not any(map(self.may, actions)):
             self._refuse(AccessDenied(f"{self.request.principal.name} is not allowed to do {' or '.join(actions)}."))
 
     def protect_root(self, user: str) -> None:
-        """Let only the root user manage the root user's credentials: with one, anybody could do everything."""
+        """Check that only the root user manages the root user's credentials, because they grant full access."""
         if user == ROOT and not self.is_root:
             self._refuse(AccessDenied("Only the root user can change the access keys and sessions of the root user."))
 
     def as_iam(self, action: str, of: type[Record], name: str = "", *, path: str = "/", policy: str = "") -> None:
-        """Check that nothing denies an IAM action such as "CreateUser" on an identity; without `name`, on their list.
+        """Check that no policy denies an IAM action, such as "CreateUser", on the identity `name`.
 
-        `path` is that of an identity that does not exist yet. `policy` is the one that is attached or detached.
+        An empty `name` checks a listing. `path` is the path of an identity that does not exist yet. `policy` is the
+        policy being attached or detached.
         """
         caller = self.request.principal
         if not caller.origin.may_call_iam:
@@ -69,7 +73,7 @@ class Permissions:
             self._refuse(AccessDenied(f"A policy denies {caller.name} iam:{action} on {what}."))
 
     def is_denied(self, action: str, of: type[Record], name: str, *, path: str = "/", policy: str = "") -> bool:
-        """Return whether a policy denies an IAM action. For listings, which leave such identities out. See `as_iam`."""
+        """Return whether a policy denies an IAM action, with arguments as in `as_iam`. Listings use this to filter."""
         caller = self.request.principal
         if self.is_root or not isinstance(caller.member, Member):
             return False
@@ -80,7 +84,7 @@ class Permissions:
             keys[POLICY_KEY] = (arn_of_policy(self._identities, policy),)
         return caller.member.rights.deny(caller, f"iam:{action}", arn, partial(self._value, keys))
 
-    # -- operations that take several actions in IAM ---------------------------------------------------------------
+    # -- Operations that correspond to several IAM actions ---------------------------------------------------------
 
     def change_policies(
         self, of: type[Holder], name: str, *, added: Iterable[str] = (), removed: Iterable[str] = (), path: str = "/"
@@ -90,17 +94,17 @@ class Permissions:
                 self.as_iam(f"{verb}{of.kind.title()}Policy", of, name, path=path, policy=policy)
 
     def switch_user(self, name: str) -> None:
-        """Enabling or disabling a user does the same to all their access keys."""
+        """Authorise enabling or disabling a user, which also enables or disables all their access keys."""
         self.as_iam("UpdateUser", User, name)
         self.as_iam("UpdateAccessKey", User, name)
 
     def switch_group(self, name: str, *, is_enabled: bool) -> None:
-        """Enabling or disabling a group gives its policies to its users, or takes them away."""
+        """Authorise enabling or disabling a group, which has the same effect as adding or removing its members."""
         self.as_iam("UpdateGroup", Group, name)
         self.as_iam("AddUserToGroup" if is_enabled else "RemoveUserFromGroup", Group, name)
 
     def put_account(self, name: str, *, is_enabled: bool) -> None:
-        """MinIO's add-user creates a user with an access key, or gives that key another secret."""
+        """Authorise MinIO's add-user, which creates a user with an access key or replaces that key's secret."""
         user = self._identities.find(User, name)
         if user is None:
             self.as_iam("CreateUser", User, name)
@@ -111,7 +115,7 @@ class Permissions:
         self.as_iam("CreateAccessKey", User, name)
 
     def delete(self, of: type[User | Group], name: str) -> None:
-        """IAM deletes an identity only after all that belongs to it."""
+        """Authorise deleting a user or group, including its policies, keys and memberships, which IAM removes first."""
         self.as_iam(f"Delete{of.kind.title()}", of, name)
         found = self._identities.find(of, name)
         if found is None:
@@ -135,12 +139,15 @@ class Permissions:
         self.as_iam("GetPolicyVersion", ManagedPolicy, name)
 
     def update_key(self, user: str, *, gives_access: bool) -> None:
-        """IAM can only switch a key off and on. To set its secret, policy or expiry is as good as to create one."""
+        """Authorise updating an access key.
+
+        IAM can only enable or disable a key. Setting its secret, policy or expiry therefore counts as creating a key.
+        """
         self.as_iam("UpdateAccessKey", User, user)
         if gives_access:
             self.as_iam("CreateAccessKey", User, user)
 
-    # -- helpers -----------------------------------------------------------------------------------------------------
+    # -- Helpers -----------------------------------------------------------------------------------------------------
 
     @property
     def _identities(self) -> Identities:

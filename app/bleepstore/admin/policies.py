@@ -1,4 +1,4 @@
-"""Managed policies, and who has them."""
+"""Admin API views for managed policies and their attachments."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def get_policy(name: str) -> dict[str, Any]:
 @bp.get("/<name>/attachments")
 @allowed("admin:ListUserPolicies", "admin:GetPolicy")
 def list_policy_attachments(name: str) -> dict[str, Any]:
-    """Return the names of all identities that have a policy, or whose boundary it is. Reads all identities."""
+    """Return the identities that have a policy attached or as their permissions boundary. This scans all identities."""
     call().permissions.as_iam("ListEntitiesForPolicy", ManagedPolicy, name)
     _need(name)
     found: dict[str, Any] = {}
@@ -56,7 +56,7 @@ def list_policy_attachments(name: str) -> dict[str, Any]:
 @bp.put("/<name>")
 @allowed("admin:CreatePolicy")
 def put_policy(name: str) -> dict[str, Any]:
-    """Create a policy, or replace it for all who have it. The body is the policy itself."""
+    """Create a policy, or replace it for all identities that use it. The request body is the policy document."""
     call().permissions.put_policy(name)
     policies.put_policy(call().identities, call().by, name, text_of(call().body), call().store.now_ms())
     return _described(name)
@@ -85,5 +85,6 @@ def _need(name: str) -> ManagedPolicy:
 
 
 def _all(identities: Identities, after: str) -> Iterator[ManagedPolicy]:
-    """Yield all policies behind `after` by name. One of the store hides a built-in one of the same name."""
+    """Yield all policies in name order, starting after `after`. A stored policy hides a built-in one of the same name.
+    """
     return merge(identities.all(ManagedPolicy, after), identities.built_in_policies(after), key=attrgetter("name"))

@@ -1,4 +1,4 @@
-"""Identities as the administration API shows them. schemas/admin-api.openapi.yaml describes each field."""
+"""Converts identities to the JSON of the admin API. schemas/admin-api.openapi.yaml describes each field."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bleepstore.admin.call import date
 from bleepstore.core.identities import directory
 from bleepstore.domain.identities import ARN_PREFIX, ROOT, AccessKey, Group, ManagedPolicy, User
 
-# The caller needs one of these to change which policies users and groups have. The first is older.
+# A caller needs one of these actions to attach or detach policies. The first is the older name.
 ATTACHES: Final = ("admin:AttachUserOrGroupPolicy", "admin:UpdatePolicyAssociation")
 CONFIGURATION, STORE, BUILT_IN = "configuration", "store", "built-in"
 
@@ -59,7 +59,7 @@ def credential(of: AccessKey) -> dict[str, Any]:
     return {
         "access_key": of.name,
         "user": of.user,
-        "source": STORE if of.sealed else CONFIGURATION,  # which has its secrets in plain text
+        "source": STORE if of.sealed else CONFIGURATION,  # only stored keys have an encrypted secret
         "enabled": of.is_enabled,
         "created": date(of.created_ms),
         "expires": date(of.expires_ms),

@@ -1,4 +1,4 @@
-"""What the administration API needs of the server that it administers."""
+"""The parts of the running server that the admin API depends on."""
 
 from __future__ import annotations
 
@@ -26,7 +26,11 @@ class Authenticates(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """`record` is told of each request. `metrics` is None if they are off. `failures` limits guesses of tokens and keys."""
+    """The dependencies of the admin API.
+
+    `record` is called for each request. `metrics` is None if metrics are disabled. `failures` limits failed
+    authentication attempts, to slow down the guessing of tokens and keys.
+    """
 
     config: Config
     store: Store

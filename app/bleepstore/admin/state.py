@@ -1,4 +1,4 @@
-"""The state of the server: its parts and their health, background tasks, settings, metrics, and what it stores."""
+"""Admin API views for the server's state: component health, background tasks, settings, metrics and storage usage."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _LARGEST_MAX = 10_000
 @allowed("admin:ServerInfo")
 def get_status() -> dict[str, Any]:
     parts, config = _parts(), call().server.config
-    began_s = begun_s(os.getppid())  # the master's, which is the parent of every worker
+    began_s = begun_s(os.getppid())  # the start of the master process, which is this worker's parent
     return {
         "status": "ok" if all(each["status"] == "ok" for each in parts.values()) else "error",
         "version": __version__,
@@ -51,7 +51,7 @@ def get_status() -> dict[str, Any]:
 @bp.get("/config")
 @allowed("admin:ConfigUpdate")
 def get_config() -> dict[str, Any]:
-    """Return all settings. Those with their default value have no source."""
+    """Return all settings. `source` is null for a setting that has its default value."""
     config = call().server.config
     settings = shown(config, config.sources)
     return {"settings": [{"name": path, "value": value, "source": source or None} for path, value, source in settings]}
@@ -60,7 +60,7 @@ def get_config() -> dict[str, Any]:
 @bp.get("/metrics")
 @allowed("admin:Prometheus")
 def get_metrics() -> Any:
-    """Return the metrics as JSON, or as text for those who ask for that, as scrapers do."""
+    """Return the metrics as JSON, or in a Prometheus text format if the Accept header requests one."""
     accept = flask.request.headers.get("Accept", "")
     metrics = _metrics()
     if "text/plain" in accept or "openmetrics" in accept:
@@ -72,7 +72,7 @@ def get_metrics() -> Any:
 @bp.get("/storage/status")
 @allowed("admin:StorageInfo")
 def get_storage_status() -> dict[str, Any]:
-    """Return the state of the metadata and of each back end, with the disk that it is on, if it is on one."""
+    """Return the state of the metadata engine and of each backend, with disk usage for those on a local disk."""
     parts = _parts()
     disks = {name: read_disk(path) for name, path in disks_of(call().server.config).items() if os.path.isdir(path)}
     for name, part in parts.items():
@@ -84,7 +84,7 @@ def get_storage_status() -> dict[str, Any]:
 @bp.get("/storage/stats")
 @allowed("admin:StorageInfo", "admin:DataUsageInfo")
 def get_storage_stats() -> dict[str, Any]:
-    """Return what all buckets hold together, and the largest ones."""
+    """Return the total usage of all buckets, and the usage of the largest buckets."""
     text = call().query("largest").text("largest") or "100"
     if not (text.isascii() and text.isdigit()) or int(text[:9]) > _LARGEST_MAX:
         raise ValidationError(f"largest has to be a number from 0 to {_LARGEST_MAX}.")
@@ -103,7 +103,7 @@ def get_storage_stats() -> dict[str, Any]:
 
 
 def _parts() -> dict[str, dict[str, Any]]:
-    """Return the metadata and the back ends by the names that the configuration has for them."""
+    """Return the engine, location and health of the metadata store and of each backend, keyed by configuration name."""
     config = call().server.config
     checks = json.loads(call().server.health.health()[1])["checks"]
     engines = {"metadata": config.metadata.engine, "storage": config.storage.backend}
@@ -113,7 +113,7 @@ def _parts() -> dict[str, dict[str, Any]]:
 
 
 def _workers() -> list[dict[str, Any]]:
-    """Return the live workers; without metrics, only the one that answers."""
+    """Return the live workers. If metrics are disabled, only the current worker is known."""
     pids = [each.pid for each in live_workers()] or [os.getpid()]
     found = [(pid, read_process(pid)) for pid in pids]
     return [
@@ -124,7 +124,7 @@ def _workers() -> list[dict[str, Any]]:
 
 
 def _background() -> dict[str, dict[str, Any]] | None:
-    """Return what the background tasks have done since the server began. None without metrics, which count it."""
+    """Return the background tasks' counters since the server started, or None if metrics are disabled."""
     metrics = call().server.metrics
     if metrics is None:
         return None
@@ -162,7 +162,7 @@ def _described(metric: Metric) -> dict[str, Any]:
         "type": metric.type,
         "help": metric.documentation,
         "samples": [
-            # JSON has no words for infinity and for what is not a number.
+            # JSON cannot represent infinity or NaN.
             {"name": each.name, "labels": each.labels, "value": each.value if math.isfinite(each.value) else None}
             for each in metric.samples
         ],

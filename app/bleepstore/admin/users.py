@@ -1,4 +1,4 @@
-"""Users: those whom the store keeps, and those of the configuration, which only the operator can change there."""
+"""Admin API views for users. Users that are defined in the server's configuration can only be changed there."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def list_users() -> dict[str, Any]:
 @bp.post("")
 @allowed("admin:CreateUser")
 def create_user() -> tuple[dict[str, Any], int]:
-    """Create a user with all that the request gives him, in one commit."""
+    """Create a user with the requested policies and groups, in one commit."""
     fields = call().fields("name", "path", "policies", "groups")
     name, path = fields.need("name"), fields.text("path") or "/"
     policies, groups = fields.texts("policies"), fields.texts("groups")
@@ -41,7 +41,7 @@ def create_user() -> tuple[dict[str, Any], int]:
         permissions.change_policies(User, name, added=policies[: attachments.POLICIES_MAX], path=path)
     if groups:
         permissions.require("admin:AddUserToGroup")
-        for group in groups[: users.GROUPS_MAX]:  # more are refused anyway
+        for group in groups[: users.GROUPS_MAX]:  # `users.create_user` rejects a longer list
             permissions.as_iam("AddUserToGroup", Group, group)
     made = users.create_user(
         call().identities, call().by, name, call().store.now_ms(), path=path, policies=policies, groups=groups
@@ -70,7 +70,7 @@ def update_user(name: str) -> dict[str, Any]:
 @bp.delete("/<name>")
 @allowed("admin:DeleteUser")
 def delete_user(name: str) -> tuple[str, int]:
-    """Delete a user with his access keys. His buckets and objects belong to the account, and stay."""
+    """Delete a user and their access keys. Their buckets and objects belong to the account and are kept."""
     call().permissions.delete(User, name)
     minio_users.delete_account(call().identities, call().by, name)
     return "", 204
@@ -79,7 +79,7 @@ def delete_user(name: str) -> tuple[str, int]:
 @bp.delete("/<name>/sessions")
 @allowed("admin:DisableUser", "admin:RemoveServiceAccount")
 def revoke_user_sessions(name: str) -> tuple[str, int]:
-    """End all temporary credentials that a user has got so far, including those of roles."""
+    """Revoke all temporary credentials issued to a user so far, including role sessions."""
     call().permissions.as_iam("UpdateAccessKey", User, name)
     call().permissions.protect_root(name)
     users.revoke_sessions(call().identities, call().by, name)
@@ -111,6 +111,6 @@ def _described(name: str) -> dict[str, Any]:
 
 
 def _everybody(identities: Identities, after: str) -> Iterator[User]:
-    """Yield all users behind `after` by name, the root user included."""
+    """Yield all users in name order, starting after `after`. The root user is included."""
     root = [identities.root_user()] if after < ROOT else []
     return merge(root, identities.users(after), key=attrgetter("name"))

@@ -1,4 +1,4 @@
-"""MinIO's admin API, which `mc admin`, `mc quota` and minio-py use. `api` dispatches to the table in `operations`."""
+"""MinIO's admin API, as used by `mc admin`, `mc quota` and minio-py. `api` dispatches through `operations`."""
 
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,9 @@
-"""MinIO's administration API, for `mc admin`, `mc quota` and minio-py's MinioAdmin. See specs/minio-admin.md.
+"""Routes requests to MinIO's admin API and renders its errors. See specs/minio-admin.md.
 
-PUT /minio/admin/v3/add-user?accessKey=ann HTTP/1.1      HTTP/1.1 404 Not Found
-Authorization: AWS4-HMAC-SHA256 Credential=…//s3/…       {"Code": "XMinioAdminNoSuchUser", "Message": …, …}
+The clients are `mc admin`, `mc quota` and minio-py's MinioAdmin. A request and an error response look like this:
+
+    PUT /minio/admin/v3/add-user?accessKey=ann HTTP/1.1      HTTP/1.1 404 Not Found
+    Authorization: AWS4-HMAC-SHA256 Credential=…//s3/…       {"Code": "XMinioAdminNoSuchUser", "Message": …, …}
 """
 
 from __future__ import annotations
@@ -30,7 +32,7 @@ def route(incoming: Incoming) -> Routed:
 
 
 def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
-    """Return an error as MinIO's clients read it."""
+    """Render an error in the JSON format that MinIO's clients expect."""
     document = {
         "Code": error.code,
         "Message": error.message,
@@ -44,13 +46,16 @@ def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
 
 
 def _answer(request: S3Request) -> S3Response:
-    """Do what the path names. Raises: AccessDenied, NoSuchOperation, MethodNotAllowed, and what the operation raises."""
+    """Run the operation that the path names.
+
+    Raises: AccessDenied, NoSuchOperation, MethodNotAllowed, and the operation's own errors.
+    """
     call = Call(request)
     found = _PATH.fullmatch(request.target.raw_path)
     name = found[1] if found else request.target.raw_path
     operation = OPERATIONS.get(name)
     if operation is None:
-        if not call.permissions.may("admin:*"):  # the others learn only that they are refused
+        if not call.permissions.may("admin:*"):  # only administrators learn that an operation does not exist
             raise AccessDenied
         raise NoSuchOperation(f"BleepStore does not have {shown(name)} of MinIO's admin API. {advice(name)}")
     request.operation = operation.name

@@ -1,4 +1,4 @@
-"""One call of MinIO's admin API: its parameters, its body, who calls, and what he may do."""
+"""A request to MinIO's admin API (its caller, parameters and body), and helpers for responses and errors."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ NO_USER: Final = "XMinioAdminNoSuchUser"
 NO_GROUP: Final = "XMinioAdminNoSuchGroup"
 NO_POLICY: Final = "XMinioAdminNoSuchPolicy"
 NO_KEY: Final = "XMinioAdminServiceAccountNotFound"
-# MinIO's Terraform provider tells by these words that something is gone.
+# MinIO's Terraform provider looks for these phrases to detect that a resource was deleted.
 _ABSENT: Final = {
     NO_USER: "The user does not exist. {}",
     NO_GROUP: "The group does not exist. {}",
@@ -35,7 +35,7 @@ _ABSENT: Final = {
 
 
 class MinioError(S3Error):
-    """An error under one of MinIO's own codes, by which its clients tell what has happened."""
+    """An error with one of MinIO's own error codes, which its clients depend on."""
 
     def __init__(self, code: str, status: int, message: str) -> None:
         super().__init__(message)
@@ -44,7 +44,7 @@ class MinioError(S3Error):
 
 
 def absent(code: str, cause: str) -> MinioError:
-    """Return the error for an identity that does not exist. `code` is NO_USER or one of its kin."""
+    """Return the error for a missing identity. `code` is NO_USER, NO_GROUP, NO_POLICY or NO_KEY."""
     return MinioError(code, 404, _ABSENT[code].format(cause))
 
 
@@ -60,7 +60,7 @@ class BadRequest(S3Error):
 class Call:
     request: S3Request
 
-    # -- who calls -----------------------------------------------------------------------------------------------
+    # -- The caller ----------------------------------------------------------------------------------------------
 
     @property
     def identities(self) -> Identities:
@@ -79,17 +79,17 @@ class Call:
         return Permissions(self.request)
 
     def user_name(self, name: str) -> str:
-        """Return the name of a user whom a client names. For MinIO, the root user's name is his access key."""
+        """Translate a MinIO user name to ours. MinIO's clients refer to the root user by its access key."""
         return ROOT if name == self.identities.root.access_key else name
 
     def shown_name(self, name: str) -> str:
-        """Return the name that MinIO's clients know a user by."""
+        """Translate a user name to the name that MinIO's clients expect."""
         return self.identities.root.access_key if name == ROOT else name
 
-    # -- what is asked -------------------------------------------------------------------------------------------
+    # -- Parameters and body -------------------------------------------------------------------------------------
 
     def get(self, name: str) -> str:
-        """Return a parameter, or an empty string."""
+        """Return a query parameter, or an empty string if it is absent."""
         return self.request.query.get(name) or ""
 
     def need(self, name: str) -> str:
@@ -104,11 +104,11 @@ class Call:
         return list(dict.fromkeys(parse_qs(self.request.target.raw_query).get(name, [])))
 
     def is_enabled(self) -> bool:
-        """Return what the parameter `status` says. Raises: BadRequest."""
+        """Return whether the `status` parameter means enabled. Raises: BadRequest."""
         return read_status(self.need("status"))
 
     def text(self) -> str:
-        """Return the body, which may begin with a byte order mark. Raises: BadRequest."""
+        """Decode the body, which may start with a byte order mark. Raises: BadRequest."""
         return _text(read_all(self.request.payload, BODY_MAX_BYTES))
 
     def fields(self) -> Fields:
@@ -131,27 +131,27 @@ class Call:
         caller, now_s = self.request.principal, self.now_ms / 1000
         token = self.request.headers.get("x-amz-security-token")
         found = self.identities.any_credential(caller.access_key, now_s, token)
-        if found is None:  # it was deleted since the request was authenticated
+        if found is None:  # the credential was deleted after the request was authenticated
             raise InvalidAccessKeyId(AWSAccessKeyId=caller.access_key)
         return found
 
-    # -- answers -------------------------------------------------------------------------------------------------
+    # -- Responses -----------------------------------------------------------------------------------------------
 
     def sealed(self, value: object) -> S3Response:
-        """Return JSON that is encrypted with the caller's secret key."""
+        """Return a JSON response that is encrypted with the caller's secret key."""
         body = minio_sealing.seal(json.dumps(value).encode(), self._credential().secret_key)
         return S3Response(200, [("Content-Type", "application/octet-stream")], body)
 
 
 @dataclass(frozen=True, slots=True)
 class Fields:
-    """The fields of a JSON object. One that is null counts as absent."""
+    """Typed access to the fields of a JSON object. A null field counts as absent."""
 
     values: Mapping[str, Any]
 
     @classmethod
     def read(cls, text: str) -> Fields:
-        """Raises: BadRequest."""
+        """Parse a JSON object. Raises: BadRequest."""
         try:
             values = read_json(text)
         except ValueError:
@@ -161,18 +161,18 @@ class Fields:
         return cls(values)
 
     def text(self, name: str) -> str:
-        """Return a text, or an empty one if it is absent. Raises: BadRequest."""
+        """Return a string field, or "" if it is absent. Raises: BadRequest."""
         value = self.values.get(name)
         if value is not None and not isinstance(value, str):
             raise BadRequest(f"{name} is not a text.")
         return value or ""
 
     def optional(self, name: str) -> str | None:
-        """Return a text, or None if it is absent. Raises: BadRequest."""
+        """Return a string field, or None if it is absent. Raises: BadRequest."""
         return None if self.values.get(name) is None else self.text(name)
 
     def texts(self, name: str) -> list[str]:
-        """Return a list of texts, each once. A single text is a list of one. Raises: BadRequest."""
+        """Return a list of strings without duplicates. A single string counts as a list of one. Raises: BadRequest."""
         value = self.values.get(name) or []
         found = [value] if isinstance(value, str) else value
         if not isinstance(found, list) or not all(isinstance(each, str) for each in found):
@@ -180,7 +180,7 @@ class Fields:
         return list(dict.fromkeys(found))
 
     def number(self, name: str) -> int:
-        """Return a number, or 0 if it is absent. Raises: BadRequest."""
+        """Return a non-negative integer field, or 0 if it is absent. Raises: BadRequest."""
         value = self.values.get(name) or 0
         if not isinstance(value, int) or isinstance(value, bool) or value < 0:
             raise BadRequest(f"{name} is not a positive whole number.")
@@ -199,19 +199,19 @@ def status(is_enabled: bool) -> str:
 
 
 def answer(value: object = None) -> S3Response:
-    """Return JSON, or an empty answer."""
+    """Return a 200 response with `value` as JSON, or with no body if `value` is None."""
     if value is None:
         return S3Response()
     return S3Response(200, [("Content-Type", "application/json")], json.dumps(value).encode())
 
 
 def done() -> S3Response:
-    """Return the answer to a change that the clients expect without a body."""
+    """Return 204 No Content, which the clients expect for some changes."""
     return S3Response(204)
 
 
 def joined(names: Sequence[str]) -> str:
-    """Return names of policies as MinIO's clients read them."""
+    """Join policy names with commas, as MinIO's clients expect."""
     return ",".join(names)
 
 

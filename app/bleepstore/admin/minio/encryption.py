@@ -1,10 +1,10 @@
-"""Encrypted bodies, as MinIO's clients send and read them. The key is derived from the caller's secret key.
+"""The encrypted message format of MinIO's admin API. The key is derived from the caller's secret key.
 
-    | salt, 32 bytes | cipher, 1 byte | nonce, 8 bytes | piece | piece | … | last piece |
+    | salt, 32 bytes | cipher, 1 byte | nonce, 8 bytes | chunk | chunk | … | last chunk |
 
-A piece is the ciphertext of 16 KiB, or less in the last one, with a tag of 16 bytes. Its nonce is the message's nonce and
-the piece's number, from 1, as 4 bytes in little-endian order. What it authenticates besides is 0x00, or 0x80 for the last
-piece, and the tag of an empty text with number 0.
+Each chunk is 16 KiB of ciphertext followed by a 16-byte tag. The last chunk may be shorter. Chunks are numbered from 1,
+and a chunk's nonce is the message nonce followed by its number as 4 little-endian bytes. A chunk's associated data is
+the byte 0x00 (0x80 for the last chunk), followed by the tag of an empty plaintext encrypted as chunk 0.
 Source: "Encrypted Message Format", minio/crypto.py of minio-py.
 """
 
@@ -27,7 +27,7 @@ KEY_MEMORY_KIB: Final = 64 << 10
 KEY_WAIT_MAX_S: Final = 10.0
 _CIPHERS: Final = (AESGCM, ChaCha20Poly1305)
 
-# Deriving a key takes 64 MiB for some 50 ms, so a worker derives one at a time.
+# Deriving a key uses 64 MiB for about 50 ms, so each worker derives only one key at a time.
 _KEYS = runtime.Threads(1, KEY_WAIT_MAX_S)
 
 
@@ -36,7 +36,7 @@ class Unreadable(ValueError):
 
 
 def unseal(body: bytes, secret_key: str) -> bytes:
-    """Return the decrypted body. Raises: Unreadable; SlowDown if too many others wait for a key."""
+    """Decrypt a body. Raises: Unreadable, or SlowDown if too many requests are waiting for key derivation."""
     sealed = body[HEADER_BYTES:]
     if len(sealed) < TAG_BYTES or body[SALT_BYTES] >= len(_CIPHERS):
         raise Unreadable
@@ -44,7 +44,7 @@ def unseal(body: bytes, secret_key: str) -> bytes:
 
 
 def seal(text: bytes, secret_key: str) -> bytes:
-    """Return the encrypted text. Raises: SlowDown if too many others wait for a key."""
+    """Encrypt a body. Raises: SlowDown if too many requests are waiting for key derivation."""
     header = secrets.token_bytes(SALT_BYTES) + b"\0" + secrets.token_bytes(8)
     return _KEYS.offload(_seal, header, text, secret_key)
 
@@ -75,7 +75,8 @@ def _seal(header: bytes, text: bytes, secret_key: str) -> bytes:
 
 
 def _opened(header: bytes, secret_key: str) -> tuple[AESGCM | ChaCha20Poly1305, bytes, bytes]:
-    """Return the cipher with its key, the nonce, and the tag that all pieces authenticate."""
+    """Derive the key. Return the cipher, the message nonce, and the tag that is part of every chunk's associated data.
+    """
     from argon2.low_level import Type, hash_secret_raw
 
     key = hash_secret_raw(

@@ -1,4 +1,4 @@
-"""`mc admin group`."""
+"""The operations behind `mc admin group`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,11 @@ from bleepstore.s3.request import S3Response
 
 
 def update(call: Call) -> S3Response:
-    """Add members to a group, which is created if there is none; remove members; or delete a group without members."""
+    """Add or remove group members.
+
+    Adding members creates the group if necessary. A removal that names no members deletes the group, which must be
+    empty.
+    """
     fields = call.fields()
     name, members = fields.text("group"), fields.texts("members")
     if not fields.values.get("isRemove"):

@@ -1,4 +1,7 @@
-"""`mc admin accesskey` and `mc admin user svcacct`: further access keys of users, which MinIO calls service accounts."""
+"""The operations behind `mc admin accesskey` and `mc admin user svcacct`.
+
+They manage a user's additional access keys, which MinIO calls service accounts.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +18,9 @@ from bleepstore.domain.identities import ROOT, AccessKey, User
 from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.s3.request import S3Response
 
-NEVER: Final = "1970-01-01T00:00:00Z"  # when a key expires that does not; `mc` fails on a missing date
-# MinIO's Terraform provider compares the whole message to tell that a service account was deleted.
+# The expiry date reported for a key that never expires; `mc` fails without a date.
+NEVER: Final = "1970-01-01T00:00:00Z"
+# MinIO's Terraform provider compares the whole message to detect that a service account was deleted.
 _GONE: Final = "The specified service account is not found (Specified service account does not exist)"
 _NO_POLICY: Final = ({"Version": "", "Statement": None}, {"Version": "", "Statement": []})
 
@@ -53,12 +57,12 @@ def add(call: Call) -> S3Response:
 
 
 def update(call: Call) -> S3Response:
-    """Change what the request gives. A new expiry in 1970 or before means that the key does not expire any more."""
+    """Update the fields that the request contains. An expiry date in 1970 or earlier removes the expiry."""
     key, fields = _need(call), call.sealed_fields()
     status, expiration = fields.text("newStatus"), fields.text("newExpiration")
     secret, policy = fields.text("newSecretKey"), _policy(fields, "newPolicy")
     if policy == "" and not key.policy:
-        policy = None  # there is none to remove, and the limits that the key has inherited stay
+        policy = None  # the key has no policy to remove, and its inherited restrictions must stay
     call.permissions.update_key(key.user, gives_access=bool(secret or expiration) or policy is not None)
     expires_ms = _expiry(call, expiration)
     users.update_key(
@@ -89,13 +93,13 @@ def info(call: Call) -> S3Response:
     except NoSuchEntity:
         raise MinioError(NO_KEY, 404, _GONE) from None
     call.permissions.as_iam("ListAccessKeys", User, key.user)
-    # Here alone `mc` would show NEVER as a date in the past.
+    # In this response only, `mc` would display NEVER as a date in the past.
     never = {"expiration": None} if key.expires_ms is None else {}
     return call.sealed({**_described(call, key), "policy": key.policy, **never})
 
 
 def info_of_session(call: Call) -> S3Response:
-    """Answer what `mc admin accesskey info` asks about keys that `info` does not know. Raises: NoSuchEntity."""
+    """Raise NoSuchEntity, because session keys are not stored. `mc admin accesskey info` calls this if `info` fails."""
     raise NoSuchEntity(f"There is no access key {call.need('accessKey')}. Those of sessions are not stored.")
 
 
@@ -105,9 +109,9 @@ def list_of_user(call: Call) -> S3Response:
 
 
 def list_all(call: Call) -> S3Response:
-    """List the access keys of all users, of those that the request names, or of the caller.
+    """List the access keys of all users, of the users that the request names, or of the caller.
 
-    Session tokens are not stored, so none are listed.
+    Temporary credentials are not stored, so they are not listed.
     """
     owners = [call.user_name(name) for name in call.all("users")]
     if call.get("all") == "true":
@@ -128,7 +132,7 @@ def list_all(call: Call) -> S3Response:
 
 
 def _keys_of(call: Call, owner: str) -> list[AccessKey]:
-    """Return a user's keys but for the one of his own name, which belongs to him as a user. Raises: NoSuchEntity."""
+    """Return a user's access keys, except the primary key, which is named after the user. Raises: NoSuchEntity."""
     call.permissions.as_iam("ListAccessKeys", User, owner)
     return [key for key in users.keys_of(call.identities, owner) if key.name != owner]
 
@@ -148,7 +152,7 @@ def _described(call: Call, key: AccessKey) -> dict[str, Any]:
     return {
         "parentUser": call.shown_name(key.user),
         "accountStatus": "on" if key.is_enabled else "off",
-        "impliedPolicy": not key.limits,  # the user's own policies decide
+        "impliedPolicy": not key.limits,  # true if only the user's own policies apply
         "accessKey": key.name,
         "name": key.label,
         "description": key.description,
@@ -161,9 +165,9 @@ def _expiration(key: AccessKey) -> str:
 
 
 def _policy(fields: Fields, name: str) -> str | None:
-    """Return the text of a policy that is given as an object or as text, or None if the field is absent.
+    """Return a policy that was sent as a JSON object or as a string, or None if the field is absent.
 
-    The text is empty for the document by which MinIO's clients say that a key has no policy of its own.
+    Return "" for the empty document that MinIO's clients send for a key without a policy of its own.
     """
     value = fields.values.get(name)
     if not value:
@@ -174,9 +178,9 @@ def _policy(fields: Fields, name: str) -> str | None:
 
 
 def _expiry(call: Call, text: str) -> int | None:
-    """Return a moment of the future in milliseconds, or None if the text is empty or names no time at all.
+    """Parse an expiry date into milliseconds. Return None if the text is empty or means "never".
 
-    Raises: BadRequest.
+    Raises: BadRequest if the date is invalid or in the past.
     """
     if not text:
         return None
@@ -184,7 +188,7 @@ def _expiry(call: Call, text: str) -> int | None:
         moment = datetime.fromisoformat(text)
     except ValueError:
         raise BadRequest("The expiration is not a date such as 2030-01-31T12:00:00Z.") from None
-    if moment.year <= 1970:  # zero, as one of its clients or another has it
+    if moment.year <= 1970:  # clients send different zero dates to mean "never"
         return None
     expires_ms = int((moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp() * 1000)
     if expires_ms <= call.now_ms:

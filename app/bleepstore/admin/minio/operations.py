@@ -1,6 +1,6 @@
-"""The table of the operations of MinIO's admin API that there are here, and what to do instead of the others.
+"""The table of supported operations of MinIO's admin API, and advice for the unsupported ones.
 
-Source: minio/minioadmin.py of minio-py; what `mc` sends; "mc admin policy", MinIO documentation.
+Source: minio/minioadmin.py of minio-py; the requests that `mc` sends; "mc admin policy", MinIO documentation.
 """
 
 from __future__ import annotations
@@ -21,9 +21,10 @@ from bleepstore.s3.request import S3Response
 
 
 class Operation(NamedTuple):
-    """`actions`: the caller needs one of them. Views with several check which one it is.
+    """One operation of MinIO's admin API.
 
-    `absent` is the code of the error if there is no identity of the name that the request gives.
+    The caller needs at least one of `actions`. If the required action depends on the request, the view checks it.
+    `absent` is the error code to return if the request names an identity that does not exist.
     """
 
     name: str
@@ -96,5 +97,5 @@ _ADVICE: Final = (
 
 
 def advice(name: str) -> str:
-    """Return what to do instead of an operation that is not here."""
+    """Return the advice to include in the error message for an unsupported operation."""
     return next((text for names, text in _ADVICE if name.startswith(names)), "See docs/minio.md for what there is.")

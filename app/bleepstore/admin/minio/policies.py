@@ -1,4 +1,4 @@
-"""`mc admin policy`: policies, and who has them."""
+"""The operations behind `mc admin policy`, which manage policies and attach them to users and groups."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bleepstore.domain.policy.parser import with_aws_id
 from bleepstore.s3.request import S3Response
 
 _EVERYBODY = ("*", {"AWS": "*"}, {"AWS": ["*"]})
-# What `entities` can be asked about, and the IAM action that tells the same.
+# The query parameters of `entities`, each with its identity type and the equivalent IAM action.
 _ENTITIES = (
     ("user", User, "ListAttachedUserPolicies"),
     ("group", Group, "ListAttachedGroupPolicies"),
@@ -26,23 +26,23 @@ _ENTITIES = (
 
 
 def put(call: Call) -> S3Response:
-    """Create a policy, or give it another text."""
+    """Create or replace a policy."""
     call.permissions.put_policy(call.need("name"))
     policies.put_policy(call.identities, call.by, call.need("name"), readable(call.text()), call.now_ms)
     return answer()
 
 
 def readable(text: str) -> str:
-    """Return a policy's text with "Id" for "ID", and without principals that mean everybody.
+    """Convert a MinIO policy to a valid identity policy: rename "ID" to "Id", and drop wildcard principals.
 
-    MinIO passes over principals in such policies, and many were written by changing a bucket's policy.
+    MinIO ignores principals in identity policies, and many such policies were adapted from bucket policies.
     """
     text = with_aws_id(text)
     try:
         document = json.loads(text)
         statements = document["Statement"]
     except (ValueError, RecursionError, KeyError, TypeError):
-        return text  # the check of the policy says what is wrong
+        return text  # policy validation reports the error later
     for each in statements if isinstance(statements, list) else [statements]:
         if isinstance(each, dict) and each.get("Principal") in _EVERYBODY:
             del each["Principal"]
@@ -67,7 +67,7 @@ def list_all(call: Call) -> S3Response:
 
 
 def info(call: Call) -> S3Response:
-    """Return the policy's text; in version 2 of the answer also its name and dates."""
+    """Return a policy document. Version 2 of the response also includes the policy's name and dates."""
     call.permissions.read_policy(call.need("name"))
     policy = _need(call, call.need("name"))
     document = json.loads(policy.document)
@@ -84,7 +84,7 @@ def info(call: Call) -> S3Response:
 
 
 def replace(call: Call) -> S3Response:
-    """Let a user or group have these policies and no others, as `mc admin policy set` of older clients does."""
+    """Replace all policies of a user or group. Older clients call this for `mc admin policy set`."""
     names = [name for name in call.get("policyName").split(",") if name]
     of: type[Holder] = Group if call.get("isGroup") == "true" else User
     _change(call, of, call.need("userOrGroup"), names, lambda _: names)
@@ -92,7 +92,7 @@ def replace(call: Call) -> S3Response:
 
 
 def attach(call: Call) -> S3Response:
-    """Add policies. Those that the user or group has already are no error, so scripts can run again."""
+    """Attach policies to a user or group. Already attached policies are not an error, so scripts can be rerun."""
     fields = call.sealed_fields()
     wanted = fields.texts("policies")
     added, _ = _change(call, *_holder(fields), wanted, lambda names: [*names, *wanted])
@@ -100,7 +100,7 @@ def attach(call: Call) -> S3Response:
 
 
 def detach(call: Call) -> S3Response:
-    """Remove policies. Those that the user or group does not have are no error."""
+    """Detach policies from a user or group. Policies that are not attached are not an error."""
     fields = call.sealed_fields()
     unwanted = fields.texts("policies")
     _, removed = _change(
@@ -110,7 +110,7 @@ def detach(call: Call) -> S3Response:
 
 
 def entities(call: Call) -> S3Response:
-    """Tell who has which policies: all, or those users, groups and policies that the request names."""
+    """List the policy attachments of the users, groups and policies that the request names, or all if it names none."""
     asked = {name: call.all(name) for name in ("user", "group", "policy")}
     wants_all = not any(asked.values())
     for parameter, of, action in _ENTITIES:
@@ -153,7 +153,7 @@ def _having(policy: str, holders: Iterable[Holder]) -> list[str]:
 
 
 def _holder(fields: Fields) -> tuple[type[Holder], str]:
-    """Return whose policies are changed. Raises: BadRequest."""
+    """Return the type and name of the user or group that the request names. Raises: BadRequest."""
     user, group = fields.text("user"), fields.text("group")
     if bool(user) == bool(group):
         raise BadRequest("Give either a user or a group.")
@@ -167,12 +167,15 @@ def _change(
     named: Sequence[str],
     edit_names: Callable[[Sequence[str]], Iterable[str]],
 ) -> tuple[list[str], list[str]]:
-    """Raises: MinioError if there is no policy of a name that is given, or no such group; NoSuchEntity for a user."""
+    """Edit the policies of a user or group, and return the names added and the names removed.
+
+    Raises: MinioError for an unknown policy or group, NoSuchEntity for an unknown user.
+    """
     for policy in runtime.paced(dict.fromkeys(named)):
         _need(call, policy)
 
     def permitted(before: Sequence[str]) -> list[str]:
-        """Check each policy that the request names, and each that it takes away."""
+        """Return the new policy names, after authorising each policy that the request names or removes."""
         after = dict.fromkeys(edit_names(before))
         touched = dict.fromkeys((*named, *(each for each in before if each not in after)))
         added, removed = [each for each in touched if each in after], [each for each in touched if each not in after]
@@ -188,7 +191,7 @@ def _change(
 
 
 def _need(call: Call, name: str) -> ManagedPolicy:
-    """Return a policy. Raises: MinioError."""
+    """Return the named policy. Raises: MinioError if it does not exist."""
     policy = call.identities.policy(name)
     if policy is None:
         raise absent(NO_POLICY, f"There is no policy {name}.")

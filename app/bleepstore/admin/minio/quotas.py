@@ -1,4 +1,4 @@
-"""`mc quota`: how many bytes a bucket may have."""
+"""The operations behind `mc quota`, which limits the size of a bucket."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from bleepstore.s3.request import S3Response
 
 
 def put(call: Call) -> S3Response:
-    """Set a bucket's quota, or remove it with the size 0. A limit of its objects, which MinIO does not have, stays."""
+    """Set a bucket's size quota, or remove it if the size is 0. Keep the object count limit, which MinIO lacks."""
     bucket, fields = call.need("bucket"), call.fields()
     if fields.text("quotatype") not in ("", "hard"):
         raise BadRequest("The only type of quota is hard.")

@@ -1,4 +1,4 @@
-"""`mc admin info` and `mc admin service`."""
+"""The operations behind `mc admin info` and `mc admin service`."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ from bleepstore.version import __version__
 
 
 def info(call: Call) -> S3Response:
-    """Tell what the server holds. Like a MinIO on a single drive, it has neither pools nor erasure sets."""
+    """Report the server's state and usage. Like a single-drive MinIO, it reports no pools or erasure sets."""
     request = call.request
     usage = runtime.offload_scan(request.store.metadata.usage, 0)
     server = {
         "state": "online",
         "endpoint": request.headers.get("host") or "",
         "scheme": "https" if request.is_secure else "http",
-        "uptime": int(time.time() - begun_s(os.getppid())),  # the master's, which is every worker's parent
+        # The uptime of the master process, which is this worker's parent.
+        "uptime": int(time.time() - begun_s(os.getppid())),
         "version": f"BleepStore {__version__}",
     }
     return answer(
@@ -37,7 +38,7 @@ def info(call: Call) -> S3Response:
 
 
 def refuse_service(call: Call) -> S3Response:
-    """Raises: NoSuchOperation."""
+    """Raise NoSuchOperation, because the server does not stop or restart itself."""
     what = "stop" if call.get("action") == "stop" else "restart"
     raise NoSuchOperation(
         f"BleepStore does not {what} itself. Use what started it, such as `docker {what} NAME` or `systemctl {what} NAME`."

@@ -1,6 +1,7 @@
-"""The tokens that `mc admin prometheus generate` makes for a scrape, without asking the server.
+"""Verifies the scrape tokens that `mc admin prometheus generate` creates without contacting the server.
 
-A token is a JWT, signed with a secret key by HMAC-SHA512. It says {"iss": "prometheus", "sub": access key, "exp": seconds}.
+A token is a JWT, signed with a secret key using HMAC-SHA512. Its claims are {"iss": "prometheus", "sub": access key,
+"exp": seconds}.
 """
 
 from __future__ import annotations
@@ -24,7 +25,10 @@ TOKEN_MAX_CHARS: Final = 2_048
 def reads_metrics(
     token: str, find_credential: Callable[[str], Credential | None], store: Store, proxies: TrustedProxies | None
 ) -> bool:
-    """Return whether the token of Flask's current request is from the root user, or from one with admin:Prometheus."""
+    """Return whether `token` is valid and its signer may read metrics: the root user, or a user with admin:Prometheus.
+
+    Policy conditions are evaluated against the current Flask request.
+    """
     signed, _, signature = token.rpartition(".")
     parts = signed.split(".")
     if len(token) > TOKEN_MAX_CHARS or len(parts) != 2:
@@ -58,7 +62,7 @@ def _is_current(header: Any, claims: Any, now_s: float) -> bool:
 
 
 def _decoded(part: str) -> bytes:
-    """Raises: ValueError."""
+    """Decode unpadded base64url. Raises: ValueError."""
     return base64.b64decode(part + "=" * (-len(part) % 4), altchars=b"-_", validate=True)
 
 

@@ -1,4 +1,4 @@
-"""`mc admin user`. A user has an access key of his own name."""
+"""The operations behind `mc admin user`. In MinIO's model, a user's name is also their access key."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.s3.request import S3Response
 
 
 def add(call: Call) -> S3Response:
-    """Create a user, or change the secret key of one."""
+    """Create a user, or change an existing user's secret key."""
     name, fields = call.user_name(call.need("accessKey")), call.sealed_fields()
     is_enabled = read_status(fields.text("status") or "enabled")
     call.permissions.put_account(name, is_enabled=is_enabled)
@@ -50,7 +50,7 @@ def info(call: Call) -> S3Response:
 
 
 def list_all(call: Call) -> S3Response:
-    """List the store's users and those of the configuration. The root user is not listed."""
+    """List stored users and users from the server's configuration. The root user is not listed."""
     call.permissions.as_iam("ListUsers", User)
     identities = call.identities
     found = [identities.user(name) for name in identities.fixed]
