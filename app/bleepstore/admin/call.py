@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from functools import wraps
+from functools import cached_property, wraps
 from itertools import islice
 from typing import Any, Final, ParamSpec, TypeVar
 
@@ -29,7 +29,7 @@ R = TypeVar("R")
 T = TypeVar("T")
 
 
-@dataclass(slots=True)
+@dataclass
 class Call:
     """One admin API request. `principal` is anonymous and `body` is empty until the caller has been authenticated."""
 
@@ -50,7 +50,7 @@ class Call:
     def by(self) -> Actor:
         return self.permissions.by
 
-    @property
+    @cached_property
     def permissions(self) -> Permissions:
         request = current_request(self.store, self.server.proxies, self.principal)
         request.request_id, request.operation = self.outcome.request_id, self.outcome.operation

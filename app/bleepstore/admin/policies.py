@@ -48,7 +48,7 @@ def list_policy_attachments(name: str) -> dict[str, Any]:
         found[field] = [
             each.name
             for each in paced(call().identities.all(kind, containing=f'"{name}"'))
-            if name in each.policies or name == getattr(each, "boundary", "")
+            if name in each.policies or (isinstance(each, User | Role) and name == each.boundary)
         ]
     return found
 
