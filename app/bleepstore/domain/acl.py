@@ -47,8 +47,7 @@ class Acl:
     grants: tuple[Grant, ...]
 
     def allows(self, user_id: str, permission: Permission) -> bool:
-        """Return whether the ACL grants `permission` to this canonical user id, which is empty for anonymous callers.
-        """
+        """Return whether the ACL grants `permission` to a canonical user id ("" for an anonymous caller)."""
         return any(
             grant.permission in (permission, Permission.FULL_CONTROL) and _covers(grant, user_id)
             for grant in self.grants

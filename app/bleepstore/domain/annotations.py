@@ -16,7 +16,7 @@ NAME_MAX_BYTES: Final = 512
 PAYLOAD_MAX_BYTES: Final = 1 << 20
 COUNT_MAX: Final = 1_000  # per version
 
-_SIGNS: Final = frozenset("_.-")
+_PUNCTUATION: Final = frozenset("_.-")
 _CATEGORIES: Final = frozenset("LMN")  # Unicode letters, combining marks and numbers
 _RESERVED: Final = ("aws", "s3")
 
@@ -73,7 +73,7 @@ def check_name(name: str) -> None:
         raise AnnotationNameTooLong(MaxSizeAllowed=str(NAME_MAX_BYTES))
     if not name or not _has_allowed_characters(name):
         raise InvalidAnnotationName(
-            "An annotation name has letters, digits, underscores, periods and hyphens, and at least one of them."
+            "An annotation name must consist of one or more letters, digits, underscores, periods or hyphens."
         )
     if name.lower().startswith(_RESERVED):
         raise InvalidAnnotationName("An annotation name cannot start with aws or s3.")
@@ -86,7 +86,7 @@ def check_prefix(prefix: str) -> None:
 
 
 def _has_allowed_characters(text: str) -> bool:
-    return all(char in _SIGNS or unicodedata.category(char)[0] in _CATEGORIES for char in text)
+    return all(char in _PUNCTUATION or unicodedata.category(char)[0] in _CATEGORIES for char in text)
 
 
 __all__ = [

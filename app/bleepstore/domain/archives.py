@@ -24,17 +24,17 @@ _USTAR_SIZE_MAX: Final = 8**11 - 1
 _USTAR: Final = b"0000644\0" + b"0000000\0" * 2 + b"%011o\0%011o\0"  # mode, uid, gid, size, time
 _USTAR_TAIL: Final = b"ustar\x0000" + bytes(247)
 
-_CRC_LATER: Final = 1 << 3  # flag: the CRC and sizes follow the content
+_HAS_DESCRIPTOR: Final = 1 << 3  # flag: the CRC and sizes follow the content
 _UTF_8: Final = 1 << 11  # flag: the name is UTF-8
 _ZIP64_VERSION: Final = 45
 _BY_UNIX: Final = 3 << 8
-_REGULAR_FILE, _FOLDER = 0o100644 << 16, 0o40755 << 16 | 0x10
+_REGULAR_FILE, _DIRECTORY = 0o100644 << 16, 0o40755 << 16 | 0x10
 _32_BITS: Final = 0xFFFFFFFF
 _16_BITS: Final = 0xFFFF
 _DOS_EPOCH_S: Final = 315_532_800  # 1980
 
 # Matches a ".." path component, which could make an extractor write outside its target directory.
-_LEADS_OUT: Final = re.compile(r"(?:^|(?<=[/\\]))\.\.(?=[/\\]|$)")
+_PARENT_COMPONENT: Final = re.compile(r"(?:^|(?<=[/\\]))\.\.(?=[/\\]|$)")
 
 
 class Member(NamedTuple):
@@ -58,7 +58,7 @@ def member_name(key: str, size_bytes: int) -> str:
     if key[0] in "/\\":
         key = f"%{ord(key[0]):02X}{key[1:]}"
     if ".." in key:
-        key = _LEADS_OUT.sub("%2E%2E", key)
+        key = _PARENT_COMPONENT.sub("%2E%2E", key)
     return f"{key[:-1]}%2F" if size_bytes and key.endswith("/") else key
 
 
@@ -95,7 +95,7 @@ def zip_header(member: Member, crc: int | None) -> bytes:
             "<4s5H3L2H",
             b"PK\3\4",
             _ZIP64_VERSION,
-            _UTF_8 | (_CRC_LATER if crc is None else 0),
+            _UTF_8 | (_HAS_DESCRIPTOR if crc is None else 0),
             0,
             *_dos_time(member.modified_s),
             crc or 0,
@@ -126,7 +126,7 @@ def zip_record(member: Member, crc: int, offset: int, *, has_descriptor: bool) -
             b"PK\1\2",
             _BY_UNIX | _ZIP64_VERSION,
             _ZIP64_VERSION,
-            _UTF_8 | (_CRC_LATER if has_descriptor else 0),
+            _UTF_8 | (_HAS_DESCRIPTOR if has_descriptor else 0),
             0,
             *_dos_time(member.modified_s),
             crc,
@@ -136,7 +136,7 @@ def zip_record(member: Member, crc: int, offset: int, *, has_descriptor: bool) -
             0,
             0,
             0,
-            _FOLDER if member.is_folder else _REGULAR_FILE,
+            _DIRECTORY if member.is_folder else _REGULAR_FILE,
             min(offset, _32_BITS),
         )
         + name

@@ -37,10 +37,10 @@ def evaluate_read(get: GetHeader, etag: str, modified_ms: int) -> None:
     If-Match is checked first, or If-Unmodified-Since in its absence. If-None-Match is checked next, or
     If-Modified-Since in its absence. Raises: PreconditionFailed, or NotModified with ETag and Last-Modified headers.
     """
-    failed = _failed_requirement(get, "", etag, modified_ms)
+    failed = _failed_match(get, "", etag, modified_ms)
     if failed:
         raise PreconditionFailed(Condition=failed)
-    if _failed_wish(get, "", etag, modified_ms):
+    if _failed_none_match(get, "", etag, modified_ms):
         raise NotModified(headers=(("ETag", f'"{etag}"'), ("Last-Modified", http_date(modified_ms))))
 
 
@@ -60,17 +60,16 @@ def range_holds(if_range: str | None, etag: str, modified_ms: int) -> bool:
 def evaluate_copy_source(get: GetHeader, etag: str, modified_ms: int) -> None:
     """Check the x-amz-copy-source-if-* headers against the source. Raises: PreconditionFailed if any of them fails."""
     prefix = "x-amz-copy-source-"
-    failed = _failed_requirement(get, prefix, etag, modified_ms) or _failed_wish(get, prefix, etag, modified_ms)
+    failed = _failed_match(get, prefix, etag, modified_ms) or _failed_none_match(get, prefix, etag, modified_ms)
     if failed:
         raise PreconditionFailed(Condition=failed)
 
 
 def write_condition(get: GetHeader) -> Condition | None:
-    """Return the precondition of a PutObject, CompleteMultipartUpload or CopyObject on the destination's current
-    object.
+    """Return the precondition of a PutObject, CompleteMultipartUpload or CopyObject on its destination.
 
-    It combines If-None-Match with If-Match, or with If-Unmodified-Since if there is no If-Match. If-Modified-Since
-    applies only to reads (RFC 9110, section 13.1.3).
+    It applies to the current object, and combines If-None-Match with If-Match, or with If-Unmodified-Since if there is
+    no If-Match. If-Modified-Since applies only to reads (RFC 9110, section 13.1.3).
 
     Raises: InvalidArgument for a malformed value. If it were ignored, the client would assume that it had been checked.
     """
@@ -90,7 +89,9 @@ def _with_modified_since(get: GetHeader, prefix: str) -> Condition | None:
     condition, since = _condition(get, prefix), get(prefix + "if-modified-since")
     if since is None or get(prefix + "if-none-match") is not None:
         return condition
-    return replace(condition or Condition(), if_modified_since_s=_date(_shown(prefix, "If-Modified-Since"), since))
+    return replace(
+        condition or Condition(), if_modified_since_s=_date(_header_name(prefix, "If-Modified-Since"), since)
+    )
 
 
 def _condition(get: GetHeader, prefix: str) -> Condition | None:
@@ -101,9 +102,9 @@ def _condition(get: GetHeader, prefix: str) -> Condition | None:
     # If-None-Match uses weak comparison, so W/"x" matches the object whose ETag is "x".
     unwanted = () if none_match is None else tuple(tag.removeprefix("W/") for tag in parse_etags(none_match))
     if "" in unwanted:
-        name = _shown(prefix, "If-None-Match")
+        name = _header_name(prefix, "If-None-Match")
         raise InvalidArgument("The header names no ETag.", ArgumentName=name, ArgumentValue=none_match or "")
-    since_s = None if unmodified is None else _date(_shown(prefix, "If-Unmodified-Since"), unmodified)
+    since_s = None if unmodified is None else _date(_header_name(prefix, "If-Unmodified-Since"), unmodified)
     return Condition(
         if_none_match_any=unwanted == ANY,
         if_none_match=() if unwanted == ANY else unwanted,
@@ -128,34 +129,34 @@ def delete_condition(get: GetHeader) -> Condition | None:
     )
 
 
-def _failed_requirement(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> str:
+def _failed_match(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> str:
     """Return the name of the If-Match or If-Unmodified-Since header that the object fails, or ""."""
     match = get(prefix + "if-match")
     if match is not None:
         tags = parse_etags(match)
-        return "" if tags == ANY or etag in tags else _shown(prefix, "If-Match")
+        return "" if tags == ANY or etag in tags else _header_name(prefix, "If-Match")
     unmodified = get(prefix + "if-unmodified-since")
     since_s = None if unmodified is None else parse_date(unmodified)
     if since_s is not None and modified_ms // 1000 > since_s:
-        return _shown(prefix, "If-Unmodified-Since")
+        return _header_name(prefix, "If-Unmodified-Since")
     return ""
 
 
-def _failed_wish(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> str:
+def _failed_none_match(get: GetHeader, prefix: str, etag: str, modified_ms: int) -> str:
     """Return the name of the If-None-Match or If-Modified-Since header that the object fails, or ""."""
     none_match = get(prefix + "if-none-match")
     if none_match is not None:
         # Compare weakly: a client may have received this object with a weak ETag, for example from a compressing proxy.
         tags = parse_etags(none_match)
-        return _shown(prefix, "If-None-Match") if tags == ANY or etag in tags or f"W/{etag}" in tags else ""
+        return _header_name(prefix, "If-None-Match") if tags == ANY or etag in tags or f"W/{etag}" in tags else ""
     modified = get(prefix + "if-modified-since")
     since_s = None if modified is None else parse_date(modified)
     if since_s is not None and modified_ms // 1000 <= since_s:
-        return _shown(prefix, "If-Modified-Since")
+        return _header_name(prefix, "If-Modified-Since")
     return ""
 
 
-def _shown(prefix: str, name: str) -> str:
+def _header_name(prefix: str, name: str) -> str:
     return prefix + name.lower() if prefix else name
 
 

@@ -199,8 +199,7 @@ class _RunningCrc:
 
 
 class _XxHash:
-    """Adapts awscrt's xxHash to the hashlib interface. The original can be finalised only once and rejects memoryviews.
-    """
+    """Adapts awscrt's xxHash, which can be finalised only once and rejects memoryviews, to the hashlib interface."""
 
     __slots__ = ("_digest", "_hash")
 

@@ -165,7 +165,7 @@ class ManagedPolicy(Record):
 def replacement_warning(name: str) -> str:
     """Return the warning for operators about a stored policy that has the same name as a built-in policy."""
     return (
-        f"the stored policy {name} replaces the built-in one for all who have it. "
+        f"the stored policy {name} replaces the built-in one for every identity that uses it. "
         "The built-in one may allow more. To get it back, detach the policy from everybody, and then run: "
         f"bleepstore admin policies remove {name}"
     )
@@ -264,8 +264,7 @@ def new_secret() -> str:
 
 
 class Actor(NamedTuple):
-    """The caller who changes an identity, as recorded in the log. Access keys that they create inherit from `origin`.
-    """
+    """The caller who changes an identity, for the log. Access keys that they create inherit from `origin`."""
 
     name: str
     access_key: str = ""

@@ -17,15 +17,19 @@ class EntityAlreadyExists(S3Error):
 
 
 class DeleteConflict(S3Error):
-    code, status, default = "DeleteConflict", 409, "Remove first what belongs to the identity."
+    code, status, default = "DeleteConflict", 409, "The identity cannot be deleted while other resources belong to it."
 
 
 class LimitExceeded(S3Error):
-    code, status, default = "LimitExceeded", 409, "The identity has too many of these."
+    code, status, default = "LimitExceeded", 409, "The request would exceed a limit of the identity."
 
 
 class ConcurrentModification(S3Error):
-    code, status, default = "ConcurrentModification", 409, "The identity is being changed by others. Try again."
+    code, status, default = (
+        "ConcurrentModification",
+        409,
+        "The identity is being changed by another request. Try again.",
+    )
 
 
 class UnmodifiableEntity(S3Error):
@@ -82,4 +86,4 @@ class ExpiredIdentityToken(S3Error):
 
 
 class IDPCommunicationError(S3Error):
-    code, status, default = "IDPCommunicationError", 400, "The identity provider does not answer. Please try again."
+    code, status, default = "IDPCommunicationError", 400, "The identity provider did not respond. Please try again."

@@ -60,7 +60,7 @@ def broken_bucket_rule(name: str) -> str | None:
         return "does not look like an IP address"
     if name.startswith(_RESERVED_PREFIXES) or name.endswith(_RESERVED_SUFFIXES):
         reserved = [*_RESERVED_PREFIXES, *_RESERVED_SUFFIXES]
-        return f"does not begin or end with a text that AWS reserves ({', '.join(reserved)})"
+        return f"does not begin or end with a string that AWS reserves ({', '.join(reserved)})"
     return None
 
 

@@ -1,5 +1,4 @@
-"""Object lock: the retention periods and legal holds that protect versions from deletion, and the rules for changing
-them.
+"""Object lock: the retention periods and legal holds that protect versions, and the rules for changing them.
 
 Source: "Locking objects with Object Lock", AWS S3 user guide; specs/object-lock.md.
 """
@@ -94,12 +93,12 @@ def check_change(old: Lock | None, new: Lock, now_ms: int, *, bypasses_governanc
         raise ObjectLocked
 
 
-def of_new_object(wish: Lock | None, configuration: Configuration | None, created_ms: int) -> Lock | None:
+def of_new_object(requested: Lock | None, configuration: Configuration | None, created_ms: int) -> Lock | None:
     """Return a new object's lock: the requested lock, plus the bucket's default retention if none was requested."""
     retention = None if configuration is None else configuration.retention
-    if retention is None or (wish is not None and wish.mode is not None):
-        return wish
-    return Lock(retention.mode, retention.until_ms(created_ms), None if wish is None else wish.legal_hold)
+    if retention is None or (requested is not None and requested.mode is not None):
+        return requested
+    return Lock(retention.mode, retention.until_ms(created_ms), None if requested is None else requested.legal_hold)
 
 
 # -- Serialisation -------------------------------------------------------------------------------------------------

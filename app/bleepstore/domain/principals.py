@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, Protocol
 PolicyLimits = tuple[tuple[str, ...], ...]
 
 
-class Member(Protocol):
+class CallerIdentity(Protocol):
     """The interface to a caller's IAM identity and policies. It is implemented in `bleepstore.auth.authz.identity`."""
 
     @property
@@ -84,7 +84,7 @@ class Principal:
     name: str = ""
     access_key: str = ""
     is_root: bool = False
-    member: Member | None = None  # the IAM identity and policies of a user, a role or a restricted access key
+    member: CallerIdentity | None = None  # the IAM identity and policies of a user, a role or a restricted access key
     values: Mapping[str, tuple[str, ...]] | None = field(default=None, compare=False)
     origin: Origin = field(default=Origin(), compare=False)
 
@@ -99,14 +99,12 @@ class Principal:
 
     @property
     def is_account(self) -> bool:
-        """Whether the caller is an account itself, possibly with restricted permissions, rather than a user or session.
-        """
+        """Whether the caller is an account itself, possibly with restricted permissions, and not a user or session."""
         return self.member is None or self.member.user == self.member.account.name
 
     @property
     def writer_id(self) -> str | None:
-        """The id whose quota the caller's writes count towards: a unique user id or a canonical id. None if anonymous.
-        """
+        """The unique user id or canonical id whose quota the caller's writes count towards. None if anonymous."""
         return self.origin.user_id or self.id or None
 
 

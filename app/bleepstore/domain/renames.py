@@ -20,9 +20,9 @@ class Token(NamedTuple):
 class Rename(NamedTuple):
     """The arguments of RenameObject, which moves the current object of `source` to a different `key`.
 
-    In a versioned bucket, `version_id` identifies the new version, `marker_id` identifies the delete marker, and
-    `owner_id` is their owner. `retention` is the bucket's default retention for new versions. `seen` is the sequence of
-    the object for which the caller was authorised, or 0 if there was no object.
+    In a versioned bucket, `version_id` is the id of the new version, and `marker_id` and `owner_id` belong to the
+    delete marker left at `source`. `retention` is the bucket's default retention for new versions. `seen` is the
+    sequence of the object for which the caller was authorised, or 0 if there was no object.
     """
 
     bucket: str

@@ -16,7 +16,7 @@ BUCKET_TAGS_MAX = 50
 TAG_KEY_MAX = 128  # characters
 TAG_VALUE_MAX = 256  # characters
 
-_SIGNS = frozenset("_.:/=+-@")
+_PUNCTUATION = frozenset("_.:/=+-@")
 _CATEGORIES = frozenset("LMNZ")  # Unicode letters, combining marks, numbers and separators
 
 
@@ -62,4 +62,4 @@ def _decoded(text: str) -> str:
 def _has_allowed_characters(text: str) -> bool:
     if text.isascii() and text.isalnum():
         return True
-    return all(char in _SIGNS or unicodedata.category(char)[0] in _CATEGORIES for char in text)
+    return all(char in _PUNCTUATION or unicodedata.category(char)[0] in _CATEGORIES for char in text)

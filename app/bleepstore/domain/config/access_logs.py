@@ -133,17 +133,17 @@ class Record(NamedTuple):
             fields[_KEY] = quote(once) if "%" in once else once
         for at in _QUOTED:
             if self[at] is not None:
-                fields[at] = f'"{_plain(str(self[at]))}"'
-        for at in _OF_CLIENT:
+                fields[at] = f'"{_escaped(str(self[at]))}"'
+        for at in _FROM_CLIENT:
             if self[at]:
-                fields[at] = _plain(str(self[at])).replace(" ", "%20")
+                fields[at] = _escaped(str(self[at])).replace(" ", "%20")
         return " ".join([ABSENT if value is None or value == "" else str(value) for value in fields])
 
 
 _TIME, _KEY = (Record._fields.index(name) for name in ("time_ms", "key"))
 _QUOTED = tuple(Record._fields.index(name) for name in ("request_uri", "referer", "user_agent"))
 # Unquoted fields that the client controls. A space in them must be escaped, or it would start the next field.
-_OF_CLIENT = tuple(Record._fields.index(name) for name in ("remote_ip", "version_id", "host_header"))
+_FROM_CLIENT = tuple(Record._fields.index(name) for name in ("remote_ip", "version_id", "host_header"))
 
 
 @lru_cache(maxsize=16)
@@ -156,7 +156,7 @@ def log_time(moment_s: int) -> str:
     )
 
 
-def _plain(text: str) -> str:
+def _escaped(text: str) -> str:
     """Percent-encode every character in a client-supplied string that could end the field or the line."""
     if not _UNPRINTABLE.search(text):
         return text

@@ -101,8 +101,7 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """A bucket's lifecycle rules. `small_objects` is the transition policy for small objects: ALL_CLASSES or BY_CLASS.
-    """
+    """A bucket's lifecycle rules. `small_objects` is the policy for moving small objects: ALL_CLASSES or BY_CLASS."""
 
     rules: tuple[Rule, ...]
     small_objects: str = ALL_CLASSES
@@ -217,8 +216,7 @@ def _on_noncurrent(rule: Rule, superseded_ms: int, standing: Standing, day_ms: i
 
 
 def _on_marker(rule: Rule, marker: Version, standing: Standing, day_ms: int) -> Iterator[Verdict]:
-    """Yield a rule's actions on a delete marker. Markers have no tags or size, so rules that filter on these skip them.
-    """
+    """Yield a rule's actions on a delete marker. Rules that filter on tags or size never match a marker."""
     if rule.filter.tags or rule.filter.names_size or not marker.key.startswith(rule.filter.prefix or ""):
         return
     if standing.superseded_ms is not None:
@@ -334,7 +332,7 @@ def _invalid(message: str, name: str, value: str) -> InvalidArgument:
 
 def dump(configuration: Configuration) -> str:
     """Return the JSON that is stored with the bucket. Empty fields are omitted."""
-    rules = [_given(rule) for rule in configuration.rules]
+    rules = [_non_empty_fields(rule) for rule in configuration.rules]
     return json.dumps([configuration.small_objects, rules], separators=(",", ":"), ensure_ascii=False)
 
 
@@ -345,15 +343,15 @@ def load(text: str) -> Configuration:
     return Configuration(tuple(map(_rule, rules)), small_objects)
 
 
-def _given(value: Any) -> dict[str, Any]:
+def _non_empty_fields(value: Any) -> dict[str, Any]:
     """Return the non-empty fields of a dataclass as a dict, converting nested dataclasses too."""
     fields: dict[str, Any] = {}
     for name in value.__dataclass_fields__:
         field = getattr(value, name)
         if isinstance(field, Filter):
-            field = _given(field)
+            field = _non_empty_fields(field)
         elif isinstance(field, tuple) and field and isinstance(field[0], Transition):
-            field = [_given(each) for each in field]
+            field = [_non_empty_fields(each) for each in field]
         if field not in (None, (), {}):
             fields[name] = field
     return fields

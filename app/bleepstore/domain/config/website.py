@@ -14,9 +14,9 @@ PROTOCOLS: Final = ("http", "https")
 REDIRECT_CODES: Final = (301, 302, 303, 307, 308)
 
 # Characters other than letters and digits that a URL path may contain unescaped (RFC 3986, section 3.3).
-_OF_PATHS = "/~!$&'()*+,;=:@"
+_SAFE_IN_PATH = "/~!$&'()*+,;=:@"
 # The site's owner writes the replacement keys, which may contain a query, a fragment and percent escapes.
-_OF_REPLACEMENTS = _OF_PATHS + "?#%"
+_SAFE_IN_REPLACEMENT = _SAFE_IN_PATH + "?#%"
 
 
 class Redirect(NamedTuple):
@@ -53,8 +53,7 @@ class Configuration(NamedTuple):
     everything: Redirect | None = None
 
     def rule_for(self, key: str, error_status: int | None = None) -> Rule | None:
-        """Return the first rule that matches `key`. Pass `error_status` after a failed read, and None before the read.
-        """
+        """Return the first rule that matches `key`. `error_status` is None before the read, or the read's error."""
         for rule in self.rules:
             if rule.error_status == error_status and key.startswith(rule.key_prefix or ""):
                 return rule
@@ -71,8 +70,7 @@ class Visited(NamedTuple):
 
 
 def check(configuration: Configuration) -> None:
-    """Validate a website configuration. Raises: InvalidArgument or InvalidRequest, with AWS's message where it has one.
-    """
+    """Validate a website configuration. Raises: InvalidArgument or InvalidRequest, mostly with AWS's messages."""
     if configuration.everything is not None:
         _check_redirect(configuration.everything)
         return
@@ -108,18 +106,18 @@ def _check_redirect(redirect: Redirect) -> None:
         raise InvalidRequest("You can only define ReplaceKeyPrefix or ReplaceKey but not both.")
     host = redirect.host
     if host is not None and not (host and host.isascii() and host.isprintable() and " " not in host):
-        raise InvalidRequest("A HostName has ASCII characters without blanks; write other names in their xn-- form.")
+        raise InvalidRequest("A HostName must be ASCII without spaces. Write other names in their xn-- form.")
 
 
 def location(redirect: Redirect, visited: Visited, matched_prefix: str = "") -> str:
     """Return the Location header of a redirect: a path, or an absolute URL if the redirect sets a host or protocol."""
     if redirect.key is not None:
-        path = quote(redirect.key, safe=_OF_REPLACEMENTS)
+        path = quote(redirect.key, safe=_SAFE_IN_REPLACEMENT)
     elif redirect.key_prefix is not None:
         rest = visited.key[len(matched_prefix) :]
-        path = quote(redirect.key_prefix, safe=_OF_REPLACEMENTS) + quote(rest, safe=_OF_PATHS)
+        path = quote(redirect.key_prefix, safe=_SAFE_IN_REPLACEMENT) + quote(rest, safe=_SAFE_IN_PATH)
     else:
-        path = quote(visited.key, safe=_OF_PATHS)
+        path = quote(visited.key, safe=_SAFE_IN_PATH)
     path = _with_query("/" + path, visited.query)
     # A browser would read a path that starts with "//" as the name of another host.
     if redirect.host is None and redirect.protocol is None and not path.startswith("//"):

@@ -28,8 +28,7 @@ class InternalError(S3Error):
 
 
 class BlobMissing(InternalError):
-    """A row refers to a blob that does not exist. This is never a 404, because the row proves that the object exists.
-    """
+    """A row refers to a missing blob. This is never a 404, because the row proves that the object exists."""
 
 
 class BadDigest(S3Error):

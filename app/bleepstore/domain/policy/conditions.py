@@ -33,7 +33,7 @@ class Malformed(ValueError):
     """The policy is not valid. The message is for the author of the policy."""
 
 
-class Over(enum.Enum):
+class Quantifier(enum.Enum):
     """How many values of a multivalued condition key must match."""
 
     ONE = enum.auto()
@@ -44,50 +44,66 @@ class Over(enum.Enum):
 class Condition:
     """One operator applied to one key. Values with variables are compiled for each request, all others once."""
 
-    __slots__ = ("_has_known", "_make", "_negates", "_open", "if_exists", "is_narrow", "key", "operator", "over")
+    __slots__ = (
+        "_make",
+        "_matches_constant",
+        "_negates",
+        "_variable_patterns",
+        "if_exists",
+        "is_narrow",
+        "key",
+        "operator",
+        "quantifier",
+    )
 
     def __init__(
-        self, operator: str, key: str, wanted: tuple[Pattern, ...], over: Over = Over.ONE, *, if_exists: bool = False
+        self,
+        operator: str,
+        key: str,
+        wanted: tuple[Pattern, ...],
+        quantifier: Quantifier = Quantifier.ONE,
+        *,
+        if_exists: bool = False,
     ) -> None:
         """`key` is in lower case, except for the name of a tag at its end."""
         self.operator = operator
         self.key = key
-        self.over = over
+        self.quantifier = quantifier
         self.if_exists = if_exists
         self._negates = operator in _NEGATED
         make = _TESTS[_NEGATED.get(operator, operator)]
         self._make: MakeTest = partial(_in_any_spelling, make) if key == _KEY_ID else make
         # Null expects "true" or "false". A variable in that position counts as false.
-        self._open = tuple(pattern for pattern in wanted if pattern.has_variables and operator != "Null")
-        known = wanted if not self._open else [pattern for pattern in wanted if not pattern.has_variables]
-        self._has_known = self._make(known, no_values)
+        self._variable_patterns = tuple(pattern for pattern in wanted if pattern.has_variables and operator != "Null")
+        known = wanted if not self._variable_patterns else [pattern for pattern in wanted if not pattern.has_variables]
+        self._matches_constant = self._make(known, no_values)
         # Whether the condition restricts "everybody" to certain callers, so that the bucket does not count as public.
         self.is_narrow = (
             key in NARROWING
             and operator in _NARROWING_OPERATORS
             and not if_exists
-            and over is not Over.ALL  # ForAllValues is true if the request lacks the key
+            and quantifier is not Quantifier.ALL  # ForAllValues is true if the request lacks the key
             and all(_is_fixed(key, pattern) for pattern in wanted)
         )
 
     def asks(self, names: tuple[str, ...]) -> bool:
         """Return whether the condition uses a key whose lower-case name starts with one of `names`."""
-        return self.key.startswith(names) or any(pattern.asks(names) for pattern in self._open)
+        return self.key.startswith(names) or any(pattern.asks(names) for pattern in self._variable_patterns)
 
     def holds(self, values: Values) -> bool:
         found = values(self.key)
         if self.operator == "Null":
-            return self._has_known(str(found is None))
+            return self._matches_constant(str(found is None))
         if found is None:
-            if self.over is Over.ONE:
+            if self.quantifier is Quantifier.ONE:
                 return self.if_exists or self._negates
             found = ()
-        if self._open:
-            has_open = self._make(self._open, values)
-            fits = [(self._has_known(value) or has_open(value)) != self._negates for value in found]
+        if self._variable_patterns:
+            matches_variable = self._make(self._variable_patterns, values)
+            fits = [(self._matches_constant(value) or matches_variable(value)) != self._negates for value in found]
         else:
-            fits = [self._has_known(value) != self._negates for value in found]
-        return any(fits) if self.over is Over.ANY else all(fits)
+            fits = [self._matches_constant(value) != self._negates for value in found]
+        return any(fits) if self.quantifier is Quantifier.ANY else all(fits)
 
 
 def _is_fixed(key: str, pattern: Pattern) -> bool:
@@ -117,26 +133,26 @@ def read_condition(
     `is_accepted` skips validation of the values, because the policy is already stored. `takes_any_key` permits the
     condition keys of other services.
     """
-    over, plain, if_exists = _read_operator(operator)
+    quantifier, plain, if_exists = _read_operator(operator)
     check = None if is_accepted else _CHECKS.get(_NEGATED.get(plain, plain))
     patterns = tuple(Pattern(text, with_variables=with_variables) for text in wanted)
     for pattern in patterns:
         if check is not None and not pattern.has_variables and not check(pattern.text):
             raise Malformed(f"Invalid value for the condition {plain}: {shown(pattern.text)}")
-    return Condition(plain, _read_key(key, takes_any_key), patterns, over, if_exists=if_exists)
+    return Condition(plain, _read_key(key, takes_any_key), patterns, quantifier, if_exists=if_exists)
 
 
-def _read_operator(text: str) -> tuple[Over, str, bool]:
-    over, name = Over.ONE, text
-    for prefix, meant in (("forallvalues:", Over.ALL), ("foranyvalue:", Over.ANY)):
+def _read_operator(text: str) -> tuple[Quantifier, str, bool]:
+    quantifier, name = Quantifier.ONE, text
+    for prefix, meant in (("forallvalues:", Quantifier.ALL), ("foranyvalue:", Quantifier.ANY)):
         if text.lower().startswith(prefix):
-            over, name = meant, text[len(prefix) :]
+            quantifier, name = meant, text[len(prefix) :]
     if_exists = name.lower().endswith("ifexists")
     name = name[: -len("ifexists")] if if_exists else name
     plain = _OPERATORS.get(name.lower())
-    if plain is None or (plain == "Null" and (if_exists or over is not Over.ONE)):
+    if plain is None or (plain == "Null" and (if_exists or quantifier is not Quantifier.ONE)):
         raise Malformed(f"Invalid Condition type : {shown(text)}")
-    return over, plain, if_exists
+    return quantifier, plain, if_exists
 
 
 def _read_key(text: str, takes_any_key: bool) -> str:
@@ -160,7 +176,7 @@ def _equals_in_any_case(wanted: Patterns, values: Values) -> Test:
     return lambda value: value.casefold() in folded
 
 
-def _says(wanted: Patterns, _: Values) -> Test:
+def _is_null(wanted: Patterns, _: Values) -> Test:
     return frozenset(str(pattern.text.lower() == "true") for pattern in wanted).__contains__
 
 
@@ -246,7 +262,7 @@ _TESTS: dict[str, MakeTest] = {
     "ArnLike": _is_like,
     "BinaryEquals": _equals,
     "Bool": _equals_in_any_case,
-    "Null": _says,
+    "Null": _is_null,
     "IpAddress": _is_in_network,
     **{f"Numeric{name}": _compares(read_number, holds) for name, holds in _NUMBERS.items()},
     **{f"Date{name}": _compares(read_moment, holds) for name, holds in _NUMBERS.items()},

@@ -1,4 +1,4 @@
-"""Matches the wildcards `*` and `?` without backtracking, so that no pattern can make matching blow up.
+"""Matches the wildcards `*` and `?` without backtracking, so that no pattern takes exponential time.
 
 A glob is split at each `*` into runs. A run is a tuple of literal pieces, in which an empty string stands for `?`. For
 example, `ab*c?d` becomes `(("ab",), ("c", "", "d"))`. A variable's value stays a separate piece and is never copied,
@@ -125,9 +125,9 @@ def _find(text: str, run: Run, start: int, end: int) -> int:
 
 def _starts(text: str, piece: str) -> int:
     """Return the positions at which `piece` begins in `text`, as a bit mask."""
-    places, found = _places(text), -1
+    positions, found = _positions(text), -1
     for offset, char in enumerate(piece):
-        found &= places[char] >> offset
+        found &= positions[char] >> offset
         if not found:
             break
     return found
@@ -136,7 +136,7 @@ def _starts(text: str, piece: str) -> int:
 _starts_of_long = lru_cache(maxsize=64)(_starts)  # many patterns may use the same variable
 
 
-class _Places(dict[str, int]):
+class _Positions(dict[str, int]):
     """Maps each character to a bit mask of its positions in a string. Masks are computed on first use."""
 
     def __init__(self, text: str) -> None:
@@ -149,4 +149,4 @@ class _Places(dict[str, int]):
         return mask
 
 
-_places = lru_cache(maxsize=16)(_Places)  # a policy matches many globs against the same few strings
+_positions = lru_cache(maxsize=16)(_Positions)  # a policy matches many globs against the same few strings

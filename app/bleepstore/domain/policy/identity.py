@@ -15,7 +15,7 @@ from typing import Any
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.policy.conditions import Condition, Malformed
 from bleepstore.domain.policy.model import PROVIDER, Policy, Principals
-from bleepstore.domain.policy.parser import EVERYBODY, Checks, Loaded, Reader, check_syntax, either
+from bleepstore.domain.policy.parser import EVERYBODY, Checks, PolicyCache, Reader, check_syntax, either
 from bleepstore.domain.policy.patterns import Pattern
 
 IDENTITY_POLICY_MAX_CHARS = 6_144  # as at AWS, not counting white space
@@ -32,10 +32,10 @@ class _IdentityReader(Reader):
     fields = _FIELDS
     takes_any_key = True
 
-    def _who(self, _: Mapping[str, Any]) -> tuple[Principals, bool]:
+    def _read_principals(self, _: Mapping[str, Any]) -> tuple[Principals, bool]:
         return _EVERYBODY, False
 
-    def _which(self, entry: Mapping[str, Any], actions: list[Pattern]) -> tuple[Any, bool]:
+    def _read_resources(self, entry: Mapping[str, Any], actions: list[Pattern]) -> tuple[Any, bool]:
         if "Resource" not in entry and "NotResource" not in entry:
             if all(action.text.startswith(_WITHOUT_RESOURCES) for action in actions):
                 return EVERYBODY, False
@@ -63,11 +63,11 @@ class _TrustReader(_IdentityReader):
 
     _allows = False  # whether the current statement is an Allow
 
-    def _who(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:
+    def _read_principals(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:
         self._allows = entry["Effect"] == "Allow"
-        return Reader._who(self, entry)
+        return Reader._read_principals(self, entry)
 
-    def _which(self, _: Mapping[str, Any], __: list[Pattern]) -> tuple[Any, bool]:
+    def _read_resources(self, _: Mapping[str, Any], __: list[Pattern]) -> tuple[Any, bool]:
         return EVERYBODY, False
 
     def _principal(self, kind: str, text: str) -> Principals:
@@ -88,8 +88,8 @@ class _TrustReader(_IdentityReader):
 _EVERYBODY = Principals(everybody=True)
 
 # These compile a stored policy, with caching. They skip validation, which was done when the policy was stored.
-load = Loaded(lambda: _IdentityReader(None)).get
-load_trust = Loaded(lambda: _TrustReader(None)).get
+load = PolicyCache(lambda: _IdentityReader(None)).get
+load_trust = PolicyCache(lambda: _TrustReader(None)).get
 
 
 def check(text: str, max_chars: int = IDENTITY_POLICY_MAX_CHARS) -> str:
@@ -126,10 +126,9 @@ def size_chars(text: str) -> int:
 
 
 def _trimmed(text: str, max_chars: int) -> str:
-    """Check a policy's size and syntax, and strip its byte order mark and surrounding white space. Raises: Malformed.
-    """
+    """Check a policy's size and syntax, and strip any BOM and surrounding white space. Raises: Malformed."""
     if size_chars(text) > max_chars:
-        raise Malformed(f"Policy exceeds the maximum of {max_chars} characters, blanks not counted")
+        raise Malformed(f"Policy exceeds the maximum of {max_chars} characters, not counting white space")
     text = text.removeprefix("\ufeff")
     check_syntax(text)
     return text.strip()

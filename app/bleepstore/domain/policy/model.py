@@ -63,48 +63,49 @@ class Principals:
         return (member.user in self.names) if member.user else not self.roles.isdisjoint(member.roles)
 
 
-class Choice:
+class PatternSet:
     """A statement's actions or resources: the strings that match any of the patterns or, if `negated`, none of them."""
 
-    __slots__ = ("_heads", "_known", "_open", "negated", "texts")
+    __slots__ = ("_constant_globs", "_heads", "_variable_patterns", "negated", "texts")
 
     def __init__(self, patterns: Iterable[Pattern], *, negated: bool = False) -> None:
         patterns = tuple(patterns)
         self.negated = negated
         self.texts = tuple(pattern.text for pattern in patterns)
-        self._open = tuple(pattern for pattern in patterns if pattern.has_variables)
-        self._heads = tuple(pattern.head for pattern in self._open)
-        self._known = AnyOf(glob for pattern in patterns if (glob := _plain(pattern)) is not None)
+        self._variable_patterns = tuple(pattern for pattern in patterns if pattern.has_variables)
+        self._heads = tuple(pattern.head for pattern in self._variable_patterns)
+        self._constant_globs = AnyOf(glob for pattern in patterns if (glob := _plain(pattern)) is not None)
 
     @property
     def has_variables(self) -> bool:
-        return bool(self._open)
+        return bool(self._variable_patterns)
 
     def holds(self, text: str) -> bool:
-        """Return whether the set contains `text`. There is no request here, so patterns with variables match nothing.
-        """
-        return self._known.matches(text) != self.negated
+        """Return whether the set contains `text`, ignoring patterns with variables, which need a request."""
+        return self._constant_globs.matches(text) != self.negated
 
     def holds_below(self, text: str) -> bool:
         """Return whether the set is certain to contain every string that starts with `text`."""
-        return not self.negated and self._known.matches_below(text)
+        return not self.negated and self._constant_globs.matches_below(text)
 
     def asks(self, names: tuple[str, ...]) -> bool:
-        return any(pattern.asks(names) for pattern in self._open)
+        return any(pattern.asks(names) for pattern in self._variable_patterns)
 
     def asked_by(self, values: Values) -> Callable[[str], bool]:
         """Return a version of `holds` that substitutes one request's values for the variables."""
-        if not self._open:
+        if not self._variable_patterns:
             return self.holds
-        opened: AnyOf | None = None
+        substituted: AnyOf | None = None
 
         def holds(text: str) -> bool:
-            nonlocal opened
-            found = self._known.matches(text)
+            nonlocal substituted
+            found = self._constant_globs.matches(text)
             # Substituting variables costs far more than matching, and most statements apply to other resources.
             if not found and text.startswith(self._heads):
-                opened = opened or AnyOf(glob for pattern in self._open if (glob := pattern.glob(values)) is not None)
-                found = opened.matches(text)
+                substituted = substituted or AnyOf(
+                    glob for pattern in self._variable_patterns if (glob := pattern.glob(values)) is not None
+                )
+                found = substituted.matches(text)
             return found != self.negated
 
         return holds
@@ -119,8 +120,8 @@ class Statement:
     denies: bool
     principals: Principals
     others: bool  # NotPrincipal: the statement applies to everybody except `principals`
-    actions: Choice
-    resources: Choice
+    actions: PatternSet
+    resources: PatternSet
     conditions: tuple[Condition, ...]
 
     def is_about(self, principal: Principal, action: str) -> bool:
@@ -155,7 +156,9 @@ class Ruling:
         `late` lists the prefixes of the keys whose values depend on the resource or are not known yet.
         """
         self._statements = [
-            _AskedLate(statement, values, late) if late and statement.asks(late) else _Asked(statement, values)
+            _LateBoundStatement(statement, values, late)
+            if late and statement.asks(late)
+            else _BoundStatement(statement, values)
             for statement in statements
         ]
 
@@ -166,17 +169,17 @@ class Ruling:
         verdict that any values of the late keys could lead to.
         """
         verdict = Verdict.SILENT
-        for asked in self._statements:
-            if verdict is Verdict.ALLOWED and not asked.denies:
+        for statement in self._statements:
+            if verdict is Verdict.ALLOWED and not statement.denies:
                 continue
-            if asked.is_about(resource, late_values):
-                if asked.denies:
+            if statement.is_about(resource, late_values):
+                if statement.denies:
                     return Verdict.DENIED
                 verdict = Verdict.ALLOWED
         return verdict
 
 
-class _Asked:
+class _BoundStatement:
     """A statement that matches a request's caller and action, bound to the request's condition values."""
 
     __slots__ = ("_conditions", "_holds", "_resources", "_values", "denies")
@@ -196,7 +199,7 @@ class _Asked:
         return self._holds
 
 
-class _AskedLate(_Asked):
+class _LateBoundStatement(_BoundStatement):
     """A bound statement that uses late keys, whose values depend on the resource or are not known yet."""
 
     __slots__ = ("_late_conditions", "_late_resources")
@@ -216,7 +219,7 @@ class _AskedLate(_Asked):
         return super().is_about(resource, None) and all(each.holds(late_values) for each in self._late_conditions)
 
 
-_ANYWHERE = Choice([Pattern("*")])
+_ANYWHERE = PatternSet([Pattern("*")])
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,9 +239,9 @@ class Policy:
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Ruling:
         """Return an evaluator that decides this caller's action for any number of resources."""
         lower = action.lower()
-        asked = [each for each in self.statements if each.is_about(principal, lower)]
+        applicable = [each for each in self.statements if each.is_about(principal, lower)]
         # Several statements may use the same value, and long values are slow to decode.
-        return Ruling(asked, cache(values) if self.asks_request and len(asked) > 1 else values, late)
+        return Ruling(applicable, cache(values) if self.asks_request and len(applicable) > 1 else values, late)
 
     def verdict(
         self, principal: Principal, action: str, resource: str, values: Values, late: tuple[str, ...] = ()

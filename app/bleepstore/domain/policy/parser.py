@@ -23,7 +23,7 @@ from typing import Any
 from bleepstore.domain.names import shown
 from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
 from bleepstore.domain.policy.conditions import Condition, Malformed, read_condition
-from bleepstore.domain.policy.model import SERVICE, Choice, Policy, Principals, Statement
+from bleepstore.domain.policy.model import SERVICE, PatternSet, Policy, Principals, Statement
 from bleepstore.domain.policy.patterns import Pattern, no_values
 
 POLICY_MAX_BYTES = 20 * 1024  # as at AWS
@@ -48,7 +48,7 @@ _CANONICAL_ID = re.compile(r"[0-9a-f]{64}")
 _ON_BUCKETS, _ON_OBJECTS = ([action.lower() for action in actions] for actions in (ON_BUCKETS, ON_OBJECTS))
 
 
-class Loaded:
+class PolicyCache:
     """An LRU cache of compiled policies, keyed by their text and limited to LOADED_MAX_BYTES of text."""
 
     def __init__(self, reader: Callable[[], Reader]) -> None:
@@ -76,7 +76,7 @@ def _weight(text: str) -> int:
 
 
 # Compiles a stored policy, with caching. It skips validation, which was done when the policy was stored.
-load = Loaded(lambda: Reader(None)).get
+load = PolicyCache(lambda: Reader(None)).get
 
 
 def parse(text: bytes, bucket: str, is_user: Callable[[str], bool], pause: Callable[[], object] = lambda: None) -> str:
@@ -111,7 +111,7 @@ def with_aws_id(text: str) -> str:
     return _MINIOS_ID.sub(r'\1"Id"', text)
 
 
-def _once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _without_duplicates(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     """Build a dict from a JSON object. Reject duplicate names, because parsers disagree on which value wins."""
     if len({name for name, _ in pairs}) != len(pairs):
         raise Malformed("Invalid policy syntax: a field is given twice.")
@@ -149,7 +149,7 @@ class Reader:
         if not text.startswith("{"):
             raise Malformed("Policies must be valid JSON and the first byte must be '{'")
         try:
-            document = json.loads(text, object_pairs_hook=_once)
+            document = json.loads(text, object_pairs_hook=_without_duplicates)
             # Python accepts NaN and escapes such as \ud800, which cannot be sent in a response.
             if self._checks is not None:
                 json.dumps(document, ensure_ascii=False, allow_nan=False).encode()
@@ -185,12 +185,12 @@ class Reader:
             raise Malformed(f"Invalid effect: {shown(str(effect))}")
         if not isinstance(entry.get("Sid", ""), str):
             raise Malformed("Invalid policy syntax.")
-        who, others = self._who(entry)
+        who, others = self._read_principals(entry)
         if others and effect == "Allow":
             raise Malformed("Allow with NotPrincipal is not allowed.")
         named_actions, other_actions = either(entry, "Action")
         actions = [self._action(text) for text in texts_of(named_actions, "action")]
-        named_resources, other_resources = self._which(entry, actions)
+        named_resources, other_resources = self._read_resources(entry, actions)
         resources = [self._resource(text) for text in texts_of(named_resources, "resource")]
         if self._checks is not None and not other_actions and not other_resources:
             self._check_actions(actions, resources, self._checks.bucket)
@@ -198,17 +198,17 @@ class Reader:
             effect == "Deny",
             who,
             others,
-            Choice(actions, negated=other_actions),
-            Choice(resources, negated=other_resources),
+            PatternSet(actions, negated=other_actions),
+            PatternSet(resources, negated=other_resources),
             tuple(self._conditions(entry.get("Condition", {}))),
         )
 
-    def _who(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:
+    def _read_principals(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:
         """Return a statement's principals, and whether they were given as NotPrincipal."""
         who, others = either(entry, "Principal")
         return self._principals(who), others
 
-    def _which(self, entry: Mapping[str, Any], actions: list[Pattern]) -> tuple[Any, bool]:
+    def _read_resources(self, entry: Mapping[str, Any], actions: list[Pattern]) -> tuple[Any, bool]:
         """Return a statement's unparsed resources, and whether they were given as NotResource."""
         return either(entry, "Resource")
 

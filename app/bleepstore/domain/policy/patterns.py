@@ -70,9 +70,7 @@ class Pattern:
         return glob is not None and glob.matches(text)
 
     def expanded(self, values: Values) -> str | None:
-        """Return the text with its variables substituted and its wildcards unchanged, or None if a variable has no
-        value.
-        """
+        """Return the text with variables substituted and wildcards unchanged, or None if a variable has no value."""
         if not self.has_variables:
             return self.text
         parts = [piece if isinstance(piece, str) else _value(piece, values) for piece in self._pieces]

@@ -340,8 +340,7 @@ class Upload:
 
 @dataclass(frozen=True, slots=True)
 class CompletedUpload:
-    """The result of CompleteMultipartUpload. It is kept as long as the parts, so that a retry gets the same response.
-    """
+    """The result of CompleteMultipartUpload, kept as long as the parts so that a retry gets the same response."""
 
     etag: str
     version_id: str
