@@ -29,7 +29,7 @@ from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.routing.service_paths import ADMIN_METHODS, path_of
 
 BLUEPRINTS: Final = (state.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp)
-_ELSEWHERE: Final = "nothing_here"
+_FALLBACK: Final = "nothing_here"
 
 _log = logging.getLogger("bleepstore.admin")
 
@@ -39,8 +39,8 @@ def admin_blueprint(server: Server) -> flask.Blueprint:
     api = flask.Blueprint("admin", __name__, url_prefix="/admin")
     for blueprint in BLUEPRINTS:
         api.register_blueprint(blueprint)
-    api.add_url_rule("/<path:rest>", _ELSEWHERE, _nothing_here, methods=ADMIN_METHODS)
-    api.add_url_rule("/", _ELSEWHERE, _nothing_here, methods=ADMIN_METHODS)
+    api.add_url_rule("/<path:rest>", _FALLBACK, _fallback_view, methods=ADMIN_METHODS)
+    api.add_url_rule("/", _FALLBACK, _fallback_view, methods=ADMIN_METHODS)
     api.record_once(lambda state: _route_by_raw_path(cast("flask.Flask", state.app)))
     callers = Callers(server)
 
@@ -59,16 +59,16 @@ def admin_blueprint(server: Server) -> flask.Blueprint:
         flask.g.call = Call(server, outcome, principal, body)
 
     api.after_request(_end)
-    api.register_error_handler(Exception, _refuse)
+    api.register_error_handler(Exception, _error_response)
     return api
 
 
 def _route_by_raw_path(application: flask.Flask) -> None:
     """Route on the raw path and decode names afterwards. Otherwise "%2F" in a policy name would split the path."""
-    answer = application.wsgi_app
+    wsgi_app = application.wsgi_app
 
     def with_raw_path(environ: dict[str, Any], start_response: Any) -> Any:
-        return answer({**environ, "PATH_INFO": path_of(environ)}, start_response)
+        return wsgi_app({**environ, "PATH_INFO": path_of(environ)}, start_response)
 
     application.wsgi_app = with_raw_path  # type: ignore[method-assign]  # Flask's way to add middleware
 
@@ -81,7 +81,7 @@ def _route_by_raw_path(application: flask.Flask) -> None:
 def _operation() -> str:
     """Return the operation name for the log, such as AdminCreateUser for the view `create_user`."""
     view = (flask.request.endpoint or "").rpartition(".")[2]
-    return "Unknown" if view == _ELSEWHERE else f"Admin{view.title().replace('_', '')}"
+    return "Unknown" if view == _FALLBACK else f"Admin{view.title().replace('_', '')}"
 
 
 def _end(response: flask.Response) -> flask.Response:
@@ -95,7 +95,7 @@ def _end(response: flask.Response) -> flask.Response:
     return response
 
 
-def _refuse(error: Exception) -> flask.Response:
+def _error_response(error: Exception) -> flask.Response:
     outcome = call().outcome
     if not isinstance(error, S3Error):
         _log.error("request.failed", exc_info=error, extra={"request_id": outcome.request_id})
@@ -110,14 +110,14 @@ def _refuse(error: Exception) -> flask.Response:
     return response
 
 
-def _nothing_here(rest: str = "") -> flask.Response:  # noqa: ARG001 - the path's variable
+def _fallback_view(rest: str = "") -> flask.Response:  # noqa: ARG001 - the path's variable
     """Reject a request that matches no view. Raises: MethodNotAllowed if the path has other methods, or NotFound."""
     adapter = flask.globals.request_ctx.url_adapter
     assert adapter is not None
     allowed = []
     for method in ADMIN_METHODS:
         rule, _ = adapter.match(method=method, return_rule=True)
-        if not rule.endpoint.endswith(_ELSEWHERE):
+        if not rule.endpoint.endswith(_FALLBACK):
             allowed.append(method)
     if allowed:
         raise MethodNotAllowed(headers=(("Allow", ", ".join(allowed)),))

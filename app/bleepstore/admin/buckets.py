@@ -87,7 +87,7 @@ def _usage() -> dict[str, BucketUsage]:
 
 
 def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
-    holds = usage.get(bucket.name) or BucketUsage(bucket.name, 0, 0, 0)  # the bucket may be newer than `usage`
+    used = usage.get(bucket.name) or BucketUsage(bucket.name, 0, 0, 0)  # the bucket may be newer than `usage`
     return {
         "name": bucket.name,
         "owner": call().store.directory.display_name(bucket.owner_id),
@@ -95,11 +95,11 @@ def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
         "region": bucket.region,
         "created": date(bucket.created_ms),
         "versioning": bucket.versioning.value or "Unversioned",
-        "objects": holds.objects,
-        "versions": holds.versions,
-        "size_bytes": holds.size_bytes,
-        "max_bytes": holds.max_bytes,
-        "max_objects": holds.max_objects,
+        "objects": used.objects,
+        "versions": used.versions,
+        "size_bytes": used.size_bytes,
+        "max_bytes": used.max_bytes,
+        "max_objects": used.max_objects,
     }
 
 

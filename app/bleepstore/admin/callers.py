@@ -51,7 +51,7 @@ class Callers:
         wanted = self._server.config.auth.admin_token
         given = authorization.partition(" ")[2].strip()
         if not wanted:
-            raise Unauthorized("This server has no auth.admin_token, so it takes only signed requests.")
+            raise Unauthorized("This server has no auth.admin_token, so it accepts only signed requests.")
         # Compare in constant time, so that the response time does not reveal how much of a guess is correct.
         if not hmac.compare_digest(given.encode("utf-8", "surrogateescape"), wanted.encode()):
             raise WrongToken
@@ -76,7 +76,7 @@ def _body(wire: Wire, authenticated: Authenticated, headers: Headers) -> bytes:
     try:
         return read_all(RequestPayload(wire, authenticated, headers), BODY_MAX_BYTES)
     except MaxMessageLengthExceeded:
-        raise PayloadTooLarge(f"A request has at most {BODY_MAX_BYTES} bytes.") from None
+        raise PayloadTooLarge(f"The request body must not exceed {BODY_MAX_BYTES} bytes.") from None
 
 
 __all__ = ["Callers"]

@@ -49,7 +49,7 @@ class Fields:
         return value
 
     def text(self, name: str) -> str | None:
-        value: str | None = self._of(name, str, "a text")
+        value: str | None = self._of(name, str, "a string")
         return value
 
     def flag(self, name: str) -> bool | None:
@@ -64,9 +64,9 @@ class Fields:
         return value
 
     def texts(self, name: str) -> tuple[str, ...]:
-        values = self._of(name, list, "a list of texts") or []
+        values = self._of(name, list, "a list of strings") or []
         if not all(isinstance(each, str) for each in values):
-            raise ValidationError(f"{name} has to be a list of texts.")
+            raise ValidationError(f"{name} has to be a list of strings.")
         return tuple(dict.fromkeys(values))
 
     def document(self, name: str) -> str | None:

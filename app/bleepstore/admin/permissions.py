@@ -52,12 +52,12 @@ class Permissions:
     def require(self, *actions: str) -> None:
         """Check that the caller may perform at least one of these admin actions."""
         if not any(map(self.may, actions)):
-            self._refuse(AccessDenied(f"{self.request.principal.name} is not allowed to do {' or '.join(actions)}."))
+            self._deny(AccessDenied(f"{self.request.principal.name} is not allowed to do {' or '.join(actions)}."))
 
     def protect_root(self, user: str) -> None:
         """Check that only the root user manages the root user's credentials, because they grant full access."""
         if user == ROOT and not self.is_root:
-            self._refuse(AccessDenied("Only the root user can change the access keys and sessions of the root user."))
+            self._deny(AccessDenied("Only the root user can change the access keys and sessions of the root user."))
 
     def as_iam(self, action: str, of: type[Record], name: str = "", *, path: str = "/", policy: str = "") -> None:
         """Check that no policy denies an IAM action, such as "CreateUser", on the identity `name`.
@@ -67,10 +67,10 @@ class Permissions:
         """
         caller = self.request.principal
         if not caller.origin.may_call_iam:
-            self._refuse(SessionMayNotCallIam())
+            self._deny(SessionMayNotCallIam())
         if self.is_denied(action, of, name, path=path, policy=policy):
             what = f"the {of.kind} {shown(name)}" if name else f"every {of.kind}"
-            self._refuse(AccessDenied(f"A policy denies {caller.name} iam:{action} on {what}."))
+            self._deny(AccessDenied(f"A policy denies {caller.name} iam:{action} on {what}."))
 
     def is_denied(self, action: str, of: type[Record], name: str, *, path: str = "/", policy: str = "") -> bool:
         """Return whether a policy denies an IAM action, with arguments as in `as_iam`. Listings use this to filter."""
@@ -161,7 +161,7 @@ class Permissions:
     def _value(self, keys: Mapping[str, tuple[str, ...]], name: str) -> tuple[str, ...] | None:
         return keys.get(name.lower()) or policy_context.value(self.request, name, None)
 
-    def _refuse(self, error: AccessDenied) -> NoReturn:
+    def _deny(self, error: AccessDenied) -> NoReturn:
         self._identities.log(self.by, self.request.operation, "", error.code)
         raise error
 

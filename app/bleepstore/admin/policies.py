@@ -67,7 +67,7 @@ def put_policy(name: str) -> dict[str, Any]:
 def delete_policy(name: str) -> tuple[str, int]:
     call().permissions.as_iam("DeletePolicy", ManagedPolicy, name)
     if _need(name).is_builtin:
-        raise UnmodifiableEntity(f"Every server has the policy {name}.")
+        raise UnmodifiableEntity(f"The policy {name} is built in and cannot be deleted.")
     policies.delete_policy(call().identities, call().by, name)
     return "", 204
 
@@ -85,6 +85,5 @@ def _need(name: str) -> ManagedPolicy:
 
 
 def _all(identities: Identities, after: str) -> Iterator[ManagedPolicy]:
-    """Yield all policies in name order, starting after `after`. A stored policy hides a built-in one of the same name.
-    """
+    """Yield all policies in name order, starting after `after`. A stored policy hides a built-in one of that name."""
     return merge(identities.all(ManagedPolicy, after), identities.built_in_policies(after), key=attrgetter("name"))

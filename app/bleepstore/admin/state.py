@@ -152,7 +152,7 @@ def _samples(metrics: Iterable[Metric]) -> Iterable[Any]:
 def _metrics() -> Metrics:
     metrics = call().server.metrics
     if metrics is None:
-        raise NotFound("This server counts nothing: observability.metrics is off.")
+        raise NotFound("This server collects no metrics: observability.metrics is off.")
     return metrics
 
 

@@ -24,7 +24,7 @@ bp = flask.Blueprint("users", __name__, url_prefix="/users")
 def list_users() -> dict[str, Any]:
     call().permissions.as_iam("ListUsers", User)
     paging = Paging.of(call().query(*PAGED))
-    return paging.page("users", _everybody(call().identities, paging.after), serializers.user)
+    return paging.page("users", _all_users(call().identities, paging.after), serializers.user)
 
 
 @bp.post("")
@@ -110,7 +110,7 @@ def _described(name: str) -> dict[str, Any]:
     return serializers.user(user)
 
 
-def _everybody(identities: Identities, after: str) -> Iterator[User]:
+def _all_users(identities: Identities, after: str) -> Iterator[User]:
     """Yield all users in name order, starting after `after`. The root user is included."""
     root = [identities.root_user()] if after < ROOT else []
     return merge(root, identities.users(after), key=attrgetter("name"))

@@ -27,7 +27,7 @@ _PATH: Final = re.compile(r"/minio/(?:admin/v[1-9]|kms/v[1-9])/(.+)")
 
 def route(incoming: Incoming) -> Routed:
     raw_path, _, raw_query = incoming.raw_target.partition("?")
-    rule = Rule("MinioAdmin", incoming.method, Level.SERVICE, "", _answer, needs=Needs.NOTHING, judges=True)
+    rule = Rule("MinioAdmin", incoming.method, Level.SERVICE, "", _dispatch, needs=Needs.NOTHING, judges=True)
     return Routed(Target(raw_path, raw_query, None, None), parse_query(raw_query), rule, services=("s3",))
 
 
@@ -45,7 +45,7 @@ def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
     )
 
 
-def _answer(request: S3Request) -> S3Response:
+def _dispatch(request: S3Request) -> S3Response:
     """Run the operation that the path names.
 
     Raises: AccessDenied, NoSuchOperation, MethodNotAllowed, and the operation's own errors.

@@ -9,7 +9,7 @@ from typing import Any, Final
 from urllib.parse import parse_qs
 
 from bleepstore.admin.fields import read_json
-from bleepstore.admin.minio import encryption as minio_sealing
+from bleepstore.admin.minio import encryption
 from bleepstore.admin.permissions import Permissions
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities.directory import Identities
@@ -120,8 +120,8 @@ class Call:
         body = read_all(self.request.payload, BODY_MAX_BYTES)
         credential = self._credential()
         try:
-            text = minio_sealing.unseal(body, credential.secret_key)
-        except minio_sealing.Unreadable:
+            text = encryption.unseal(body, credential.secret_key)
+        except encryption.Unreadable:
             raise BadRequest(
                 f"The body is not encrypted with the secret key of {credential.access_key}, or it is damaged."
             ) from None
@@ -139,7 +139,7 @@ class Call:
 
     def sealed(self, value: object) -> S3Response:
         """Return a JSON response that is encrypted with the caller's secret key."""
-        body = minio_sealing.seal(json.dumps(value).encode(), self._credential().secret_key)
+        body = encryption.seal(json.dumps(value).encode(), self._credential().secret_key)
         return S3Response(200, [("Content-Type", "application/octet-stream")], body)
 
 
@@ -164,7 +164,7 @@ class Fields:
         """Return a string field, or "" if it is absent. Raises: BadRequest."""
         value = self.values.get(name)
         if value is not None and not isinstance(value, str):
-            raise BadRequest(f"{name} is not a text.")
+            raise BadRequest(f"{name} is not a string.")
         return value or ""
 
     def optional(self, name: str) -> str | None:
@@ -176,14 +176,14 @@ class Fields:
         value = self.values.get(name) or []
         found = [value] if isinstance(value, str) else value
         if not isinstance(found, list) or not all(isinstance(each, str) for each in found):
-            raise BadRequest(f"{name} is not a list of texts.")
+            raise BadRequest(f"{name} is not a list of strings.")
         return list(dict.fromkeys(found))
 
     def number(self, name: str) -> int:
         """Return a non-negative integer field, or 0 if it is absent. Raises: BadRequest."""
         value = self.values.get(name) or 0
         if not isinstance(value, int) or isinstance(value, bool) or value < 0:
-            raise BadRequest(f"{name} is not a positive whole number.")
+            raise BadRequest(f"{name} is not a non-negative integer.")
         return value
 
 

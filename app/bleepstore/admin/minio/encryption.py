@@ -50,12 +50,16 @@ def seal(text: bytes, secret_key: str) -> bytes:
 
 
 def _unseal(header: bytes, sealed: bytes, secret_key: str) -> bytes:
-    cipher, nonce, bound = _opened(header, secret_key)
+    cipher, nonce, header_tag = _derive_cipher(header, secret_key)
     size = PIECE_BYTES + TAG_BYTES
     last = (len(sealed) - 1) // size
     try:
         return b"".join(
-            cipher.decrypt(_numbered(nonce, at + 1), sealed[at * size : (at + 1) * size], _marked(bound, at == last))
+            cipher.decrypt(
+                _chunk_nonce(nonce, at + 1),
+                sealed[at * size : (at + 1) * size],
+                _associated_data(header_tag, at == last),
+            )
             for at in range(last + 1)
         )
     except InvalidTag:
@@ -63,20 +67,21 @@ def _unseal(header: bytes, sealed: bytes, secret_key: str) -> bytes:
 
 
 def _seal(header: bytes, text: bytes, secret_key: str) -> bytes:
-    cipher, nonce, bound = _opened(header, secret_key)
+    cipher, nonce, header_tag = _derive_cipher(header, secret_key)
     last = max(len(text) - 1, 0) // PIECE_BYTES
-    pieces = (
+    chunks = (
         cipher.encrypt(
-            _numbered(nonce, at + 1), text[at * PIECE_BYTES : (at + 1) * PIECE_BYTES], _marked(bound, at == last)
+            _chunk_nonce(nonce, at + 1),
+            text[at * PIECE_BYTES : (at + 1) * PIECE_BYTES],
+            _associated_data(header_tag, at == last),
         )
         for at in range(last + 1)
     )
-    return header + b"".join(pieces)
+    return header + b"".join(chunks)
 
 
-def _opened(header: bytes, secret_key: str) -> tuple[AESGCM | ChaCha20Poly1305, bytes, bytes]:
-    """Derive the key. Return the cipher, the message nonce, and the tag that is part of every chunk's associated data.
-    """
+def _derive_cipher(header: bytes, secret_key: str) -> tuple[AESGCM | ChaCha20Poly1305, bytes, bytes]:
+    """Derive the key. Return the cipher, the message nonce, and the tag used in every chunk's associated data."""
     from argon2.low_level import Type, hash_secret_raw
 
     key = hash_secret_raw(
@@ -89,15 +94,15 @@ def _opened(header: bytes, secret_key: str) -> tuple[AESGCM | ChaCha20Poly1305, 
         type=Type.ID,
     )
     cipher, nonce = _CIPHERS[header[SALT_BYTES]](key), header[SALT_BYTES + 1 :]
-    return cipher, nonce, cipher.encrypt(_numbered(nonce, 0), b"", None)
+    return cipher, nonce, cipher.encrypt(_chunk_nonce(nonce, 0), b"", None)
 
 
-def _numbered(nonce: bytes, number: int) -> bytes:
+def _chunk_nonce(nonce: bytes, number: int) -> bytes:
     return nonce + struct.pack("<I", number)
 
 
-def _marked(bound: bytes, is_last: bool) -> bytes:
-    return (b"\x80" if is_last else b"\0") + bound
+def _associated_data(header_tag: bytes, is_last: bool) -> bytes:
+    return (b"\x80" if is_last else b"\0") + header_tag
 
 
 __all__ = ["Unreadable", "seal", "unseal"]

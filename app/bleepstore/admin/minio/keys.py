@@ -100,7 +100,7 @@ def info(call: Call) -> S3Response:
 
 def info_of_session(call: Call) -> S3Response:
     """Raise NoSuchEntity, because session keys are not stored. `mc admin accesskey info` calls this if `info` fails."""
-    raise NoSuchEntity(f"There is no access key {call.need('accessKey')}. Those of sessions are not stored.")
+    raise NoSuchEntity(f"There is no access key {call.need('accessKey')}. Temporary credentials are not stored.")
 
 
 def list_of_user(call: Call) -> S3Response:
@@ -142,7 +142,7 @@ def _need(call: Call) -> AccessKey:
     name = call.need("accessKey")
     key = call.identities.find(AccessKey, name)
     if key is None or key.user == name:
-        raise NoSuchEntity(f"There is no such access key beside those of the users themselves: {name}")
+        raise NoSuchEntity(f"There is no such access key: {name}. A user's primary key is managed with the user.")
     if call.request.method != "GET":
         call.permissions.protect_root(key.user)
     return key

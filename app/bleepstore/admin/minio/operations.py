@@ -8,14 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from bleepstore.admin.minio import (
-    groups as minio_groups,
-    keys as minio_keys,
-    policies as minio_policies,
-    quotas as minio_quotas,
-    server as minio_server,
-    users as minio_users,
-)
+from bleepstore.admin.minio import groups, keys, policies, quotas, server, users
 from bleepstore.admin.minio.call import NO_GROUP, NO_KEY, NO_POLICY, NO_USER, Call
 from bleepstore.s3.request import S3Response
 
@@ -48,41 +41,41 @@ def _title(path: str) -> str:
 _ATTACHES: Final = ("AttachUserOrGroupPolicy", "UpdatePolicyAssociation")
 
 OPERATIONS: Final[Mapping[str, Operation]] = _all(
-    ("add-user", "PUT", minio_users.add, NO_USER, ("CreateUser",)),
-    ("list-users", "GET", minio_users.list_all, NO_USER, ("ListUsers",)),
-    ("user-info", "GET", minio_users.info, NO_USER, ("GetUser",)),
-    ("remove-user", "DELETE", minio_users.remove, NO_USER, ("DeleteUser",)),
-    ("set-user-status", "PUT", minio_users.set_status, NO_USER, ("EnableUser", "DisableUser")),
-    ("update-group-members", "PUT", minio_groups.update, NO_GROUP, ("AddUserToGroup", "RemoveUserFromGroup")),
-    ("groups", "GET", minio_groups.list_all, NO_GROUP, ("ListGroups",)),
-    ("group", "GET", minio_groups.info, NO_GROUP, ("GetGroup",)),
-    ("set-group-status", "PUT", minio_groups.set_status, NO_GROUP, ("EnableGroup", "DisableGroup")),
-    ("add-canned-policy", "PUT", minio_policies.put, NO_POLICY, ("CreatePolicy",)),
-    ("remove-canned-policy", "DELETE", minio_policies.remove, NO_POLICY, ("DeletePolicy",)),
-    ("list-canned-policies", "GET", minio_policies.list_all, NO_POLICY, ("ListUserPolicies", "GetPolicy")),
-    ("info-canned-policy", "GET", minio_policies.info, NO_POLICY, ("GetPolicy",)),
-    ("set-user-or-group-policy", "PUT", minio_policies.replace, NO_USER, _ATTACHES),
-    ("idp/builtin/policy/attach", "POST", minio_policies.attach, NO_USER, _ATTACHES),
-    ("idp/builtin/policy/detach", "POST", minio_policies.detach, NO_USER, _ATTACHES),
-    ("idp/builtin/policy-entities", "GET", minio_policies.entities, NO_USER, ("ListUserPolicies",)),
-    ("add-service-account", "PUT", minio_keys.add, NO_USER, ("CreateServiceAccount",)),
-    ("update-service-account", "POST", minio_keys.update, NO_KEY, ("UpdateServiceAccount",)),
-    ("delete-service-account", "DELETE", minio_keys.delete, NO_KEY, ("RemoveServiceAccount",)),
-    ("info-service-account", "GET", minio_keys.info, NO_KEY, ("ListServiceAccounts",)),
-    ("info-access-key", "GET", minio_keys.info, NO_KEY, ("ListServiceAccounts",)),
-    ("list-service-accounts", "GET", minio_keys.list_of_user, NO_USER, ("ListServiceAccounts",)),
-    ("list-access-keys-bulk", "GET", minio_keys.list_all, NO_USER, ("ListServiceAccounts",)),
+    ("add-user", "PUT", users.add, NO_USER, ("CreateUser",)),
+    ("list-users", "GET", users.list_all, NO_USER, ("ListUsers",)),
+    ("user-info", "GET", users.info, NO_USER, ("GetUser",)),
+    ("remove-user", "DELETE", users.remove, NO_USER, ("DeleteUser",)),
+    ("set-user-status", "PUT", users.set_status, NO_USER, ("EnableUser", "DisableUser")),
+    ("update-group-members", "PUT", groups.update, NO_GROUP, ("AddUserToGroup", "RemoveUserFromGroup")),
+    ("groups", "GET", groups.list_all, NO_GROUP, ("ListGroups",)),
+    ("group", "GET", groups.info, NO_GROUP, ("GetGroup",)),
+    ("set-group-status", "PUT", groups.set_status, NO_GROUP, ("EnableGroup", "DisableGroup")),
+    ("add-canned-policy", "PUT", policies.put, NO_POLICY, ("CreatePolicy",)),
+    ("remove-canned-policy", "DELETE", policies.remove, NO_POLICY, ("DeletePolicy",)),
+    ("list-canned-policies", "GET", policies.list_all, NO_POLICY, ("ListUserPolicies", "GetPolicy")),
+    ("info-canned-policy", "GET", policies.info, NO_POLICY, ("GetPolicy",)),
+    ("set-user-or-group-policy", "PUT", policies.replace, NO_USER, _ATTACHES),
+    ("idp/builtin/policy/attach", "POST", policies.attach, NO_USER, _ATTACHES),
+    ("idp/builtin/policy/detach", "POST", policies.detach, NO_USER, _ATTACHES),
+    ("idp/builtin/policy-entities", "GET", policies.entities, NO_USER, ("ListUserPolicies",)),
+    ("add-service-account", "PUT", keys.add, NO_USER, ("CreateServiceAccount",)),
+    ("update-service-account", "POST", keys.update, NO_KEY, ("UpdateServiceAccount",)),
+    ("delete-service-account", "DELETE", keys.delete, NO_KEY, ("RemoveServiceAccount",)),
+    ("info-service-account", "GET", keys.info, NO_KEY, ("ListServiceAccounts",)),
+    ("info-access-key", "GET", keys.info, NO_KEY, ("ListServiceAccounts",)),
+    ("list-service-accounts", "GET", keys.list_of_user, NO_USER, ("ListServiceAccounts",)),
+    ("list-access-keys-bulk", "GET", keys.list_all, NO_USER, ("ListServiceAccounts",)),
     (
         "temporary-account-info",
         "GET",
-        minio_keys.info_of_session,
+        keys.info_of_session,
         NO_KEY,
         ("ListTemporaryAccounts", "ListServiceAccounts"),
     ),
-    ("set-bucket-quota", "PUT", minio_quotas.put, NO_USER, ("SetBucketQuota",)),
-    ("get-bucket-quota", "GET", minio_quotas.info, NO_USER, ("GetBucketQuota",)),
-    ("info", "GET", minio_server.info, NO_USER, ("ServerInfo",)),
-    ("service", "POST", minio_server.refuse_service, NO_USER, ("ServiceRestart", "ServiceStop")),
+    ("set-bucket-quota", "PUT", quotas.put, NO_USER, ("SetBucketQuota",)),
+    ("get-bucket-quota", "GET", quotas.info, NO_USER, ("GetBucketQuota",)),
+    ("info", "GET", server.info, NO_USER, ("ServerInfo",)),
+    ("service", "POST", server.refuse_service, NO_USER, ("ServiceRestart", "ServiceStop")),
 )
 
 _ADVICE: Final = (
@@ -98,4 +91,6 @@ _ADVICE: Final = (
 
 def advice(name: str) -> str:
     """Return the advice to include in the error message for an unsupported operation."""
-    return next((text for names, text in _ADVICE if name.startswith(names)), "See docs/minio.md for what there is.")
+    return next(
+        (text for names, text in _ADVICE if name.startswith(names)), "See docs/minio.md for the supported operations."
+    )
