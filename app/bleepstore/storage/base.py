@@ -1,7 +1,10 @@
-"""The interface of a storage back end, which keeps immutable blobs under fresh references (I1). It knows nothing of S3.
+"""The storage backend interface. A backend stores immutable blobs under unique references (I1) and knows nothing of S3.
 
-Methods may block, and every one may be called from several threads at once. The shared tests in tests/contract/ check
-every back end against this interface.
+Methods may block, and each may be called from several threads at once. The contract tests in tests/contract/ check
+every backend against this interface.
+
+In these names, a *place* is a storage location (where a backend keeps its blobs), and a *mark* is the ownership marker,
+which identifies the metadata that the blobs belong to.
 """
 
 from __future__ import annotations
@@ -16,22 +19,22 @@ from bleepstore import runtime
 from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
 
-CHUNK_MAX_BYTES = 1 << 20  # the largest chunk of an iterator that `read` returns
+CHUNK_MAX_BYTES = 1 << 20  # maximum size of a chunk from the iterator that `read` returns
 ROOM_BYTES = 1 << 18  # size of the buffers that `BlobWriter.room` allocates by default
 MARK_MAX_BYTES = 4_096
-MARK_NAME = "identity.json"  # name of the mark's file, or of its object below the prefix
-MAIN = "main"  # name of the back end in `storage.backend`; `storage.backends` names the others (multi.py)
+MARK_NAME = "identity.json"  # name of the ownership marker's file, or of its object under the prefix
+MAIN = "main"  # name of the backend that `storage.backend` configures; `storage.backends` names the others (multi.py)
 
 
 class PlaceGone(ServiceUnavailable):
-    """The place that `open` found is gone or was replaced.
+    """The storage location that `open` found has disappeared or been replaced.
 
-    To recover, call `close`, then `open` once the place is back.
+    To recover, call `close`, then call `open` once the location is back.
     """
 
 
 class PlaceUnavailable(ServiceUnavailable):
-    """The place is missing, or holds blobs of other metadata.
+    """The storage location is missing, or its blobs belong to another store's metadata.
 
     The message is for clients; `advice` is for the operator.
     """
@@ -49,16 +52,16 @@ class BlobInfo:
 
 
 class BlobWriter(ABC):
-    """Takes one blob's bytes in order. Leaving the context without `commit` discards them."""
+    """Writes one blob sequentially. Leaving the `with` block without calling `commit` discards the blob."""
 
     @abstractmethod
     def write(self, chunk: bytes | memoryview) -> None: ...
 
     def room(self) -> memoryview:
-        """Return a buffer for the blob's next bytes, at least one byte long. Fill it from the front, then call `wrote`.
+        """Return a non-empty buffer for the blob's next bytes. Fill it from the start, then call `wrote`.
 
-        What is in a buffer stays unchanged until one has been filled to its end, so another thread may go on reading
-        it. A back end that can write from its own memory returns that.
+        Bytes already placed in a buffer stay unchanged until a buffer has been filled completely, so another thread may
+        keep reading them. A backend that can write from its own memory returns that memory.
         """
         room: memoryview | None = getattr(self, "_room", None)
         if not room:
@@ -66,13 +69,13 @@ class BlobWriter(ABC):
         return room
 
     def wrote(self, count: int) -> None:
-        """Add the first `count` bytes of the last `room` to the blob. Raises: the same as `write`."""
+        """Append the first `count` bytes of the buffer that `room` last returned. Raises: the same as `write`."""
         room = self.room()
         self.write(room[:count])
         self._room = room[count:]
 
     def pause(self) -> None:  # noqa: B027 - optional, for back ends that hold memory
-        """Called when the client pauses: release memory that other writers may need. Raises: the same as `write`."""
+        """Release memory that other writers may need, because the client has paused. Raises: the same as `write`."""
 
     @abstractmethod
     def commit(self) -> BlobRef:
@@ -80,7 +83,7 @@ class BlobWriter(ABC):
 
     @abstractmethod
     def discard(self) -> None:
-        """Drop what was written. Does nothing after a successful `commit`, or when called again."""
+        """Discard the written bytes. Does nothing after a successful `commit` or an earlier `discard`."""
 
     def __enter__(self) -> Self:
         return self
@@ -92,7 +95,7 @@ class BlobWriter(ABC):
 
 
 class RoomWriter(BlobWriter):
-    """A writer whose back end provides the memory for `room`. `write` copies its bytes there."""
+    """A writer whose backend supplies the buffers that `room` returns. `write` copies into those buffers."""
 
     def write(self, chunk: bytes | memoryview) -> None:
         """Raises: the same as `room` and `wrote`."""
@@ -112,17 +115,17 @@ class RoomWriter(BlobWriter):
 
 
 class ObjectStorage(ABC):
-    """A storage back end. Its attributes tell the server how to use it:
+    """A storage backend. Its attributes tell the server how to use it:
 
     * `shared`: several processes may use the same data.
-    * `garbage_grace_s`: the minimum age at which garbage is deleted.
-    * `threads`: the threads in which the server calls the methods.
-    * `verifies_reads`: a blob that is read whole is compared with the digest in its row, because the medium is not
-      under our control.
+    * `garbage_grace_s`: how long an unreferenced blob is kept before it may be deleted.
+    * `threads`: the thread pool in which the server calls the methods.
+    * `verifies_reads`: the server checks each blob that it reads in full against the digest in the blob's row, because
+      the medium is outside our control.
     * `cleans_at_start`: the server calls `clean_up` before it starts. False if that could mean waiting for a service;
-      then the sweep removes the leftovers later.
-    * `keeps_mark`: `read_mark` and `write_mark` work, and `read` and `scan` work before `open`. Without a mark, one
-      place cannot be told from another.
+      the sweep then removes the leftovers later.
+    * `keeps_mark`: the backend stores an ownership marker (`read_mark`, `write_mark`), and `read` and `scan` work
+      before `open`. Without a marker, the server cannot tell one storage location from another.
     """
 
     name: str
@@ -134,7 +137,7 @@ class ObjectStorage(ABC):
     keeps_mark = False
 
     def stand_before(self, below: ObjectStorage) -> None:
-        """Copy the attributes of `below`. For a back end that wraps another one."""
+        """Copy the attributes of `below`, the backend that this one wraps."""
         self.name = below.name
         self.shared = below.shared
         self.garbage_grace_s = below.garbage_grace_s
@@ -145,71 +148,73 @@ class ObjectStorage(ABC):
 
     @abstractmethod
     def open(self) -> None:
-        """Get ready for use, and create the place if it is new. Called after the fork, and again after `close`.
+        """Prepare for use, and create the storage location if it is new. Called after the fork and after `close`.
 
-        A place that disappears later is not created again, because a missing place is not an empty one. Every method
-        then raises ServiceUnavailable, even for blobs that are not found, or PlaceGone if only another `open` can help.
+        A location that disappears later is not recreated, because a missing location must not be treated as empty.
+        Every method then raises ServiceUnavailable (never BlobMissing), or PlaceGone if the backend must be reopened.
         """
 
     @abstractmethod
     def close(self) -> None:
-        """Release everything that is open, even on a disk that has gone away. Raises nothing."""
+        """Release all open resources, even if their disk has disappeared. Never raises."""
 
     def settle(self, max_s: float) -> None:  # noqa: B027 - most back ends have nothing to do
-        """Complete the files, so that a copy of them has all blobs.
+        """Bring the backend's files to a state in which a copy of them contains every blob.
 
-        Called at an orderly shutdown, when no process has them open. Gives up after `max_s`. Nothing depends on it, and
-        the process may be killed meanwhile. Raises: ServiceUnavailable, SlowDown.
+        Called at a clean shutdown, when no process has the files open. Gives up after `max_s`. Correctness must not
+        depend on this call, and the process may be killed during it. Raises: ServiceUnavailable, SlowDown.
         """
 
     def is_current(self) -> bool:
-        """Return whether the place is still the one that `open` found.
+        """Return whether the storage location is still the one that `open` found.
 
-        If not, call `close`, then `open` once the place is back.
+        If it is not, call `close`, then call `open` once the location is back.
+
         Raises: ServiceUnavailable if that cannot be determined.
         """
         return True
 
     @abstractmethod
     def check(self) -> Health:
-        """Return whether a write would succeed now. Answers within a second."""
+        """Report, within a second, whether a write would succeed now."""
 
     def read_mark(self) -> bytes | None:
-        """Return the mark, a small document that says whose blobs these are.
+        """Return the ownership marker, a small document that identifies the metadata that the blobs belong to.
 
-        None if the place is missing, empty or unmarked. Works before `open`, and creates nothing. The mark is read anew
-        at each call, because another server may have replaced it. If a foreign file has the mark's name, its first
-        MARK_MAX_BYTES are returned. Raises: ServiceUnavailable, SlowDown if the mark cannot be read.
+        Returns None if the storage location is missing, empty or has no marker. Works before `open`, and creates
+        nothing. The marker is never cached, because another server may replace it. If an unrelated file has the
+        marker's name, its first MARK_MAX_BYTES are returned.
+
+        Raises: ServiceUnavailable or SlowDown if the marker cannot be read.
         """
         return None
 
     def write_mark(self, mark: bytes) -> None:  # noqa: B027 - `keeps_mark` says whether this does anything
-        """Write the mark durably and atomically: a reader finds either the old one or the new one.
+        """Write the ownership marker (at most MARK_MAX_BYTES) durably and atomically.
 
-        It has at most MARK_MAX_BYTES. Before `open`, a missing place is created. After `open`, a missing place has gone
-        away and is not created again. Raises: ServiceUnavailable, SlowDown.
+        Before `open`, this creates the storage location if it is missing. After `open`, a missing location is not
+        recreated. Raises: ServiceUnavailable, SlowDown.
         """
 
     def holder(self, ref: BlobRef) -> ObjectStorage:
-        """Return the back end that keeps a blob: this one, unless it combines several.
+        """Return the backend that stores the blob `ref`. This is `self`, unless `self` combines several backends.
 
-        Its methods take the same reference. Returns `Absent` if the reference names a back end that is not configured.
+        Pass `ref` unchanged to the returned backend. Returns `Absent` if `ref` names a backend that is not configured.
         """
         return self if ":" not in ref else Absent(ref)
 
     def members(self) -> Mapping[str, ObjectStorage]:
-        """Return the back ends that this one combines, by name."""
+        """Return the backends that this one combines, by name."""
         return {MAIN: self}
 
     @abstractmethod
     def create(self, size_hint: int | None = None) -> BlobWriter:
-        """Begin a blob under a fresh reference, which contains no colon. Raises: SlowDown when the back end is full."""
+        """Start a blob under a new reference, which contains no colon. Raises: SlowDown if the backend is full."""
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
-        """Begin a blob under its former reference, for rows that come from a backup.
+        """Start a blob under its original reference, to restore it from a backup. The reference must not be in use.
 
-        No blob may have that reference now.
-        Raises: the same as `create`; ServiceUnavailable if the back end cannot do this.
+        Raises: the same as `create`; ServiceUnavailable if the backend does not support restoring.
         """
         raise ServiceUnavailable(f"The storage back end {self.name} takes no blobs from a backup.")
 
@@ -217,15 +222,16 @@ class ObjectStorage(ABC):
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
         """Return the bytes [start, start + length) of a blob, or all bytes from `start` if `length` is None.
 
-        Opens the blob before returning. An iterator yields chunks of at most CHUNK_MAX_BYTES. With `keeps_mark` this
-        works before `open`, as `scan` does.
-        Raises: BlobMissing; InternalError when the blob is shorter than asked for.
+        Opens the blob before returning. If the result is an iterator, it yields chunks of at most CHUNK_MAX_BYTES. If
+        `keeps_mark` is set, this works before `open`.
+
+        Raises: BlobMissing; InternalError if the range extends past the end of the blob.
         """
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
-        """Return the same as `read` if that needs no waiting and no long computation, else None.
+        """Read like `read`, but return None if that would block or take long, or if the blob is missing.
 
-        Also None for a missing blob. The hub calls this to save the switch to a thread.
+        The gevent hub calls this first, to avoid switching to a thread.
         """
         return None
 
@@ -235,19 +241,19 @@ class ObjectStorage(ABC):
 
     @abstractmethod
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
-        """Yield every blob last written before `before_ms`, in no order.
+        """Yield every blob that was last written before `before_ms`, in no particular order.
 
-        May miss blobs that are added or deleted meanwhile. With `keeps_mark` it works before `open` too. It then
-        creates nothing, and finds nothing in a missing place.
+        May miss blobs that are added or deleted during the scan. If `keeps_mark` is set, this also works before `open`.
+        In that case it creates nothing, and yields nothing if the storage location is missing.
         """
 
     @abstractmethod
     def clean_up(self) -> int:
-        """Remove what dead writers left behind, and return how many there were. Never touches a live writer's data."""
+        """Remove the unfinished blobs of dead writers and return their number. Never touches a live writer's data."""
 
 
 class Absent(ObjectStorage):
-    """Stands in for a named back end that is not configured. The blobs there are left alone."""
+    """A placeholder for a named backend that is not configured. It leaves that backend's blobs untouched."""
 
     shared = True
     garbage_grace_s = 0
@@ -272,7 +278,7 @@ class Absent(ObjectStorage):
         raise self._refusal()
 
     def delete(self, ref: BlobRef) -> None:
-        """Do nothing. Once the back end is configured again, the blob is an orphan, and the sweep finds it."""
+        """Do nothing. When the backend is configured again, the sweep finds the blob as an orphan."""
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
         raise self._refusal()
@@ -285,7 +291,7 @@ class Absent(ObjectStorage):
 
 
 def name_in(ref: BlobRef) -> str:
-    """Return the name of the back end that keeps a blob. References on a named one have the form `name:reference`."""
+    """Return the name of the backend that stores a blob. A named backend's references look like `name:reference`."""
     name, colon, _ = ref.partition(":")
     return name if colon else MAIN
 

@@ -1,6 +1,7 @@
-"""Page-aligned buffers for bytes on their way to a file. They are reused.
+"""A pool of reusable, page-aligned buffers for writing files.
 
-Direct I/O needs memory that begins at a page, and the page faults of fresh memory cost more than filling it does.
+Direct I/O requires page-aligned memory. Buffers are reused because the page faults of newly mapped memory cost more
+than filling it.
 """
 
 from __future__ import annotations
@@ -8,16 +9,16 @@ from __future__ import annotations
 import mmap
 
 BUFFER_BYTES = 1 << 20
-FREE_MAX = 8  # unused buffers that are kept for the next writers
-PLENTY_MAX = 24  # if more buffers than this are lent, a writer that waits for its client gives its own back
+FREE_MAX = 8  # maximum number of unused buffers kept for reuse
+PLENTY_MAX = 24  # above this many buffers in use, idle writers release theirs
 
 
 class Buffers:
-    """The buffers of one back end in one process. Thread-safe; each buffer has one user at a time."""
+    """The buffer pool of one backend in one process. Thread-safe; each buffer has one user at a time."""
 
     def __init__(self) -> None:
         self._free: list[memoryview] = []
-        # By `id`. A set and not a number, because threads can change a set without a lock.
+        # The `id`s of the buffers in use. Unlike a counter, a set can be updated by several threads without a lock.
         self._lent: set[int] = set()
 
     @property
@@ -43,5 +44,5 @@ class Buffers:
             self._free.append(buffer)
 
     def lose(self, buffer: memoryview) -> None:
-        """Give up a buffer without reusing it, because another thread may still be writing to it."""
+        """Release a buffer without reusing it, because another thread may still be writing to it."""
         self._lent.discard(id(buffer))

@@ -1,7 +1,7 @@
-"""A wrapper that uses a back end only while its place is available and belongs to these metadata.
+"""A wrapper that blocks access to a backend while its storage location is missing or belongs to another store.
 
-A missing place is not an empty one. While a disk is not mounted, nothing is written below its mount point and reads are
-answered with ServiceUnavailable. The server recovers by itself when the disk is back.
+A missing location must not be treated as empty. While a disk is unmounted, nothing is written under its mount point,
+and reads fail with ServiceUnavailable. The server recovers automatically when the disk is mounted again.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage, PlaceGone, PlaceUnavailable
 from bleepstore.storage.remote.probe import Probe
 
-LOOK_EVERY_S: Final = 1.0  # minimum time between two checks of the place, however many requests wait for it
+LOOK_EVERY_S: Final = 1.0  # minimum time between two checks of the storage location, however many requests are waiting
 
 T = TypeVar("T")
 
@@ -31,7 +31,10 @@ class Recognises(Protocol):
 
 
 class Guarded(ObjectStorage):
-    """`backend` is the back end's name in the metadata. The references that are passed here do not contain it."""
+    """Wraps the backend `below`, and passes calls on only while its storage location is available and ours.
+
+    `backend` is the backend's name in the metadata. References passed to this class have no `name:` prefix.
+    """
 
     def __init__(
         self,
@@ -46,19 +49,20 @@ class Guarded(ObjectStorage):
         self._custodian = custodian
         self._monotonic = monotonic
         self._lock = threading.Lock()
-        self._is_there = False  # the place was recognised, and the back end is open
+        self._is_there = False  # the location passed the ownership check, and the backend is open
         self._refusal: S3Error | None = None
         self._looked_s: float | None = None
-        # A health check cannot wait for a service, so a probe asks it in the background.
+        # A health check must not wait for a remote service, so remote locations are checked in the background.
         self._probe = None if self.threads is runtime.DISK else Probe(self._look, _explained)
 
-    # -- life ----------------------------------------------------------------------------------------------------
+    # -- opening, closing and health ------------------------------------------------------------------------------
 
     def open(self) -> None:
-        """Open a local back end if its place is available.
+        """Open a local backend if its storage location is available.
 
-        A missing place may appear later; a service is asked when it is needed.
-        Raises: what the back end raises although its place is available.
+        A missing location is not an error, because it may appear later. A remote backend is opened on first use.
+
+        Raises: any error from the backend other than PlaceUnavailable.
         """
         if self._probe is None:
             try:
@@ -78,7 +82,7 @@ class Guarded(ObjectStorage):
                 return health
             health = self._below.check()
             if not health.ok and self._probe is None:
-                self._look()  # if the place is the cause, this raises a clearer error
+                self._look()  # raises a clearer error if the storage location is the cause
             why = self._custodian.why_unsettled(self._backend) if health.ok else ""
         except S3Error as refusal:
             return Health(ok=False, detail=refusal.message)
@@ -116,12 +120,12 @@ class Guarded(ObjectStorage):
     def settle(self, max_s: float) -> None:
         self._below.settle(max_s)
 
-    # -- the place -----------------------------------------------------------------------------------------------
+    # -- the storage location ------------------------------------------------------------------------------------
 
     def _attempt(self, use: Callable[[ObjectStorage], T]) -> T:
-        """Call `use` with the back end. If its place had gone and is back, call it once more.
+        """Call `use` with the backend. Retry once if the storage location had disappeared but is back.
 
-        Raises: what `use` raises, or the reason why the place cannot be used.
+        Raises: any error from `use`, or the error that explains why the location cannot be used.
         """
         try:
             return use(self._below if self._is_there else self._returned())
@@ -130,21 +134,21 @@ class Guarded(ObjectStorage):
             self._look()
             return use(self._below)
         except (BlobMissing, ServiceUnavailable) as error:
-            # If the place is gone, its blobs are not missing: checking it raises the real reason. A service that does
-            # not answer has already made its caller wait, so it is not asked again.
+            # The real cause may be a missing storage location, in which case the check raises that error instead. Skip
+            # the check if a remote service is unavailable, because the caller has already waited for it once.
             if self._probe is None or isinstance(error, BlobMissing):
                 self._look_again()
             raise
 
     def _returned(self) -> ObjectStorage:
-        """Return the back end if its place is available again. Raises: the reason why it is not."""
+        """Return the backend if its storage location is available again. Otherwise raise the reason why it is not."""
         self._look_again()
         return self._below
 
     def _look_again(self) -> None:
-        """Check the place, unless that was done within LOOK_EVERY_S. Raises: the reason why the place cannot be used.
+        """Raise an error if the storage location is unusable. A check's result is reused for CHECK_INTERVAL_S.
 
-        A temporary failure, such as a service that did not answer, is always checked again.
+        A transient failure, such as a service that did not respond, is never reused.
         """
         now_s = self._monotonic()
         is_passing = self._refusal is not None and not isinstance(self._refusal, PlaceUnavailable)
@@ -154,10 +158,11 @@ class Guarded(ObjectStorage):
             raise self._refusal
 
     def _look(self, asked_s: float | None = None) -> None:
-        """Check the place, and open the back end if the place has come back.
+        """Check the storage location, and open the backend if the location has become available.
 
-        If another thread has finished a check since `asked_s`, its result is used. Raises: PlaceUnavailable, and what
-        the back end raises.
+        If another thread has finished a check since `asked_s`, its result is reused.
+
+        Raises: PlaceUnavailable, and any error from the backend.
         """
         with self._lock:
             if asked_s is not None and self._looked_s is not None and self._looked_s > asked_s:
@@ -167,11 +172,11 @@ class Guarded(ObjectStorage):
             try:
                 self._custodian.recognise(self._backend)
                 if self._is_there and not self._below.is_current():
-                    # A copy or another mount is there now, and the open files are not part of it.
+                    # The location was replaced by a copy or another mount, and the open files belong to the old one.
                     self._is_there = False
                 if not self._is_there:
                     if self._looked_s is not None:
-                        self._below.close()  # its open files are on a disk that went away
+                        self._below.close()  # its open files are on the disk that disappeared
                         _log.info("place.returned", extra={"backend": self._backend})
                     self._below.open()
             except S3Error as refusal:

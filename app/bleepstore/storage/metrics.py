@@ -1,6 +1,6 @@
-"""A wrapper that counts the requests to a back end.
+"""A wrapper that counts and times the requests to a backend.
 
-Remote back ends count theirs themselves, by attempt (storage/remote/retry.py).
+Remote backends do not need it: they count each attempt themselves (storage/remote/retry.py).
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ _monotonic = time.monotonic
 
 
 class Measured(ObjectStorage):
-    """Counts `put` for a blob's commit or a failure before it, `get` for opening a body, `list` for a whole scan."""
+    """Reports a backend's operations to a `Watch`.
+
+    `put` is a blob's commit, or a failure before the commit. `get` is opening a blob. `list` is a complete scan.
+    """
 
     def __init__(self, below: ObjectStorage, watch: Watch) -> None:
         self.stand_before(below)
@@ -126,7 +129,7 @@ class MeasuredWriter(BlobWriter):
 
 
 def counted(watch: Watch, op: str, request: Callable[..., T], *args: object) -> T:
-    """Call `request(*args)` and count the outcome. Returns or raises the same as `request`."""
+    """Call `request(*args)`, record its outcome and duration, and pass on its result or exception."""
     began_s = _monotonic()
     outcome = "ok"
     try:

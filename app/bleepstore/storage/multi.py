@@ -1,8 +1,8 @@
-"""Combines several back ends into one: the main one of `storage.backend`, and the named ones of `storage.backends`.
+"""Combines the main backend (`storage.backend`) and the named backends (`storage.backends`) into one.
 
-A reference says where its blob is: `name:reference` on a named back end, without a colon on the main one. So named back
-ends can be added later without changing any reference. A back end can never be renamed, because its blobs would no
-longer be found.
+A reference identifies its blob's backend: it is `name:reference` on a named backend, and has no colon on the main one.
+Named backends can therefore be added without changing existing references. A backend can never be renamed, because its
+blobs would no longer be found.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import MAIN, Absent, BlobInfo, BlobWriter, ObjectStorage, name_in
 
-OPEN_AGAIN_S: Final = 5.0  # pause before a back end that could not be opened is tried again
+OPEN_AGAIN_S: Final = 5.0  # delay before retrying a backend that could not be opened
 
 is_name = re.compile(r"[a-z][a-z0-9-]{0,31}", re.ASCII).fullmatch
 
@@ -29,13 +29,13 @@ _log = getLogger("bleepstore.storage")
 
 
 class Places(ObjectStorage):
-    """Writes new blobs to the main back end. Calls for an existing blob go to the back end that its reference names.
+    """Routes each call to the backend that the blob's reference names. New blobs go to the main backend.
 
-    To write to a named back end, take it from `members`.
+    To write to a named backend, get it from `members`.
     """
 
     def __init__(self, main: ObjectStorage, named: Mapping[str, ObjectStorage]) -> None:
-        """`named` maps names to plain back ends. `is_name` accepts each name, and none of them is MAIN."""
+        """`named` maps names to unwrapped backends. Each name must satisfy `is_name` and differ from MAIN."""
         assert all(is_name(name) and name != MAIN for name in named)
         self._main = main
         self._named = {name: Named(name, below) for name, below in named.items()}
@@ -48,9 +48,9 @@ class Places(ObjectStorage):
         self.keeps_mark = main.keeps_mark
 
     def open(self) -> None:
-        """Open all back ends. Raises: what the main one raises.
+        """Open all backends. Raises: any error from the main backend.
 
-        A named one that is unavailable is opened when it is needed.
+        A named backend that fails to open is retried when it is needed.
         """
         for each in self._members.values():
             each.open()
@@ -60,13 +60,13 @@ class Places(ObjectStorage):
             each.close()
 
     def check(self) -> Health:
-        """Return whether all back ends would accept a write."""
+        """Report whether every backend would accept a write."""
         words = {name: each.check() for name, each in self._members.items()}
         failed = [f"{name}: {health.detail}" for name, health in words.items() if not health.ok]
         return Health(ok=not failed, detail="; ".join(failed))
 
     def read_mark(self) -> bytes | None:
-        """Return the mark of the main back end. Each named one has its own."""
+        """Return the main backend's ownership marker. Each named backend has its own."""
         return self._main.read_mark()
 
     def write_mark(self, mark: bytes) -> None:
@@ -101,10 +101,7 @@ class Places(ObjectStorage):
         self.holder(ref).delete(ref)
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
-        """Scan all back ends.
-
-        If one fails, the others are scanned nevertheless, and the first error is raised at the end.
-        """
+        """Scan all backends. If one fails, scan the rest and then raise the first error."""
         failure: Exception | None = None
         for each in self._members.values():
             try:
@@ -115,7 +112,7 @@ class Places(ObjectStorage):
             raise failure
 
     def clean_up(self) -> int:
-        """Clean up all back ends. Errors are treated as in `scan`."""
+        """Clean up all backends. If one fails, clean up the rest and then raise the first error."""
         count, failure = 0, None
         for each in self._members.values():
             try:
@@ -128,7 +125,7 @@ class Places(ObjectStorage):
 
 
 class Named(ObjectStorage):
-    """A back end whose references begin with its name."""
+    """Wraps a named backend: adds and strips the `name:` prefix of references, and retries a failed `open`."""
 
     def __init__(self, name: str, below: ObjectStorage, *, monotonic: Callable[[], float] = time.monotonic) -> None:
         self.stand_before(below)
@@ -142,7 +139,7 @@ class Named(ObjectStorage):
         self._tried_s: float | None = None
 
     def open(self) -> None:
-        """Try to open the back end. A failure is not raised here, but by the methods that need the open back end."""
+        """Try to open the backend. A failure is raised later, by the methods that need the backend to be open."""
         with self._opening:
             self._try_to_open()
 
@@ -198,7 +195,7 @@ class Named(ObjectStorage):
         return BlobRef(ref.removeprefix(self._prefix))
 
     def _readable(self) -> ObjectStorage:
-        """Return the back end for reading. Before `open` it is used unopened if it supports that.
+        """Return the backend for reading. Before `open` is called, a backend with `keeps_mark` is returned unopened.
 
         Raises: the same as `_opened`.
         """
@@ -206,9 +203,9 @@ class Named(ObjectStorage):
         return self._below if is_before_open else self._opened()
 
     def _opened(self) -> ObjectStorage:
-        """Return the open back end.
+        """Return the backend, opening it if necessary.
 
-        Raises: ServiceUnavailable if it cannot be opened, or could not within the last OPEN_AGAIN_S.
+        Raises: ServiceUnavailable if opening fails, or has failed within the last OPEN_RETRY_S.
         """
         if not self._is_open:
             with self._opening:
@@ -222,8 +219,8 @@ class Named(ObjectStorage):
         try:
             self._below.open()
         except ConfigError as error:
-            # A file named in the settings may have disappeared since the server started. The other back ends must go on
-            # working.
+            # A file named in the settings may have disappeared since the server started. That must not affect the other
+            # backends.
             _log.warning("storage.not_opened", extra={"backend": self.name, "reason": str(error)})
             self._refuse("its settings do not work")
         except S3Error as error:
@@ -234,7 +231,7 @@ class Named(ObjectStorage):
             self._is_open = True
 
     def _refuse(self, reason: str) -> None:
-        """Remember why the back end cannot be opened. Clients are told the `reason`."""
+        """Record why the backend cannot be opened. Clients see `reason` in error messages."""
         self._refusal, self._tried_s = reason, self._monotonic()
 
 

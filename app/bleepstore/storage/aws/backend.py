@@ -1,12 +1,12 @@
-"""Keeps blobs as objects in a bucket of AWS S3, or of any service that speaks S3.
+"""Stores blobs as objects in a bucket of AWS S3 or an S3-compatible service.
 
-Uploads carry a Content-MD5. Of all the checksums of S3 it is the only one that every service verifies, however old;
-services that do not know an x-amz-checksum header ignore it silently. The ETag in the answer is compared as well. It is
-the MD5, unless the service encrypts with keys other than its own, or computes something else. So a different ETag is
-only an error once this service has given the right one.
+Uploads carry a Content-MD5, the only S3 checksum that even old services verify. Services silently ignore x-amz-checksum
+headers that they do not know. The response's ETag is checked too. It is normally the MD5, but not if the service
+encrypts with a customer's key or uses another algorithm. A mismatch is therefore an error only after the service has
+returned a matching ETag.
 
-The client is botocore's, the same that boto3.client returns. Without boto3, and with a description of S3 that contains
-only what is used here (aws_model), it takes half the memory.
+The client is the botocore client that boto3.client would return. Leaving out boto3 and trimming the S3 model (model.py)
+halves its memory use.
 """
 
 from __future__ import annotations
@@ -36,12 +36,13 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.config.storage import Aws
 
-ABANDONED_AFTER_S = 7 * 86_400  # if nothing limits how slow a client may be
-SLOWEST_PART_FACTOR = 2  # a live writer adds at least two parts in the time after which an upload is abandoned
+ABANDONED_AFTER_S = 7 * 86_400  # applies if no minimum upload rate is configured
+# An upload counts as abandoned only after the slowest permitted client would have sent this many parts.
+SLOWEST_PART_FACTOR = 2
 
 
 class AwsStorage(RemoteStorage):
-    """`clean_up` aborts uploads in parts that have received nothing for `abandoned_after_s`."""
+    """The `aws` backend. `clean_up` aborts multipart uploads that have received nothing for `abandoned_after_s`."""
 
     name = "aws"
     keeps_mark = True
@@ -78,9 +79,9 @@ class AwsStorage(RemoteStorage):
         )
 
     def clean_up(self) -> int:
-        """Abort abandoned uploads of this back end, and none of another program. Returns how many.
+        """Abort this backend's abandoned multipart uploads and return their number. Other programs' uploads are kept.
 
-        A live writer has normally added a part in that time. If it has not, its next request fails.
+        A live writer normally adds a part within `abandoned_after_s`. If it has not, its next request fails.
         """
         client, count = self._client(), 0
         where = {"Bucket": self._bucket, "Prefix": f"{self.prefix}blobs/"}
@@ -101,12 +102,12 @@ class S3Upstream(Upstream):
     flights_max = 2
 
     def __init__(self, settings: Aws) -> None:
-        """Sends no request, not even for credentials. Raises: ConfigError."""
+        """Create the client without sending any request, even for credentials. Raises: ConfigError."""
         self._settings = settings
         self._bucket = settings.bucket
         self._etags = Etags()
         self._found = None if settings.access_key_id else by_chain(settings.region)
-        self.client = self._make_client(READ_TIMEOUT_S)  # botocore's
+        self.client = self._make_client(READ_TIMEOUT_S)  # a botocore client
         self._patient_client: Any = None
         self._lock = threading.Lock()
 
@@ -119,9 +120,9 @@ class S3Upstream(Upstream):
         return client
 
     def _client_to_join(self) -> Any:
-        """Return a client that lets the service be silent for JOIN_TIMEOUT_S.
+        """Return the client for completing multipart uploads, whose read timeout is JOIN_TIMEOUT_S.
 
-        In botocore, time-outs belong to a client and not to a request.
+        A second client is needed because botocore sets timeouts per client, not per request.
         """
         with self._lock:
             if self._patient_client is None:
@@ -164,9 +165,9 @@ class S3Upstream(Upstream):
             raise
 
     def _require_bucket(self) -> None:
-        """Raises: ClientError with the code NoSuchBucket if the bucket is missing.
+        """Raise ClientError (NoSuchBucket) if the bucket is missing.
 
-        The answer to a HEAD does not tell that.
+        A 404 response to HEAD does not say whether the bucket or the object is missing.
         """
         self.client.list_objects_v2(Bucket=self._bucket, MaxKeys=1)
 
@@ -188,7 +189,7 @@ class S3Upstream(Upstream):
 
 
 def make_client(settings: Aws, found: FoundCredentials | None, read_timeout_s: float) -> Any:
-    """Return a botocore client whose own retries and checksums are off, because ours replace them.
+    """Return a botocore client with its own retries and checksums disabled, because ours replace them.
 
     `found` provides the credentials if the settings have none.
     """
@@ -201,12 +202,12 @@ def make_client(settings: Aws, found: FoundCredentials | None, read_timeout_s: f
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
         tcp_keepalive=True,
-        # The Content-MD5 is signed. So a SHA-256 of the same bytes, over plain HTTP, would only cost time on both
-        # sides.
+        # The Content-MD5 header is signed, so also hashing the body with SHA-256 (as botocore does over plain HTTP)
+        # would only cost time on both sides.
         s3={"addressing_style": style, "payload_signing_enabled": False},
     )
-    # If awscrt is installed, as it is here, botocore signs with it. That starts threads, and only works for bodies of
-    # type `bytes`.
+    # Force the pure-Python signer. If awscrt is installed, botocore would sign with that, which starts threads and
+    # works only for bodies of type `bytes`.
     botocore.auth.AUTH_TYPE_MAPS["s3v4"] = botocore.auth.S3SigV4Auth
     session = botocore.session.Session()
     session.register_component("data_loader", lean_loader())

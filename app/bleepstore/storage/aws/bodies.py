@@ -1,4 +1,4 @@
-"""Bodies in the forms that botocore's client takes and returns, and the comparison of ETags."""
+"""Request and response bodies for botocore's client, and ETag verification."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from typing import Any
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download
 
-BYTES_MAX = 1 << 16  # copied, and sent as one piece
-PIECE_BYTES = 1 << 18  # has to be sent within the connection's time-out, however slow the line is
-EXPECT_MIN_BYTES = 4 << 20  # from this size on, a possible refusal before the body is worth a round trip
+BYTES_MAX = 1 << 16  # a body up to this size is copied and sent in one write
+PIECE_BYTES = 1 << 18  # this much must be sent within the connection's timeout, even on a slow link
+EXPECT_MIN_BYTES = 4 << 20  # from this size, `Expect: 100-continue` is worth its extra round trip
 
 _ETAG_DIFFERS = Trouble(Kind.WRONG, "ETagDiffers")
 _RANGE_IGNORED = Trouble(Kind.WRONG, "RangeIgnored")
@@ -22,12 +22,12 @@ def md5_of(content: memoryview) -> bytes:
 
 
 def body_of(content: memoryview) -> bytes | PartBody:
-    """Return the body of a request. Content above BYTES_MAX is not copied."""
+    """Return `content` as a request body. Content larger than BYTES_MAX is not copied."""
     return bytes(content) if len(content) <= BYTES_MAX else PartBody(content)
 
 
 class PartBody:
-    """Presents memory as a file that botocore and http.client can read, in pieces no smaller than they ask for."""
+    """A file-like view of a buffer, for botocore and http.client. `read` may return more than was requested."""
 
     def __init__(self, content: memoryview) -> None:
         self._content = content
@@ -37,9 +37,9 @@ class PartBody:
         return len(self._content)
 
     def read(self, count: int = -1) -> memoryview:
-        """Return the next piece, at least PIECE_BYTES long.
+        """Return the next chunk, which is at least PIECE_BYTES long unless it is the last.
 
-        Clients ask for 16 KiB, which would cost a system call each.
+        HTTP clients request 16 KiB at a time, and each chunk costs a system call.
         """
         end = len(self._content) if count < 0 else self._at + max(count, PIECE_BYTES)
         piece = self._content[self._at : end]
@@ -57,7 +57,7 @@ class PartBody:
 def without_needless_wait(request: Any, **_: object) -> None:
     """Remove `Expect: 100-continue` from a request with a small body, where it costs more than it can save.
 
-    botocore sends it with every body that is a file.
+    botocore adds the header to every request whose body is a file.
     """
     headers = request.headers
     if "Expect" in headers and int(headers.get("Content-Length", 0)) < EXPECT_MIN_BYTES:
@@ -65,18 +65,21 @@ def without_needless_wait(request: Any, **_: object) -> None:
 
 
 class Etags:
-    """Compares ETags with the MD5s that they are in S3, except for services whose ETags never were MD5s.
+    """Checks ETags against the expected MD5, if the service is known to use MD5s as ETags.
 
-    They are not MD5s if the service encrypts with a key of its user, nor in some services that only speak S3. So a
-    different ETag is an error only if a right one came before with the same encryption and the same kind of upload,
-    whole or in parts.
+    ETags are not MD5s if the service encrypts with a customer's key, or in some S3-compatible services. A mismatch is
+    therefore an error only if an earlier ETag matched for the same encryption mode and upload type (single or
+    multipart).
     """
 
     def __init__(self) -> None:
         self._trusted: set[tuple[str, bool]] = set()
 
     def compare(self, answer: Mapping[str, Any], expected: str) -> None:
-        """`expected` is the hexadecimal MD5, followed by "-n" for an object in n parts. Raises: UpstreamError."""
+        """Check a response's ETag. Raises: UpstreamError.
+
+        `expected` is the hexadecimal MD5, followed by "-n" for an object with n parts.
+        """
         sort = str(answer.get("ServerSideEncryption") or ""), "-" in expected
         if str(answer.get("ETag", "")).strip('"').lower() == expected:
             self._trusted.add(sort)
@@ -86,9 +89,9 @@ class Etags:
 
 class AwsDownload(Download):
     def __init__(self, answer: Mapping[str, Any], start: int, end: int | None) -> None:
-        """`answer` is the response to a request for [start, end).
+        """Wrap the response to a request for the bytes [start, end).
 
-        If it begins elsewhere, it is closed. Raises: UpstreamError in that case.
+        If the service returned a different range, close the response and raise UpstreamError.
         """
         self._body = answer["Body"]
         self._left_bytes = int(answer["ContentLength"])
@@ -100,12 +103,12 @@ class AwsDownload(Download):
             raise UpstreamError(_RANGE_IGNORED)
 
     def read(self, count: int) -> bytes:
-        """Return what has arrived, as soon as there is something, so that callers notice a service that is too slow."""
-        raw = self._body._raw_stream  # botocore's wrapper of urllib3's stream waits for all that was asked for
+        """Return bytes as soon as any have arrived, so that the caller can detect a service that is too slow."""
+        raw = self._body._raw_stream  # bypass botocore's wrapper, which blocks until it has `count` bytes
         piece: bytes = raw.read1(count)
         self._left_bytes -= len(piece)
         if piece and not self._left_bytes:
-            raw.read(1)  # reads the end, so that the connection can be reused
+            raw.read(1)  # consume the end of the stream, so that the connection can be reused
         return piece
 
     def close(self) -> None:

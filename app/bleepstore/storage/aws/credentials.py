@@ -1,7 +1,8 @@
-"""Credentials from botocore's chain: environment, profile, web identity, container and instance roles.
+"""Credentials from botocore's provider chain: environment, profile, web identity, container role and instance role.
 
-botocore looks for them once, when it creates a client, and a client that was created without credentials never gets
-any. Here the first request looks for them, so that no start waits for their source, and later requests look again.
+botocore resolves credentials once, when it creates a client, and a client created without them never gets any. This
+module resolves them on the first request instead, so that start-up never waits for them, and tries again on later
+requests.
 """
 
 from __future__ import annotations
@@ -24,13 +25,13 @@ METADATA_TIMEOUT_S: Final = 2  # botocore's default of one second is too short f
 
 
 class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no types
-    """Replaces botocore's credentials object, and its component "credential_provider". All threads share it."""
+    """Lazily resolved credentials, shared by all threads. Also serves as botocore's "credential_provider" component."""
 
     method = "found"
     account_id = None
 
     def __init__(self, find: Callable[[], Any], *, monotonic: Callable[[], float] = time.monotonic) -> None:
-        """`find` returns botocore's Credentials, which renew themselves if they can, or None if there are none."""
+        """`find` returns botocore's Credentials, which refresh themselves if they can, or None if there are none."""
         self._find = find
         self._monotonic = monotonic
         self._source = Source(aws_errors.of_credentials, monotonic=monotonic)
@@ -42,16 +43,16 @@ class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
         return self
 
     def get_frozen_credentials(self) -> Any:
-        """Return the current keys. While they are being renewed, keys that are still valid are used.
+        """Return the current keys. During a refresh, return the previous keys if they are still valid.
 
         Raises: UpstreamError.
         """
         return self._source.obtain(self._look, None if _has_expired(self._found) else self._frozen)
 
     def replace(self) -> None:
-        """Drop credentials that the service refuses, so that the next request looks for others.
+        """Drop credentials that the service has rejected, so that the next request resolves them again.
 
-        Does nothing if that was done within AGAIN_S.
+        This takes effect at most once every RETRY_DELAY_S.
         """
         now_s = self._monotonic()
         if now_s >= self._replace_from_s:
@@ -59,7 +60,7 @@ class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
             self._found = self._frozen = None
 
     def _look(self) -> Any:
-        """Get the keys from their source. Raises: what the source raises."""
+        """Fetch the keys from the provider chain. Its exceptions are raised unchanged."""
         found = self._found or self._find()
         if found is None:
             raise NoCredentialsError
@@ -69,13 +70,13 @@ class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
 
 
 def by_chain(region: str) -> FoundCredentials:
-    """Return credentials from botocore's chain, which is asked at the first request.
+    """Return credentials that query botocore's provider chain on first use.
 
-    `region` is the one whose token service issues credentials. If it is empty, botocore's default applies.
+    `region` selects the token service (STS) that issues credentials. If it is empty, botocore's default applies.
     """
 
     def find() -> Any:
-        """Look for credentials in a new session, which reads its files again."""
+        """Resolve credentials in a new session, so that the configuration files are read again."""
         session = botocore.session.Session()
         session.register_component("data_loader", lean_loader())
         session.set_default_client_config(

@@ -1,7 +1,7 @@
-"""What botocore's exceptions and S3's error codes mean to a storage back end.
+"""Classifies botocore's exceptions and S3's error codes.
 
-Services that speak S3 invent their own codes, so an unknown code is judged by its HTTP status. Source: "Error
-responses", AWS S3 API reference. The codes for a full service are those of MinIO and Ceph.
+S3-compatible services invent their own codes, so an unknown code is classified by its HTTP status. Source: "Error
+responses", AWS S3 API reference. The out-of-space codes are those of MinIO and Ceph.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _CODES = {
     Kind.WRONG: {"BadDigest", "InvalidDigest", "IncompleteBody", "XAmzContentSHA256Mismatch", "InvalidPart"},
 }  # fmt: skip
 _KINDS = {code: kind for kind, codes in _CODES.items() for code in codes}
-# 307: the name of a new bucket still leads to another region for a while.
+# 307: requests for a newly created bucket may be redirected to another region for a while.
 _STATUSES = {307: Kind.AWAY, 404: Kind.MISSING, 501: Kind.REFUSED}
 
 _BUCKET = "check storage.aws.bucket"
@@ -50,11 +50,11 @@ _ADVICE = {
     "RequestTimeTooSkewed": "this machine's clock is wrong",
 }
 
-# The service refuses the credentials, but others may be valid: those of a new session, or replaced keys. If a session
-# has expired, the answer to a HEAD says only "400", because it has no body.
+# Codes for rejected credentials where fresh ones (a new session, or rotated keys) may work. "400" is included because a
+# HEAD response has no body, so an expired session shows only as that status.
 OF_CREDENTIALS = frozenset({"400", "ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidAccessKeyId"})
 
-# Exceptions of the transport. Only their names are logged, so a signed URL in a message does no harm.
+# Transport errors. Only their class names are logged, so a signed URL in a message cannot leak.
 _TRANSPORT = (
     exceptions.ConnectionError, exceptions.HTTPClientError, exceptions.IncompleteReadError, ResponseParserError,
     urllib3.exceptions.HTTPError, ConnectionError, TimeoutError, ssl.SSLError,
@@ -66,7 +66,7 @@ _CREDENTIALS = (
 
 
 def classify(error: Exception) -> Trouble | None:
-    """Return what an exception means. None if neither botocore nor a connection has raised it."""
+    """Classify an exception from botocore or its transport. Return None for any other exception."""
     if isinstance(error, exceptions.ClientError):
         return _of_answer(error)
     if isinstance(error, _CREDENTIALS):
@@ -85,7 +85,7 @@ def classify(error: Exception) -> Trouble | None:
 
 
 def of_credentials(error: Exception) -> Trouble:
-    """Return what an exception means that was raised while botocore obtained credentials."""
+    """Classify an exception that was raised while botocore was obtaining credentials."""
     if isinstance(error, exceptions.ClientError):
         return Trouble(Kind.REFUSED, code_of(error), "AWS's token service refuses: check the role and its trust policy")
     if isinstance(error, exceptions.CredentialRetrievalError):

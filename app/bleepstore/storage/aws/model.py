@@ -1,7 +1,7 @@
-"""Reduces botocore's descriptions of S3 and of the endpoints to what is used here.
+"""Trims botocore's S3 service model and endpoint data to the parts that this backend uses.
 
-The descriptions of all of S3 and of all services' endpoints would take 11 MiB in every worker. A session accepts a
-"data_loader" of its user. This one reads the same files, and all clients of the process share what it has read.
+The full S3 model and the endpoints of all services would take 11 MiB in every worker. A botocore session accepts a
+custom "data_loader". This loader reads the same files and trims them, and all clients in the process share the result.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ OPERATIONS = (
     "AbortMultipartUpload", "CompleteMultipartUpload", "CreateMultipartUpload", "DeleteObject", "GetObject", "HeadBucket",
     "HeadObject", "ListMultipartUploads", "ListObjectsV2", "ListParts", "PutObject", "UploadPart",
 )  # fmt: skip  # botocore itself sends HeadBucket, for a bucket that is in another region
-SERVICES = ("s3", "sts", "sso", "sso-oidc", "signin")  # the others issue credentials
+SERVICES = ("s3", "sts", "sso", "sso-oidc", "signin")  # all but "s3" issue credentials
 
 Model = dict[str, Any]
 
@@ -29,7 +29,7 @@ def lean_loader() -> Any:
 
 class _LeanFiles(JSONFileLoader):  # type: ignore[misc]  # botocore brings no types
     def load_file(self, file_path: str) -> Any:
-        """Return the reduced content of a file, or None if there is no such file."""
+        """Return a file's trimmed content, or None if there is no such file."""
         content = super().load_file(file_path)
         path = PurePath(file_path)
         if content is not None and path.name == "service-2" and path.parts[-3] == "s3":
@@ -40,7 +40,7 @@ class _LeanFiles(JSONFileLoader):  # type: ignore[misc]  # botocore brings no ty
 
 
 def lean_model(model: Model) -> Model:
-    """Return a model with only OPERATIONS, and the shapes that they consist of."""
+    """Return a model with only OPERATIONS and the shapes that they use."""
     operations = {name: model["operations"][name] for name in OPERATIONS}
     shapes: Model = {}
     wanted = [name for each in operations.values() for name in _shapes_in(each)]
@@ -62,7 +62,7 @@ def lean_endpoints(endpoints: Model) -> Model:
 
 
 def _shapes_in(value: Any) -> list[str]:
-    """Return the names of the shapes that a part of a model refers to: {"shape": name}, at any depth."""
+    """Return the names of all shapes that a fragment of a model refers to, as {"shape": name} at any depth."""
     if isinstance(value, list):
         return [name for each in value for name in _shapes_in(each)]
     if not isinstance(value, dict):

@@ -1,4 +1,4 @@
-"""Uploads in parts to an S3 service: sending parts, joining them, and finding abandoned uploads."""
+"""Multipart uploads to an S3 service: sending parts, completing uploads, and finding abandoned ones."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ from bleepstore.storage.remote.retry import Calls, Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Upload
 
 LISTING_PAGES_MAX = 100_000
-PART_PAGES_MAX = 10  # of 1,000 parts each
+PART_PAGES_MAX = 10  # a page lists 1,000 parts
 
 _TAKEN = Trouble(Kind.AWAY, "NoSuchUpload", "another program has completed or aborted the upload")
 _SIZE_DIFFERS = Trouble(Kind.WRONG, "SizeDiffers")
 
 
 class PartedUpload(Upload):
-    """`target` holds the arguments Bucket and Key.
+    """One multipart upload to S3. `target` holds the Bucket and Key arguments.
 
-    `client_to_join` returns the client for the request that may take minutes.
+    `client_to_join` returns the client for CompleteMultipartUpload, which may take minutes.
     """
 
     def __init__(self, client: Any, client_to_join: Callable[[], Any], target: dict[str, str], etags: Etags) -> None:
@@ -61,9 +61,9 @@ class PartedUpload(Upload):
         abort(self._client, self._upload)
 
     def _whole(self, size_bytes: int) -> dict[str, Any]:
-        """Return the description of the object, if an attempt has made it whose answer was lost.
+        """Return the HeadObject response for an upload that an earlier attempt completed, but whose response was lost.
 
-        Raises: UpstreamError if there is no such object.
+        Raises: UpstreamError if the object is missing or has the wrong size.
         """
         try:
             answer: dict[str, Any] = self._client.head_object(**self._target)
@@ -88,9 +88,9 @@ def abort(client: Any, upload: dict[str, str]) -> None:
 def abandoned(
     calls: Calls, client: Any, where: dict[str, str], is_ours: Callable[[str], bool], after_s: float
 ) -> Iterator[dict[str, str]]:
-    """Yield the uploads that have received nothing for `after_s`, by the service's clock.
+    """Yield the uploads that have received nothing for `after_s`, according to the service's clock.
 
-    `where` holds the arguments Bucket and Prefix; `is_ours` is asked about each key.
+    `where` holds the Bucket and Prefix arguments. Keys for which `is_ours` returns False are skipped.
     """
     for _ in range(LISTING_PAGES_MAX):
         page = calls.run("list", partial(client.list_multipart_uploads, **where))
@@ -108,9 +108,9 @@ def abandoned(
 
 
 def _silent_s(calls: Calls, client: Any, upload: dict[str, str]) -> float:
-    """Return the seconds since the newest part of an upload.
+    """Return the age of an upload's newest part, in seconds.
 
-    Infinite if there is none, 0 if the upload has ended meanwhile.
+    Returns infinity if the upload has no parts, and 0 if it has been completed or aborted meanwhile.
     """
     silent_s, marker = float("inf"), 0
     for _ in range(PART_PAGES_MAX):
@@ -136,7 +136,7 @@ def _parts_of(client: Any, arguments: dict[str, Any]) -> dict[str, Any] | None:
 
 
 def _age_s(page: dict[str, Any], then: datetime) -> float:
-    """Return the seconds since `then`, by the service's clock if the page has a Date header, else by ours."""
+    """Return the seconds since `then`. Use the response's Date header as the current time, or our clock without one."""
     date = page["ResponseMetadata"]["HTTPHeaders"].get("date")
     now = parsedate_to_datetime(date) if date else datetime.now(UTC)
     return (now - then).total_seconds()

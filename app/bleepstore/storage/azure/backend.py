@@ -1,14 +1,15 @@
-"""Keeps blobs as block blobs in a container of an Azure storage account.
+"""Stores blobs as block blobs in a container of an Azure storage account.
 
-A blob is only written if no blob of that name exists (If-None-Match: *). So the bytes under a name never change (I1),
-and a download can be resumed by name. If a request is repeated because its answer was lost, the service refuses it,
-which means that the bytes may be there already. Each request with a body carries its MD5, and the service compares it.
+A blob is written only if its name is unused (If-None-Match: *). A blob's bytes therefore never change (I1), and a
+download can be resumed by name. If a request is retried because its response was lost, the service may reject it, which
+means that the bytes may already be stored. Every request body carries an MD5, which the service verifies.
 
-A large blob is uploaded as blocks under one name. In the end, a list of the blocks makes them one blob. The service
-drops blocks that are in no list after a week.
+A large blob is uploaded as blocks, which a final block list joins into one blob. The service discards uncommitted
+blocks after a week.
 
-azure-storage-blob knows the account, signs requests and lists blobs. Requests for single blobs are built here and go
-through its pipeline, with its own retries off, because its methods copy uploads and keep whole downloads in memory.
+azure-storage-blob handles the account settings, signs requests and lists blobs. This module builds its own requests for
+single blobs and sends them through the library's pipeline, with the library's retries disabled. The library's methods
+are unsuitable: they copy uploads and keep whole downloads in memory.
 
 Source: "Blob service REST API", Microsoft Learn.
 """
@@ -47,10 +48,10 @@ if TYPE_CHECKING:
     from bleepstore.config.storage import Azure
 
 BLOCKS_MAX = 50_000
-LIST_MAX_S = 60  # the longest time that the service allows for a list of blocks
+LIST_MAX_S = 60  # the longest timeout that the service allows for committing a block list
 PAGE_ENTRIES_MAX = 1_000
 
-# Their log messages are not events of ours. Without any handler they would go to standard error as they are.
+# Silence the libraries' log messages. Without a handler, they would go to standard error unformatted.
 for _name in ("azure", "msal"):
     logging.getLogger(_name).addHandler(logging.NullHandler())
 
@@ -73,7 +74,7 @@ class AzureStorage(RemoteStorage):
 
 
 class AzureUpstream(Upstream):
-    """One container."""
+    """One Azure Blob Storage container."""
 
     parts_max = BLOCKS_MAX
     flights_max = 2
@@ -102,7 +103,7 @@ class AzureUpstream(Upstream):
         except HttpResponseError as error:
             if azure_errors.code_of(error) not in azure_errors.THERE_ALREADY:
                 raise
-            found = self.send("HEAD", name)  # from an earlier attempt whose answer was lost
+            found = self.send("HEAD", name)  # an earlier attempt, whose response was lost, may have stored it
             if (found.headers.get("Content-Length"), found.headers.get("Content-MD5")) != (str(len(content)), md5):
                 raise UpstreamError(DIFFERS) from error
 
@@ -118,7 +119,7 @@ class AzureUpstream(Upstream):
         headers = {"Accept-Encoding": "identity"}
         if start or end is not None:
             headers["x-ms-range"] = f"bytes={start}-{'' if end is None else end - 1}"
-        # The client's own method waits until a piece is complete, however slowly it arrives.
+        # The library's download method blocks until a whole chunk has arrived, however slow the service is.
         return ResponseDownload(self.send("GET", name, "", headers, is_stream=True).internal_response, start)
 
     def size(self, name: str) -> int:
@@ -156,8 +157,7 @@ class AzureUpstream(Upstream):
     ) -> Any:
         """Send a request for one blob, and return the response. Its body has been read unless `is_stream` is set.
 
-        `silence_max_s`: how long the service may be silent, instead of READ_TIMEOUT_S. Raises: AzureError,
-        UpstreamError.
+        `silence_max_s` overrides READ_TIMEOUT_S for this request. Raises: AzureError, UpstreamError.
         """
         sent = {"x-ms-version": self._container.api_version, **(headers or {})}
         if content is not None:
@@ -166,13 +166,13 @@ class AzureUpstream(Upstream):
                 "Content-Type": "application/octet-stream",
                 "Content-MD5": md5,
             }
-        body: Any = Pieces((content,)) if content else None  # the client's types do not know such an iterable
+        body: Any = Pieces((content,)) if content else None  # the library's type hints do not allow this iterable
         question = "&".join(part for part in (query, self._signature) if part)
         request = HttpRequest(
             method, f"{self._url}/{quote(name, safe='/~')}{'?' if question else ''}{question}", headers=sent,
             content=body,
         )  # fmt: skip
-        # The client signs requests in this pipeline. Other packages of the vendor use this private attribute too.
+        # The pipeline signs the request. `_pipeline` is private, but other Azure packages use it too.
         options = {} if silence_max_s is None else {"read_timeout": silence_max_s}
         answer = self._container._pipeline.run(request, stream=is_stream, **options).http_response
         if 200 <= answer.status_code < 300:
@@ -203,13 +203,13 @@ class BlockUpload(Upload):
             raise UpstreamError(DIFFERS)
 
     def abort(self) -> None:
-        """Drop the blocks. They cannot be deleted, but a block list drops all those that it does not name."""
+        """Discard the blocks. Azure cannot delete blocks, so commit an empty block list and delete the empty blob."""
         if self._list(0):
             self._upstream.delete(self._name)
-        # Otherwise the blob was completed after all. No row refers to it, and the sweep finds it.
+        # Otherwise the blob had already been completed. No row refers to it, so the sweep finds it as an orphan.
 
     def _list(self, parts: int) -> bool:
-        """Make the first `parts` blocks a blob, unless it exists. Returns whether this call has made it.
+        """Commit the first `parts` blocks as the blob. Return False if the blob already exists.
 
         Raises: HttpResponseError.
         """
@@ -231,7 +231,7 @@ class BlockUpload(Upload):
 
 
 def _block(number: int) -> str:
-    """Return the name of a block: base64, of the same length for all blocks of a blob."""
+    """Return a block's id. Azure requires base64 ids of equal length within a blob."""
     return base64.b64encode(b"%08d" % number).decode()
 
 
@@ -254,7 +254,7 @@ def _make_client(settings: Azure, session: requests.Session) -> ContainerClient:
         session_owner=False,
         connection_timeout=CONNECT_TIMEOUT_S,
         read_timeout=READ_TIMEOUT_S,
-        connection_verify=None,  # the session decides
+        connection_verify=None,  # use the session's setting
     )
     options: dict[str, Any] = {"transport": transport, "retry_total": 0}
     if settings.use_managed_identity:

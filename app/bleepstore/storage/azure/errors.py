@@ -1,4 +1,4 @@
-"""What the failures of Azure's service and client mean."""
+"""Classifies the errors of Azure Blob Storage and its client library."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from bleepstore.storage.remote.http_pool import transport_trouble
 from bleepstore.storage.remote.retry import Kind, Trouble, describe, kind_of_status
 
 NO_BLOB = "BlobNotFound"
-# Answers to a blob or a block list that an earlier attempt has already stored.
+# Error codes that the service returns if an earlier attempt has already stored the blob or block list.
 THERE_ALREADY = frozenset({"BlobAlreadyExists", "ConditionNotMet", "InvalidBlockList", "UnauthorizedBlobOverwrite"})
 
 _BUSY = frozenset({"ServerBusy", "TooManyRequests"})
@@ -24,20 +24,20 @@ _CODE = re.compile(r"<Code>(\w{1,64})</Code>", re.ASCII)
 
 
 def classify(error: Exception) -> Trouble | None:
-    """Return what an exception means. None if neither the vendor's client nor the transport below it has raised it."""
+    """Classify an exception from Azure's client or its transport. Return None for any other exception."""
     if isinstance(error, HttpResponseError):
         return _of_answer(error)
-    if type(error) is AzureError:  # raised by the client itself, after it has compared an answer's MD5
+    if type(error) is AzureError:  # the client raises the base class when a response's MD5 does not match
         return Trouble(Kind.WRONG, "Md5Mismatch")
     if isinstance(error, AzureError):
         return Trouble(Kind.AWAY, describe(error))
     if isinstance(error.__context__, HttpResponseError):
-        return _of_answer(error.__context__)  # the client cannot parse errors that come from a proxy
+        return _of_answer(error.__context__)  # the client fails to parse error responses from a proxy
     return transport_trouble(error)
 
 
 def of_credentials(error: Exception) -> Trouble:
-    """Return what an exception means that was raised while azure-identity obtained a token."""
+    """Classify an exception that was raised while azure-identity was obtaining a token."""
     trouble = classify(error) if isinstance(error, AzureError) else None
     if trouble is not None and trouble.kind is Kind.AWAY:
         return Trouble(Kind.AWAY, trouble.code, "the service that issues the managed identity's tokens does not answer")
@@ -45,9 +45,9 @@ def of_credentials(error: Exception) -> Trouble:
 
 
 def code_of(error: HttpResponseError) -> str:
-    """Return the service's error code, or an empty text.
+    """Return the service's error code, or an empty string.
 
-    The message is not used, because it may contain a signed URL.
+    The exception's message is not used, because it may contain a signed URL.
     """
     answer: Any = error.response
     if answer is None:
@@ -71,7 +71,7 @@ def _of_answer(error: HttpResponseError) -> Trouble:
 
 
 def _without_answer(error: HttpResponseError) -> Trouble:
-    """Classify an error without a response: a missing identity is for the operator, all else is a broken connection."""
+    """Classify an error that has no response: either a failed authentication or a broken connection."""
     if isinstance(error, ClientAuthenticationError):
         return Trouble(Kind.REFUSED, describe(error), _LOOK)
     return Trouble(Kind.AWAY, describe(error))

@@ -1,4 +1,4 @@
-"""The managed identity that authenticates us to Azure's service if there is no connection string."""
+"""Authentication to Azure with a managed identity, as an alternative to a connection string."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
 
 class MachineIdentity:
-    """The identity of the machine, or of the pod if that has one. AZURE_CLIENT_ID selects one of several.
+    """The managed identity of the machine, or of the pod if it has one. AZURE_CLIENT_ID selects one of several.
 
-    It serves as a credential for the vendor's clients. Both methods raise UpstreamError.
+    Azure's clients accept this object as a credential. Both methods raise UpstreamError.
     """
 
     def __init__(self) -> None:
@@ -33,8 +33,9 @@ class MachineIdentity:
 
     @cached_property
     def _credential(self) -> Any:
-        """Created when it is first needed, because this raises ValueError in a pod whose settings are incomplete."""
-        from azure.identity import ManagedIdentityCredential  # half as large as everything else, and seldom needed
+        """Create the credential on first use, because that raises ValueError in a pod with incomplete settings."""
+        # Imported late: it is seldom needed, and half as large as everything else.
+        from azure.identity import ManagedIdentityCredential
 
         return ManagedIdentityCredential(
             client_id=os.environ.get("AZURE_CLIENT_ID"),

@@ -1,15 +1,15 @@
-"""Keeps blobs in a bucket of Google Cloud Storage.
+"""Stores blobs in a Google Cloud Storage bucket.
 
-An object is only written if no object of that name exists (ifGenerationMatch=0). So the bytes under a name never change
-(I1), and a download can be resumed by name. If a request is repeated because its answer was lost, the service refuses
-it with 412, which means that the bytes may be there already. The service keeps a CRC32C of every object; it is compared
-before anything is acknowledged.
+An object is written only if its name is unused (ifGenerationMatch=0). An object's bytes therefore never change (I1),
+and a download can be resumed by name. If a request is retried because its response was lost, the service may reject it
+with 412, which means that the bytes may already be stored. The service's CRC32C of each object is verified before the
+write is acknowledged.
 
-A large blob is sent in the chunks of one resumable upload. An abandoned upload ends by itself after a week.
+A large blob is sent as chunks of one resumable upload. An abandoned upload expires after a week.
 
-google-cloud-storage finds the credentials and the service. Requests are built here and go through its session, because
-its own methods copy an upload into one buffer, write a download to a file instead of letting the caller read it, and
-request the bucket's metadata in threads of their own.
+google-cloud-storage locates the credentials and the service. This module builds its own requests and sends them through
+the library's session. The library's methods are unsuitable: they copy an upload into one buffer, write a download to a
+file instead of streaming it, and fetch the bucket's metadata in their own threads.
 
 Source: "Cloud Storage JSON API" and "Resumable uploads", Google Cloud documentation.
 """
@@ -67,7 +67,7 @@ class GcpStorage(RemoteStorage):
 
 
 class GcpUpstream(Upstream):
-    """One bucket."""
+    """One Google Cloud Storage bucket."""
 
     parts_max = OBJECT_MAX_BYTES // PART_BYTES
     classify = staticmethod(gcp_errors.classify)
@@ -86,7 +86,7 @@ class GcpUpstream(Upstream):
         try:
             self._put(name, content, ifGenerationMatch="0")
         except PreconditionFailed:
-            # The object may come from an earlier attempt whose answer was lost.
+            # An earlier attempt, whose response was lost, may have stored the object.
             self.require_same(self.find(name), Stored(len(content), checksum_of("CRC32C", content)))
 
     def replace(self, name: str, content: memoryview) -> None:
@@ -152,24 +152,24 @@ class GcpUpstream(Upstream):
         else:
             self.require_success(answer)
 
-    # -- answers, also to uploads --------------------------------------------------------------------------------
+    # -- response handling, also used by uploads -----------------------------------------------------------------
 
     def require_success(self, answer: requests.Response) -> None:
-        """Raises: GoogleAPICallError."""
+        """Raise GoogleAPICallError unless the status is 2xx."""
         if not 200 <= answer.status_code < 300:
             raise from_http_response(answer)
 
     def stored(self, about: dict[str, Any]) -> Stored:
-        """Return size and checksum from an object's resource. Raises: UpstreamError."""
+        """Return the size and checksum from an object's JSON resource. Raises: UpstreamError."""
         try:
             return Stored(int(about["size"]), str(about["crc32c"]))
         except (KeyError, ValueError) as error:
             raise UpstreamError(_UNEXPECTED) from error
 
     def find(self, name: str) -> Stored | None:
-        """Return size and checksum of an object, or None if there is none.
+        """Return an object's size and checksum, or None if it does not exist.
 
-        Raises: the same as `GcpSession.send`, GoogleAPICallError.
+        Raises: GoogleAPICallError, and the same as `GcpSession.send`.
         """
         answer = self.session.send("GET", self._url("", name, fields="size,crc32c"))
         if answer.status_code == gcp_errors.MISSING:
@@ -178,7 +178,7 @@ class GcpUpstream(Upstream):
         return self.stored(answer.json())
 
     def require_same(self, found: Stored | None, wanted: Stored) -> None:
-        """Raises: UpstreamError."""
+        """Raise UpstreamError unless the stored object has the expected size and checksum."""
         if found != wanted:
             raise UpstreamError(_DIFFERS)
 
@@ -189,14 +189,17 @@ class GcpUpstream(Upstream):
         self.require_success(answer)
 
     def _require_bucket(self) -> None:
-        """Find out whether a 404 was about the bucket, because the service answers 404 for a missing object too.
+        """Raise UpstreamError if the bucket is missing.
 
-        This happens rarely, and needs only the right to list objects, which we have. Raises: the same as `page`.
+        A 404 alone may mean either a missing bucket or a missing object.
+
+        This check is rare, and needs only the permission to list objects, which the backend requires anyway. Raises:
+        the same as `page`.
         """
         self._require_bucket_in(self.session.send("GET", self._url("", maxResults="1", fields="nextPageToken")))
 
     def _require_bucket_in(self, answer: requests.Response) -> None:
-        """Check the response to a request for which only the bucket can be missing.
+        """Check the response to a request for which a 404 can only mean that the bucket is missing.
 
         Raises: GoogleAPICallError, UpstreamError.
         """

@@ -1,4 +1,4 @@
-"""What the failures of Google's service and client mean."""
+"""Classifies the errors of Google Cloud Storage and its client library."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ _WORD = re.compile(r"\w{1,64}", re.ASCII)
 
 
 def classify(error: Exception) -> Trouble | None:
-    """Return what an exception means. None if neither the vendor's client nor the transport below it has raised it."""
+    """Classify an exception from Google's client or its transport. Return None for any other exception."""
     if isinstance(error, GoogleAPICallError):
         return _of_answer(error)
     return of_credentials(error) if isinstance(error, GoogleAuthError) else transport_trouble(error)
 
 
 def of_credentials(error: Exception) -> Trouble:
-    """Return what an exception means that was raised while google-auth obtained credentials or a client certificate."""
+    """Classify an exception that was raised while google-auth was obtaining credentials or a client certificate."""
     if isinstance(error, TransportError) or (isinstance(error, GoogleAuthError) and error.retryable):
         return Trouble(Kind.AWAY, cause(error), "the source of the credentials does not answer")
     if isinstance(error, (ClientCertError, MutualTLSChannelError)):
@@ -52,7 +52,7 @@ def _of_answer(error: GoogleAPICallError) -> Trouble:
 
 
 def _reason(error: GoogleAPICallError) -> str:
-    """Return the service's error code, or an empty text.
+    """Return the service's error code, or an empty string.
 
     The exception's message is not used, because it begins with the request's URL.
     """
@@ -69,7 +69,7 @@ def _told(answer: Any) -> str:
 
 
 def _about(answer: Any) -> dict[str, Any]:
-    """Return what a JSON answer says about an error. Empty for any other answer."""
+    """Return the "error" object of a JSON response, or an empty dict if there is none."""
     try:
         about = answer.json()["error"]
     except (AttributeError, LookupError, TypeError, ValueError):

@@ -1,4 +1,4 @@
-"""Authentication to Google's service, and connections to it. google-cloud-storage provides both."""
+"""An authenticated HTTP session for Google Cloud Storage, built on google-cloud-storage."""
 
 from __future__ import annotations
 
@@ -20,20 +20,20 @@ from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
 if TYPE_CHECKING:
     from bleepstore.config.storage import Gcp
 
-GOOGLES = ".googleapis.com"  # hosts of the service itself, for example a private endpoint
+GOOGLES = ".googleapis.com"  # identifies Google's own hosts, including private endpoints
 SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"
 
 _TIMEOUTS_S = (CONNECT_TIMEOUT_S, READ_TIMEOUT_S)
 
-# Its log messages are not events of ours. Without any handler they would go to standard error as they are.
+# Silence the library's log messages. Without a handler, they would go to standard error unformatted.
 logging.getLogger("google").addHandler(logging.NullHandler())
 
 
 class GcpSession:
     """An authenticated session that all threads share.
 
-    It does not connect before the first request. To find the default credentials, it may ask the machine's metadata
-    service, which takes a while if there is none.
+    It does not connect until the first request. To find the default credentials it may query the instance metadata
+    service, which is slow if the machine has none.
     """
 
     def __init__(self, settings: Gcp) -> None:
@@ -43,7 +43,7 @@ class GcpSession:
         self._credentials = _credentials(settings)
         self._source = Source(gcp_errors.of_credentials)
         self._client: sdk.Client | None = None
-        self._service_url = ""  # of that client
+        self._service_url = ""  # base URL that `_client` uses
 
     def send(
         self,
@@ -60,8 +60,8 @@ class GcpSession:
         Raises: UpstreamError if there are no credentials; the exceptions of requests and google.auth.
         """
         client = self._client or self._source.obtain(self._connect)
-        session: requests.Session = client._http  # private, but the vendor's own advice uses it for a larger pool
-        # urllib3 accepts an iterable of memoryviews, although the types of requests do not mention it.
+        session: requests.Session = client._http  # private, but Google's own advice for enlarging the pool uses it
+        # urllib3 accepts an iterable of memoryviews, although the type hints of `requests` do not allow it.
         data: Any = Pieces((body,)) if isinstance(body, memoryview) else body
         return session.request(
             method,
@@ -74,7 +74,7 @@ class GcpSession:
         )
 
     def reachable(self, url: str) -> str:
-        """Return a URL of the service with the configured endpoint, because the service may call itself otherwise."""
+        """Rewrite a URL from the service to use the configured endpoint. The service may know itself by another name."""
         parts = urlsplit(url)
         return f"{self._endpoint}{parts.path}?{parts.query}" if self._endpoint else url
 
@@ -83,13 +83,14 @@ class GcpSession:
             self._client.close()
 
     def _connect(self) -> sdk.Client:
-        """Return the client, created if necessary. Raises: any exception that google-auth lets through."""
+        """Return the client, creating it if necessary. Raises: any exception that escapes google-auth."""
         if self._client is not None:
-            return self._client  # made by the thread that this one has waited for
+            return self._client  # another thread created it while this one was waiting
         options = {"api_endpoint": self._endpoint} if self._endpoint else None
         client = sdk.Client(project=self._project, credentials=self._credentials, client_options=options)
-        session = client._http  # this makes the session, with the client certificate if there is one
-        # With a client certificate the service has another host name. Source: "mTLS for Google APIs", Google Cloud.
+        session = client._http  # this property creates the session, with the client certificate if there is one
+        # With a client certificate, the service has a different host name. Source: "mTLS for Google APIs", Google
+        # Cloud.
         self._service_url = self._endpoint or client._connection.get_api_base_url_for_mtls()
         prepare(session, self._service_url)
         session.credentials = _Tokens(session.credentials, self._source)
@@ -98,7 +99,7 @@ class GcpSession:
 
 
 class _Tokens:
-    """The credentials that a session asks for a token with each request. Both methods raise UpstreamError."""
+    """Wraps a session's credentials so that tokens are fetched through a Source. Both methods raise UpstreamError."""
 
     def __init__(self, credentials: Credentials, source: Source) -> None:
         self._credentials = credentials
@@ -112,7 +113,7 @@ class _Tokens:
 
 
 def _credentials(settings: Gcp) -> Any:
-    """Return the credentials, or None for the default ones. Raises: ConfigError."""
+    """Return the configured credentials, or None to use Google's default credentials. Raises: ConfigError."""
     if settings.credentials_file:
         return credentials_in(settings.credentials_file, SCOPE, "storage.gcp.credentials_file")
     host = urlsplit(settings.endpoint_url).hostname or ""

@@ -3,10 +3,11 @@
     PUT session   Content-Range: bytes 0-8388607/*                  308, Range: bytes=0-8388607
     PUT session   Content-Range: bytes 8388608-16777215/*           308, Range: bytes=0-16777215
     PUT session   Content-Range: bytes 16777216-16777220/16777221   200, the object's size and CRC32C
-    PUT session   Content-Range: bytes */*                          asks how far it is: any of these answers
+    PUT session   Content-Range: bytes */*                          a status query: any of the responses above
 
-After a failure it is unknown how much of a chunk has arrived. So the service is asked, and the chunk is continued from
-there. Anybody who has the session's URL can write to the upload, so the URL is never logged.
+After a failure, it is unknown how much of a chunk has arrived, so the upload queries the service and resumes from the
+reported position. Anyone who has the session URL can write to the upload, so that URL is never logged.
+
 Source: "Resumable uploads", Google Cloud documentation.
 """
 
@@ -33,14 +34,14 @@ _LOST = Trouble(Kind.AWAY, "UploadLost")
 
 
 class Stored(NamedTuple):
-    """What the service reports about an object. `crc32c` is the base64 of the big-endian CRC32C."""
+    """An object's size and checksum, as the service reports them. `crc32c` is big-endian, in base64."""
 
     size_bytes: int
     crc32c: str
 
 
 class Bucket(Protocol):
-    """The bucket that the object goes to. Its methods raise the vendor's exceptions."""
+    """The part of GcpUpstream that an upload uses. Its methods raise the vendor's exceptions."""
 
     session: GcpSession
 
@@ -54,21 +55,21 @@ class Bucket(Protocol):
 
 
 class ResumableUpload(Upload):
-    """Use by one thread at a time."""
+    """Sends a blob's parts in order through one upload session. Only one thread at a time may use it."""
 
     def __init__(self, upstream: Bucket, name: str, session_url: str) -> None:
         self._upstream = upstream
         self._name = name
         self._session_url = session_url
         self._digests = Digests(("CRC32C",))
-        self._number = 0  # of the part that is being sent, or was sent last
-        self._start = 0  # of that part
+        self._number = 0  # number of the current or most recent part
+        self._start = 0  # offset of that part in the blob
         self._end = 0
         self._is_finished = False
 
     def put_part(self, number: int, content: memoryview, is_last: bool) -> None:
         if number == self._number:
-            position = self._ask(is_last)  # an earlier attempt has failed
+            position = self._ask(is_last)  # this is a retry, so query how much has arrived
         else:
             self._number, self._start, self._end = number, self._end, self._end + len(content)
             self._digests.update_others(content)
@@ -94,7 +95,7 @@ class ResumableUpload(Upload):
     # -- one request ---------------------------------------------------------------------------------------------
 
     def _send(self, content: memoryview, position: int, is_last: bool) -> int:
-        """Send the rest of a part. Returns the position of the next byte that the service wants."""
+        """Send the rest of a part. Return the offset of the next byte that the service expects."""
         headers = {"Content-Range": f"bytes {position}-{self._end - 1}/{self._end if is_last else '*'}"}
         if is_last:
             headers["X-Goog-Hash"] = f"crc32c={self._crc32c}"
@@ -108,7 +109,7 @@ class ResumableUpload(Upload):
         return position
 
     def _position(self, answer: requests.Response, is_last: bool) -> int:
-        """Return the position of the next byte that the service wants. Raises: GoogleAPICallError, UpstreamError."""
+        """Return the offset of the next byte that the service expects. Raises: GoogleAPICallError, UpstreamError."""
         if answer.status_code == _RESUME:
             came = _RANGE.fullmatch(answer.headers.get("Range", ""))
             return int(came[1]) + 1 if came else 0
@@ -116,7 +117,7 @@ class ResumableUpload(Upload):
             self._upstream.require_success(answer)
             found = self._upstream.stored(answer.json()) if is_last else None
         except PreconditionFailed:
-            found = self._upstream.find(self._name)  # made by an attempt whose answer was lost, if it is there
+            found = self._upstream.find(self._name)  # an earlier attempt, whose response was lost, may have stored it
         except GoogleAPICallError as error:
             if error.code not in _GONE:
                 raise

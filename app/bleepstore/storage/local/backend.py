@@ -1,14 +1,14 @@
-"""Keeps blobs as files under one directory, for one node or for a volume that several nodes mount.
+"""Stores blobs as files under one directory, on a local disk or on a volume that several nodes mount.
 
     root_dir/
-      identity.json       the mark: whose blobs these are; a copy of the directory includes it
-      blobs/4/f/4f0c…     a blob; its name is the reference, 32 hexadecimal digits; 16 x 16 directories
+      identity.json       the ownership marker; a copy of the directory includes it
+      blobs/4/f/4f0c…     a blob, named by its reference (32 hexadecimal digits), in one of 16 x 16 directories
       tmp/812-9b1f…/      temporary files of one live process (temp_dir.py)
         4f0c…             a blob that is being written
 
-A blob is written and fsynced under tmp/ and renamed into blobs/, and then its directory is fsynced. Only then is the
-reference returned (I1, I2). So a crash leaves either files under tmp/, in a directory whose lock is free, or a complete
-blob that no row refers to. Paths are built only from references of this form.
+A blob is written and fsynced under tmp/, then renamed into blobs/, and then its directory is fsynced. Only then is the
+reference returned (I1, I2). A crash therefore leaves either files in an unlocked directory under tmp/, or a complete
+blob that no row refers to. References are validated before they are used in paths.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from bleepstore.storage.local.writer import LocalWriter
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-GARBAGE_GRACE_S = 60  # a reader may open the later parts of an object this long after it looked up the version
+GARBAGE_GRACE_S = 60  # after looking up a version, a reader has this long to open the object's later parts
 PROBE_EVERY_S = 2.0
 PROBE_SLOW_S = 1.0
 
@@ -43,11 +43,12 @@ _REFERENCE = re.compile(r"[0-9a-f]{32}", re.ASCII)
 
 
 class LocalStorage(ObjectStorage):
-    """Storage in local files.
+    """The `local` backend, which stores each blob as a file.
 
-    `reserve_bytes`: writes are refused if they would leave less free space. None chooses by the size of the file
-    system.
-    `writes_directly`: writes bypass the page cache if the file system supports that.
+    `reserve_bytes`: writes are rejected if they would leave less free space than this. If None, the reserve depends on
+    the size of the file system.
+
+    `writes_directly`: bypass the page cache if the file system supports direct I/O.
     """
 
     name = "local"
@@ -69,7 +70,7 @@ class LocalStorage(ObjectStorage):
         self._space = local_files.Space(self._root, reserve_bytes, monotonic)
         self._monotonic = monotonic
         self.buffers = Buffers()
-        self.writes_directly = writes_directly  # false once the file system has refused it
+        self.writes_directly = writes_directly  # set to False when the file system rejects direct I/O
         self._health = Health(ok=True)
         self._probed_at: float | None = None
         self._probe_began: float | None = None
@@ -85,10 +86,11 @@ class LocalStorage(ObjectStorage):
         )
 
     def open(self) -> None:
-        """Open the directory, and create it if it is missing.
+        """Open the storage directory, creating it if necessary.
 
-        If nothing can be written at the moment, existing blobs can be read all the same, and each write tries again.
-        Raises: ServiceUnavailable if there is no directory and none can be created.
+        If the directory is not writable at the moment, existing blobs can still be read, and each write tries again.
+
+        Raises: ServiceUnavailable if the directory is missing and cannot be created.
         """
         try:
             with answering():
@@ -106,7 +108,7 @@ class LocalStorage(ObjectStorage):
             return self._place.is_current()
 
     def check(self) -> Health:
-        """Try a real write, at most every PROBE_EVERY_S. While one hangs, other callers are told so at once."""
+        """Test a real write, at most every PROBE_EVERY_S. If that write hangs, other callers get a failure at once."""
         now_s = self._monotonic()
         if self._probe_began is not None:
             hung_s = now_s - self._probe_began
@@ -169,7 +171,7 @@ class LocalStorage(ObjectStorage):
             return _span(fd, ref, start, length)
 
     def delete(self, ref: BlobRef) -> None:
-        # The directory is not fsynced: a blob that a power cut brings back is an orphan, and the sweep finds it.
+        # The directory is not fsynced. If a power cut brings the blob back, the sweep finds it as an orphan.
         path = self._path(ref)
         with self._place.answering():
             try:
@@ -196,11 +198,11 @@ class LocalStorage(ObjectStorage):
     # -- for the writer ------------------------------------------------------------------------------------------
 
     def require_space(self, size_bytes: int) -> None:
-        """Raises: SlowDown if `size_bytes` more would leave less free space than the reserve."""
+        """Raise SlowDown if writing `size_bytes` would leave less free space than the reserve."""
         self._space.require(size_bytes)
 
     def move_in(self, temporary: str, ref: BlobRef) -> None:
-        """Move a written and fsynced file to its final name, and make that durable (I2)."""
+        """Rename a written and fsynced file to its final name, and make the rename durable (I2)."""
         self._place.move_in(temporary, self._path(ref))
 
     def _sync_directory(self, directory: str) -> None:
@@ -213,12 +215,12 @@ class LocalStorage(ObjectStorage):
 
 
 def new_reference() -> BlobRef:
-    """Return 128 random bits, so that nobody has to check whether the reference is taken (I1)."""
+    """Return a reference of 128 random bits, which is unique without checking for collisions (I1)."""
     return BlobRef(secrets.token_hex(16))
 
 
 def _span(fd: int, ref: BlobRef, start: int, length: int | None) -> Body:
-    """Return a range of an open blob. Takes over the descriptor: it belongs to the span, or is closed."""
+    """Return a range of an open blob. Takes ownership of `fd`: the returned FileSpan owns it, or it is closed."""
     try:
         size_bytes = os.fstat(fd).st_size
         end = size_bytes if length is None else start + length
@@ -229,5 +231,5 @@ def _span(fd: int, ref: BlobRef, start: int, length: int | None) -> Body:
         raise
     if start < end:
         return FileSpan(fd, start, end - start)
-    os.close(fd)  # nothing to send, and not every sendfile takes a count of 0 to mean that
+    os.close(fd)  # nothing to send, and some sendfile implementations give a count of 0 another meaning
     return b""

@@ -1,7 +1,7 @@
-"""Opens files without ever waiting for the disk: openat2(2) with RESOLVE_CACHED, in Linux since 5.12.
+"""Opens files without waiting for the disk, using openat2(2) with RESOLVE_CACHED (Linux 5.12 and later).
 
-A file whose name is in the kernel's cache is opened in two microseconds, in the calling thread. Handing the call to
-another thread takes thirty times as long.
+If the path is in the kernel's cache, the calling thread opens the file in two microseconds. Handing the call to another
+thread takes thirty times as long.
 """
 
 from __future__ import annotations
@@ -12,26 +12,26 @@ import os
 import sys
 from collections.abc import Callable
 
-_OPENAT2 = 437  # the same number on every architecture but alpha
+_OPENAT2 = 437  # the system call number on every architecture except alpha
 _AT_FDCWD = -100
 _RESOLVE_CACHED = 0x20
-_NEVER = frozenset({errno.ENOSYS, errno.EPERM, errno.EINVAL})  # an older kernel, or a sandbox that forbids it
+_NEVER = frozenset({errno.ENOSYS, errno.EPERM, errno.EINVAL})  # an older kernel, or a sandbox that forbids openat2
 
 
 def open_cached(path: str) -> int | None:
-    """Return a descriptor to read a file if its name is in the kernel's cache, else None."""
+    """Open a file for reading and return its descriptor, or None if the path is not in the kernel's cache."""
     call = _call()
     return None if call is None else call(os.fsencode(path))
 
 
 @functools.cache
 def _call() -> Callable[[bytes], int | None] | None:
-    """Return the function that opens a file, or None if the system does not have the call."""
+    """Return a function that opens a file with openat2, or None if that system call is unavailable."""
     if sys.platform != "linux" or os.uname().machine == "alpha":
         return None
-    import ctypes  # takes half a megabyte, which a server without large objects never needs
+    import ctypes  # imported late: it costs half a megabyte, and only large objects need it
 
-    # PyDLL keeps the GIL, unlike CDLL. The call never waits, and getting the GIL back could take long.
+    # Unlike CDLL, PyDLL does not release the GIL. The call never blocks, and reacquiring the GIL could be slow.
     syscall = ctypes.PyDLL(None, use_errno=True).syscall
     syscall.restype = ctypes.c_long
     how = (ctypes.c_uint64 * 3)(os.O_RDONLY | os.O_CLOEXEC, 0, _RESOLVE_CACHED)

@@ -1,8 +1,9 @@
-"""The directories of local storage. `open` creates them; a directory that is missing later has gone away.
+"""Creates the directories of local storage, and detects when they have disappeared.
 
-A disk that is not mounted leaves an empty mount point. To create missing directories there would mean writing to the
-wrong disk, and acknowledged data would be hidden as soon as the right disk is back. So after `open`, only directories
-that somebody may have tidied up are created again: empty ones below `blobs`, and this process's own below `tmp`.
+An unmounted disk leaves an empty mount point. Recreating the directories there would write to the wrong disk, and
+remounting the right disk would then hide acknowledged data. So only `open` creates the top-level directories. Later,
+only directories that a clean-up job may have removed are recreated: empty ones under `blobs`, and this process's
+directory under `tmp`.
 """
 
 from __future__ import annotations
@@ -19,13 +20,13 @@ from bleepstore.storage.local.temp_dir import HeldDirectory, OwnDirectory
 from bleepstore.util import file_modes
 
 _TRIES_MAX = 10
-# Errors for a path whose disk, server or FUSE process is gone.
+# Errors that a path can give when its disk, file server or FUSE process has disappeared.
 _LOST = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ESTALE, errno.ENOTCONN, errno.ENODEV, errno.ENXIO})
 _GONE = "The storage directory is gone. Is its disk mounted?"
 
 
 class LocalPlace:
-    """`sync_directory` makes a directory's entries durable. Thread-safe."""
+    """The directory tree of one local backend. Thread-safe. `sync_directory` makes a directory's entries durable."""
 
     def __init__(self, root: str, sync_directory: Callable[[str], None]) -> None:
         self.root = root
@@ -34,19 +35,19 @@ class LocalPlace:
         self.mark = os.path.join(self.root, MARK_NAME)
         self._sync_directory = sync_directory
         self._own = OwnDirectory(self.tmp)
-        self._file_mode: int | None = None  # of the files below `tmp`
+        self._file_mode: int | None = None  # mode of new files under `tmp`
         self._opened: tuple[int, int] | None = None  # device and inode of `blobs`
-        self._had_mark = False  # if so, a place without a mark is a different place
-        # Directories that this process has made durable in their parents. Another process may have created one and died
-        # before it did so.
+        self._had_mark = False  # if True and the ownership marker is missing, the storage location has been replaced
+        # Directories whose entry in their parent this process has fsynced. It is not enough that a directory exists:
+        # another process may have created it and died before the fsync.
         self._settled: set[str] = set()
 
-    # -- life ----------------------------------------------------------------------------------------------------
+    # -- opening, closing and checking ---------------------------------------------------------------------------
 
     def open(self) -> None:
-        """Create the directories that are missing. Raises: OSError, ServiceUnavailable.
+        """Create any missing directories. Raises: OSError, ServiceUnavailable.
 
-        If that fails, an existing place is open nevertheless.
+        Even after an error, the storage location counts as open if `blobs` exists.
         """
         if self._opened is not None:
             return
@@ -63,14 +64,14 @@ class LocalPlace:
                 self._had_mark = os.path.exists(self.mark)
 
     def write_mark(self, mark: bytes, temporary_name: str) -> None:
-        """Write the mark into the place that is there now, even if a different one is open.
+        """Write the ownership marker to the directory that is now at `root`, even if it is not the one that was opened.
 
         Raises: OSError, ServiceUnavailable.
         """
         if self._opened is None:
             for directory in (self.root, self.tmp):
                 self._make(directory)
-        # Use a separate directory for this file, because another thread may open or close the place meanwhile.
+        # Use a separate temporary directory, because another thread may call `open` or `close` meanwhile.
         own = HeldDirectory(self.tmp)
         try:
             local_files.replace(self.mark, mark, os.path.join(own.path, temporary_name))
@@ -88,9 +89,9 @@ class LocalPlace:
         return self._opened is not None
 
     def is_current(self) -> bool:
-        """Return whether the directory that was opened is still there. Raises: OSError.
+        """Return whether the directory that was opened is still in place. Raises: OSError.
 
-        Before `open`: whether a place that had a mark still has one.
+        Before `open`, return False only if an ownership marker was seen earlier and is now missing.
         """
         try:
             if self._opened is None:
@@ -102,16 +103,13 @@ class LocalPlace:
             return False
 
     def require(self) -> None:
-        """Raises: PlaceGone, OSError."""
+        """Raise PlaceGone if the storage directory has disappeared or been replaced. May also raise OSError."""
         if not self.is_current():
             raise PlaceGone(_GONE)
 
     @contextmanager
     def answering(self) -> Iterator[None]:
-        """Turn errors of the system into S3 errors, like `local_files.answering`.
-
-        Raises: PlaceGone if the place is gone.
-        """
+        """Convert OSError to an S3 error, or to PlaceGone if the storage directory has disappeared."""
         with local_files.answering():
             try:
                 yield
@@ -123,7 +121,7 @@ class LocalPlace:
     # -- files ---------------------------------------------------------------------------------------------------
 
     def create(self, name: str) -> tuple[str, int]:
-        """Create a temporary file. Returns its path and a descriptor to write it.
+        """Create a temporary file, and return its path and a writable descriptor.
 
         Raises: OSError, ServiceUnavailable.
         """
@@ -139,7 +137,7 @@ class LocalPlace:
         return path, local_files.create(path, self._file_mode)
 
     def move_in(self, temporary: str, path: str) -> None:
-        """Move a written and fsynced file to its final name, and make that durable (I2).
+        """Rename a written and fsynced file to its final name, and make the rename durable (I2).
 
         Raises: OSError, ServiceUnavailable.
         """
@@ -154,14 +152,14 @@ class LocalPlace:
                 break
             except FileNotFoundError:
                 if local_files.exists(path):
-                    break  # the file has been moved: NFS repeats a request whose answer was lost
+                    break  # the rename succeeded: NFS retransmits a request whose reply was lost
                 self.require()
                 if not local_files.exists(temporary):
                     raise ServiceUnavailable("Another process removed a file while it was being written.") from None
-                self._settled.difference_update(below_blobs)  # somebody has removed the empty directories
+                self._settled.difference_update(below_blobs)  # another process removed the empty directories
         else:
             raise ServiceUnavailable("Another process keeps removing the storage's directories.")
-        # The directories now contain a file, so nobody removes them as empty any more.
+        # The directories now contain a file, so a job that removes empty directories will leave them alone.
         for each in (self.root, self.blobs, *below_blobs):
             self._settle(each)
         self._sync_directory(directory)
@@ -169,7 +167,7 @@ class LocalPlace:
     # -- directories ---------------------------------------------------------------------------------------------
 
     def _make(self, directory: str) -> None:
-        """Create a directory and its parents if they are missing, so that they survive a power cut. Raises: OSError."""
+        """Durably create a directory and any missing parents. Raises: OSError."""
         if directory in self._settled:
             return
         parent = os.path.dirname(directory)
@@ -179,7 +177,7 @@ class LocalPlace:
         self._settle(directory)
 
     def _settle(self, directory: str) -> None:
-        """Make a directory's own entry durable. Raises: OSError."""
+        """Make a directory's entry in its parent durable. Raises: OSError."""
         if directory in self._settled:
             return
         try:
@@ -187,7 +185,7 @@ class LocalPlace:
         except PermissionError:
             if directory != self.root:
                 raise
-            # The directory above the root may belong to the operator, and the server may not be allowed to open it.
+            # The root's parent may belong to the operator, so the server may lack permission to open it.
         self._settled.add(directory)
 
 

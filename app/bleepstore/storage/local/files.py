@@ -1,4 +1,4 @@
-"""File system calls for local storage: free space, files, and listings of directories that change meanwhile."""
+"""File system helpers for local storage: free space, file creation, and listings that tolerate concurrent changes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bleepstore.util import file_modes
 GIB = 1 << 30
 MIB = 1 << 20
 SPACE_EVERY_S = 1.0
-O_DIRECT = getattr(os, "O_DIRECT", 0)  # not every system has it
+O_DIRECT = getattr(os, "O_DIRECT", 0)  # not available on every platform
 _FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 _SHORT_OF = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM})
 NOT_DIRECT = frozenset({errno.EINVAL, errno.EOPNOTSUPP})
@@ -24,7 +24,7 @@ _NOT_ALLOCATING = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
 
 @contextmanager
 def answering() -> Iterator[None]:
-    """Turn errors of the system into S3 errors. Their messages contain no path, because clients see them."""
+    """Convert OSError to an S3 error. The message omits the path, because clients see it."""
     try:
         yield
     except OSError as error:
@@ -37,7 +37,7 @@ def answering() -> Iterator[None]:
 
 
 def exists(path: str) -> bool:
-    """Return whether a path exists. Raises: OSError if that is unknown, where `os.path.exists` would return False."""
+    """Return whether a path exists. Unlike `os.path.exists`, raise OSError if that cannot be determined."""
     try:
         os.stat(path)
     except (FileNotFoundError, NotADirectoryError):
@@ -46,7 +46,7 @@ def exists(path: str) -> bool:
 
 
 def names(directory: str) -> list[str]:
-    """Return the names in a directory. Empty if the directory is gone, or is not a directory."""
+    """Return the names in a directory, or an empty list if the path is missing or is not a directory."""
     try:
         return os.listdir(directory)
     except (FileNotFoundError, NotADirectoryError):
@@ -54,7 +54,7 @@ def names(directory: str) -> list[str]:
 
 
 def files(directory: str) -> Iterator[tuple[str, int, int]]:
-    """Yield (name, size in bytes, modification time in ms) of each regular file in a directory. Reads it lazily."""
+    """Lazily yield (name, size in bytes, modification time in ms) for each regular file in a directory."""
     try:
         entries = os.scandir(directory)
     except (FileNotFoundError, NotADirectoryError):
@@ -70,9 +70,9 @@ def files(directory: str) -> Iterator[tuple[str, int, int]]:
 
 
 def create(path: str, mode: int | None = None) -> int:
-    """Create a file that must not exist yet, and return a descriptor to write it.
+    """Create a file that must not exist yet, and return a writable descriptor.
 
-    Without `mode`, the mode follows from that of the directory.
+    By default, the file's mode is derived from the directory's.
     """
     directory = os.path.dirname(path)
     mode = file_modes.file_mode(directory) if mode is None else mode
@@ -94,8 +94,9 @@ def replace(path: str, content: bytes, temporary: str) -> None:
 def set_direct(fd: int, *, is_direct: bool) -> None:
     """Turn direct I/O, which bypasses the page cache, on or off.
 
-    Raises: OSError if the file system does not support it.
-    Files are not opened with O_DIRECT, because a refused `open` has created the file nevertheless.
+    This is used instead of opening with O_DIRECT, because an `open` that rejects the flag still creates the file.
+
+    Raises: OSError if the file system does not support direct I/O.
     """
     flags = fcntl.fcntl(fd, fcntl.F_GETFL)
     fcntl.fcntl(fd, fcntl.F_SETFL, flags | O_DIRECT if is_direct else flags & ~O_DIRECT)
@@ -110,7 +111,7 @@ def sync_directory(directory: str) -> None:
 
 
 def try_write(path: str, fd: int) -> None:
-    """Write one byte through to the disk, then close and delete the file."""
+    """Write and fsync one byte, then close and delete the file."""
     try:
         try:
             os.write(fd, b".")
@@ -140,7 +141,7 @@ class Space:
         self._least_bytes = 0
 
     def require(self, size_bytes: int) -> None:
-        """Raises: SlowDown if `size_bytes` more would leave less free space than the reserve."""
+        """Raise SlowDown if writing `size_bytes` would leave less free space than the reserve."""
         now_s = self._monotonic()
         if self._asked_at is None or now_s - self._asked_at >= SPACE_EVERY_S:
             self._ask()
@@ -160,18 +161,18 @@ class Space:
 
 
 def default_reserve_bytes(total_bytes: int) -> int:
-    """Return 5 % of the file system, but at most 1 GiB.
+    """Return the default free-space reserve: 5 % of the file system, up to 1 GiB.
 
-    At least 128 MiB, for the metadata's log, but never more than a quarter of the file system.
+    The minimum is 128 MiB, for the metadata's log, or a quarter of the file system if that is less.
     """
     return min(GIB, max(total_bytes // 20, min(128 * MIB, total_bytes // 4)))
 
 
 def allocate(fd: int, size_bytes: int) -> int:
-    """Reserve disk space for a file. Returns the number of bytes reserved, 0 if the file system cannot do it.
+    """Reserve disk space for a file. Return the number of bytes reserved, or 0 if the file system cannot reserve.
 
-    The length of the file does not change. posix_fallocate is not used, because it writes every block where the file
-    system has no support.
+    The file's length does not change. This avoids posix_fallocate, which writes every block if the file system has no
+    native support.
     """
     function = _fallocate()
     if function is None:
@@ -188,9 +189,9 @@ def allocate(fd: int, size_bytes: int) -> int:
 def _fallocate() -> Callable[[int, int], int] | None:
     """Return a function that calls fallocate(2) with FALLOC_FL_KEEP_SIZE and returns errno.
 
-    None if the C library has none.
+    Returns None if the C library has no fallocate.
     """
-    import ctypes  # takes half a megabyte, which a server without large objects never needs
+    import ctypes  # imported late: it costs half a megabyte, and only large objects need it
 
     library = ctypes.CDLL(None, use_errno=True)
     call = getattr(library, "fallocate64", None) or getattr(library, "fallocate", None)

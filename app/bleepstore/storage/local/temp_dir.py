@@ -1,11 +1,11 @@
-"""A directory for each process's temporary files. Its lock tells other processes whether the owner is alive.
+"""Per-process directories for temporary files. Each has a lock that shows whether its process is still alive.
 
-    parent/812-9b1f…/     the process id, and 16 hexadecimal digits
-      lock                held by flock as long as the process lives
+    parent/812-9b1f…/     the process id and 16 hexadecimal digits
+      lock                locked with flock for as long as the process lives
       4f0c…               a file that is being written: 32 hexadecimal digits
 
-The clean-up tries to take the lock of each such directory. If the lock is free, the process is dead. Names of any other
-form belong to somebody else and are left alone.
+`remove_dead` tries to lock each directory. If it succeeds, the owning process is dead. Entries with other names are not
+ours and are left alone.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ _NO_LOCKS = frozenset({errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS})
 
 
 class OwnDirectory:
-    """The directory of this process. Thread-safe.
+    """This process's directory for temporary files. Thread-safe.
 
-    It is created when its path is first needed, which is after the fork. `parent` is never created.
+    The directory is created on first use, which is after the fork. `parent` is never created.
     """
 
     def __init__(self, parent: str) -> None:
@@ -41,15 +41,14 @@ class OwnDirectory:
         self._held: HeldDirectory | None = None
 
     def path(self) -> str:
-        """Raises: OSError, ServiceUnavailable."""
+        """Return the directory's path, creating the directory on first use. Raises: OSError, ServiceUnavailable."""
         held = self._held
         return self.another("") if held is None else held.path
 
     def another(self, lost: str) -> str:
-        """Return the path of a new directory that replaces `lost`, which somebody has removed.
+        """Create a directory to replace `lost`, which has been removed, and return its path.
 
-        Raises: the same as `path`.
-        If another thread has replaced it already, the new directory of that thread is returned.
+        If another thread has already replaced `lost`, return that thread's directory. Raises: the same as `path`.
         """
         with self._making:
             held = self._held
@@ -69,9 +68,9 @@ class OwnDirectory:
 
 
 class HeldDirectory:
-    """A directory whose lock is held.
+    """A new temporary directory that stays locked until `close`.
 
-    The lock's descriptor is closed on exec, so programs started by this process do not keep it.
+    The lock's descriptor is closed on exec, so programs that this process starts do not inherit the lock.
     """
 
     def __init__(self, parent: str) -> None:
@@ -79,7 +78,7 @@ class HeldDirectory:
         for _ in range(_TRIES_MAX):
             path = os.path.join(parent, f"{os.getpid()}-{secrets.token_hex(8)}")
             file_modes.make_directory(path)
-            # None: between these two calls a clean-up has taken the lock, and is about to remove the directory.
+            # None means that a concurrent `remove_dead` locked the new directory first and will remove it.
             lock_fd = _take_lock(path)
             if lock_fd is not None:
                 self.path, self._lock_fd = path, lock_fd
@@ -87,10 +86,7 @@ class HeldDirectory:
         raise OSError(errno.EBUSY, os.strerror(errno.EBUSY))
 
     def close(self) -> None:
-        """Remove the directory with our files in it, then release the lock.
-
-        `remove_dead` removes later what is left.
-        """
+        """Remove the directory and our files in it, then release the lock. `remove_dead` deletes any leftovers."""
         try:
             with suppress(OSError):
                 _empty(self.path)
@@ -99,7 +95,7 @@ class HeldDirectory:
 
 
 def remove_dead(parent: str) -> int:
-    """Remove the directories of dead processes, and return the number of files that these had left. Raises: OSError."""
+    """Remove the directories of dead processes, and return how many files they contained. Raises: OSError."""
     return sum(_remove_if_dead(os.path.join(parent, name)) for name in names(parent) if _DIRECTORY.fullmatch(name))
 
 
@@ -114,10 +110,11 @@ def _remove_if_dead(directory: str) -> int:
 
 
 def _take_lock(directory: str) -> int | None:
-    """Lock a directory and return the lock's descriptor.
+    """Lock a directory and return the lock's descriptor, or None if the directory is already locked or is missing.
 
-    None if somebody else holds the lock, or the directory is gone. The lock file is opened for writing, because NFS
-    requires that for an exclusive lock. Raises: OSError, ServiceUnavailable.
+    The lock file is opened for writing, because NFS requires that for an exclusive lock.
+
+    Raises: OSError, ServiceUnavailable.
     """
     try:
         fd = file_modes.open_file(os.path.join(directory, LOCK), os.O_RDWR)
@@ -142,7 +139,7 @@ def _take_lock(directory: str) -> int | None:
 
 
 def _empty(directory: str) -> int:
-    """Remove a directory whose lock we hold, and our files in it. Returns the number of files.
+    """Remove a directory that we have locked, and our files in it. Return the number of files removed.
 
     The lock file is deleted last, because it keeps other processes out.
     """
@@ -153,8 +150,8 @@ def _empty(directory: str) -> int:
     try:
         os.rmdir(directory)
     except OSError as error:
-        # The directory contains somebody else's file, or another process has created the lock file anew and looks after
-        # the directory itself. It is missing if such a process has already removed it.
+        # ENOTEMPTY: the directory contains a file that is not ours, or another process has recreated the lock file and
+        # will remove the directory itself. ENOENT: that process has already removed it.
         if error.errno not in (errno.ENOTEMPTY, errno.ENOENT):
             raise
     return len(left)

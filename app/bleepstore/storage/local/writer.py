@@ -1,11 +1,10 @@
-"""Writes one blob to a file of local storage, as far as possible past the page cache.
+"""Writes one blob to a local file, bypassing the page cache where possible.
 
     bytes     | 1 MiB | 1 MiB | … | pages | rest |
-    written   past the page cache         through it, because a file need not end at a page boundary
+    written   with direct I/O             through the cache, because a file need not end at a page boundary
 
-Bytes that a client has just sent are seldom read soon. Writing them past the cache saves a copy, fresh pages, and a
-writeback that somebody's later fsync would have to wait for. If the file system does not support it, everything goes
-through the cache.
+Uploaded data is seldom read again soon. Direct I/O avoids a copy, the allocation of cache pages, and a writeback that a
+later fsync would have to wait for. If the file system does not support direct I/O, all writes use the cache.
 """
 
 from __future__ import annotations
@@ -18,40 +17,40 @@ from bleepstore.storage.base import RoomWriter
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 from bleepstore.storage.local import files as local_files
 
-ALLOCATE_MIN_BYTES = 4 << 20  # for smaller files, reserving the space costs more than it saves
+ALLOCATE_MIN_BYTES = 4 << 20  # for smaller files, preallocating costs more than it saves
 PAGE_BYTES = 4_096
 
 
 class Directory(Protocol):
-    """The storage that the file belongs to."""
+    """The part of LocalStorage that a writer uses."""
 
     buffers: Buffers
-    writes_directly: bool  # false once the file system has refused it
+    writes_directly: bool  # set to False when the file system rejects direct I/O
 
     def require_space(self, size_bytes: int) -> None:
-        """Raises: SlowDown."""
+        """Raise SlowDown if there is not enough free space."""
 
     def move_in(self, temporary: str, ref: BlobRef) -> None:
-        """Give the file its final name."""
+        """Rename the file to its final name."""
 
 
 class LocalWriter(RoomWriter):
-    """Writes one blob. Use by one thread at a time."""
+    """Writes one blob. Only one thread at a time may use it."""
 
     def __init__(self, storage: Directory, ref: BlobRef, temporary: str, fd: int, size_hint: int) -> None:
-        """`fd` is open for writing on the empty file `temporary`.
+        """`fd` is a writable descriptor of the empty file `temporary`.
 
-        If this raises OSError, it has closed and deleted the file.
+        If the constructor raises OSError, it has closed and deleted the file.
         """
         self._storage = storage
         self._ref = ref
         self._temporary = temporary
-        self._size_bytes = 0  # in the file
+        self._size_bytes = 0  # bytes written to the file
         self._allocated_bytes = 0
         self._is_done = False
         self._buffer: memoryview | None = None
-        self._held = 0  # bytes in the buffer, which follow those in the file
-        self._odd = b""  # held bytes while there is no buffer: less than a page
+        self._held = 0  # bytes in the buffer, not yet written to the file
+        self._odd = b""  # unwritten bytes (less than a page), kept here while the writer has no buffer
         self._fd = fd
         self._is_direct = storage.writes_directly and self._go_direct()
         if size_hint >= ALLOCATE_MIN_BYTES:
@@ -88,7 +87,7 @@ class LocalWriter(RoomWriter):
             self._write_rest(fd)
             if self._allocated_bytes > self._size_bytes:
                 os.ftruncate(fd, self._size_bytes)
-            os.fsync(fd)  # never retried: after a failed fsync the kernel forgets which pages were dirty
+            os.fsync(fd)  # never retried: after a failed fsync, the kernel no longer knows which pages were dirty
             self._close()
             self._storage.move_in(self._temporary, self._ref)
         self._is_done = True
@@ -100,18 +99,18 @@ class LocalWriter(RoomWriter):
         self._is_done = True
         buffer, self._buffer = self._buffer, None
         if buffer is not None:
-            # Not reused: the thread that was filling it may not have noticed yet.
+            # Do not reuse the buffer: another thread may still be filling it.
             self._storage.buffers.lose(buffer)
         try:
             self._close()
             os.unlink(self._temporary)
         except OSError:
-            pass  # the original error matters more; `clean_up` deletes the file when this process is gone
+            pass  # the original error matters more; `clean_up` deletes the file after this process exits
 
     # -- the buffer ----------------------------------------------------------------------------------------------
 
     def _flush(self, count: int) -> None:
-        """Write the first `count` held bytes, which are whole pages. Move the rest, less than a page, to the front."""
+        """Write the first `count` buffered bytes (whole pages), and move the remainder to the start of the buffer."""
         buffer, fd = self._buffer, self._open_fd()
         if buffer is None or not count:
             return
@@ -161,9 +160,9 @@ class LocalWriter(RoomWriter):
         return self._storage.writes_directly
 
     def _give_up_direct(self, fd: int) -> None:
-        """Stop using direct I/O for this file, because it was refused.
+        """Stop using direct I/O for this file, because the file system rejected it.
 
-        If this was the first write, stop it for later files too.
+        If the first write was rejected, disable direct I/O for later files too.
         """
         if not self._size_bytes:
             self._storage.writes_directly = False

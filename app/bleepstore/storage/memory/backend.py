@@ -1,6 +1,6 @@
-"""Keeps blobs in the memory of one process, for tests and for stores that may lose their data.
+"""Stores blobs in memory, for tests and for stores that can afford to lose data.
 
-Only one process can use them. With a snapshot, they can outlive it.
+Only one process can use the blobs. An optional snapshot file preserves them across restarts.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ if TYPE_CHECKING:
 
 SIZE_MAX_BYTES = 1 << 30
 CHUNK_BYTES = memory_snapshot.READ_BYTES  # size of a blob's chunks; the last one may be shorter
-GARBAGE_GRACE_S = 60  # a reader may ask for the later parts of an object this long after it looked up the version
+GARBAGE_GRACE_S = 60  # after looking up a version, a reader has this long to open the object's later parts
 
 
 class MemoryStorage(ObjectStorage):
-    """`size_max_bytes` limits the size of all blobs together, including those that are still being written.
+    """The `memory` backend. `size_max_bytes` limits the total size of all blobs, including unfinished ones.
 
-    With `snapshot_path`, the blobs are written to that file every `snapshot_interval_s` if something has changed, and
-    `open` reads them. Changes after the last snapshot are lost with the process.
+    If `snapshot_path` is set, the blobs are saved to that file every `snapshot_interval_s` if anything has changed, and
+    `open` loads them. Changes since the last snapshot are lost when the process exits.
     """
 
     name = "memory"
@@ -71,22 +71,22 @@ class MemoryStorage(ObjectStorage):
         )
 
     def open(self) -> None:
-        """Raises: ServiceUnavailable where the snapshot is damaged or cannot be read."""
+        """Load the snapshot, if any, and start saving. Raises: ServiceUnavailable if it is damaged or unreadable."""
         snapshot = self._snapshot
         if snapshot is None or self._clockwork is not None:
             return
         snapshot.open()
         if self._is_loaded:
-            self._saved_changes = -1  # the file may have changed meanwhile, so write it anew
+            self._saved_changes = -1  # force a new snapshot: the file may have changed while the backend was closed
         else:
             self._load(snapshot)
         self._clockwork = Clockwork(self.save, self._snapshot_interval_s)
         self._clockwork.start()
 
     def close(self) -> None:
-        """Stop writing snapshots. The blobs stay in memory as long as this object exists.
+        """Stop writing snapshots. The blobs stay in memory for as long as this object exists.
 
-        No last snapshot is written, because servers end by being killed.
+        No final snapshot is written, because the server is crash-only: it is stopped by being killed.
         """
         clockwork, self._clockwork = self._clockwork, None
         if clockwork is not None:
@@ -95,7 +95,7 @@ class MemoryStorage(ObjectStorage):
             self._snapshot.close()
 
     def save(self) -> bool:
-        """Write a snapshot if something has changed since the last one. Returns whether it did.
+        """Write a snapshot if anything has changed since the last one. Return whether a snapshot was written.
 
         Raises: SlowDown, ServiceUnavailable.
         """
@@ -171,12 +171,12 @@ class MemoryStorage(ObjectStorage):
                 yield BlobInfo(ref, sum(map(len, chunks)), modified_ms)
 
     def clean_up(self) -> int:
-        return 0  # unfinished blobs are only in memory, so they are gone with their process
+        return 0  # unfinished blobs exist only in memory, so a dead process leaves none
 
     # -- the snapshot --------------------------------------------------------------------------------------------
 
     def _load(self, snapshot: Snapshot) -> None:
-        """Load the blobs of the snapshot. Raises: ServiceUnavailable, and then none is loaded."""
+        """Load all blobs from the snapshot. If this raises ServiceUnavailable, no blob has been loaded."""
         blobs = {ref: (chunks, modified_ms) for ref, chunks, modified_ms in snapshot.read()}
         with self._mutex:
             self._blobs |= blobs
@@ -190,7 +190,7 @@ class MemoryStorage(ObjectStorage):
         self._saved_changes = changes
 
     def _unloaded_blobs(self) -> Iterator[memory_snapshot.Blob]:
-        """Return the blobs of the snapshot if `open` has not loaded them."""
+        """Read the blobs from the snapshot file. Yields nothing if `open` has already loaded them."""
         return iter(()) if self._is_loaded or self._snapshot is None else self._snapshot.read()
 
     def _unloaded(self, wanted: BlobRef) -> tuple[Chunks, int] | None:
@@ -202,7 +202,7 @@ class MemoryStorage(ObjectStorage):
     # -- for the writer ------------------------------------------------------------------------------------------
 
     def take(self, size_bytes: int) -> None:
-        """Claim memory for a writer. Raises: SlowDown if that would exceed the limit."""
+        """Reserve memory for a writer. Raises: SlowDown if that would exceed the limit."""
         with self._mutex:
             if self._used_bytes + size_bytes > self._size_max_bytes:
                 raise _full()
@@ -260,7 +260,7 @@ class MemoryWriter(BlobWriter):
 
 
 def _pieces(chunks: Chunks, start: int, end: int) -> Iterator[bytes]:
-    """Yield the bytes [start, end). This keeps the chunks in memory, even if the blob is deleted meanwhile."""
+    """Yield the bytes [start, end). The iterator keeps the chunks alive even if the blob is deleted."""
     while start < end:
         stop = min(end, (start // CHUNK_BYTES + 1) * CHUNK_BYTES)
         at = start % CHUNK_BYTES

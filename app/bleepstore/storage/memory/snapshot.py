@@ -1,13 +1,14 @@
-"""The snapshot file in which `storage.backend: memory` can keep its blobs between two starts.
+"""The snapshot file that preserves the `memory` backend's blobs across restarts.
 
     magic
-    for each blob: reference, time, size, CRC-32 of these and of the bytes; the bytes
-    at the end: a reference of zeros, and the number of blobs
+    for each blob: reference, time, size, CRC-32 of those fields and the content; then the content
+    at the end: an all-zero reference, and the number of blobs
 
-A new snapshot is written beside the old one, synced and renamed over it. So a kill at any moment leaves one complete
-file, the old one or the new one.
-The mark has a file of its own, PATH.identity.json, because it is rewritten several times a minute and the snapshot may
-be as large as a GiB. Without a snapshot the mark is ignored.
+A new snapshot is written next to the old one, fsynced, and renamed over it. A kill at any moment therefore leaves one
+complete file, old or new.
+
+The ownership marker is in a separate file, PATH.identity.json, because it is rewritten several times a minute and the
+snapshot may be as large as a GiB. The marker is ignored if there is no snapshot.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ MAGIC: Final = b"bleepstore memory 1\n"
 READ_BYTES: Final = 1 << 20
 
 Chunks = Sequence[bytes]
-Blob = tuple[BlobRef, Chunks, int]  # its reference, bytes, and the time it was written, in ms
+Blob = tuple[BlobRef, Chunks, int]  # reference, content, and time of writing in ms
 
 _HEAD = struct.Struct(">16sQQ")
 _CRC = struct.Struct(">I")
@@ -42,7 +43,7 @@ _log = getLogger("bleepstore.storage")
 
 
 class Snapshot:
-    """The snapshot at `path`, and the mark beside it. Only one thread at a time may call `write` or `write_mark`."""
+    """The snapshot file at `path` and its ownership marker. Calls to `write` and `write_mark` must not overlap."""
 
     def __init__(self, path: str) -> None:
         self._path = os.path.abspath(path)
@@ -51,7 +52,7 @@ class Snapshot:
         self._opened: tuple[int, int] | None = None  # device and inode of the directory
 
     def open(self) -> None:
-        """Create the directory if it is missing. From then on a missing one is not created again.
+        """Create the snapshot's directory if necessary. If it disappears after this call, it is not recreated.
 
         Raises: SlowDown, ServiceUnavailable.
         """
@@ -69,7 +70,7 @@ class Snapshot:
             return self._opened in (None, self._identity())
 
     def require(self) -> None:
-        """Raises: PlaceGone, ServiceUnavailable."""
+        """Raise PlaceGone if the directory has disappeared or been replaced. May also raise ServiceUnavailable."""
         if not self.is_current():
             raise PlaceGone("The directory of the snapshot is gone. Is its disk mounted?")
 
@@ -83,10 +84,11 @@ class Snapshot:
         self._replace(self._path, lambda file: _write(file, blobs))
 
     def read(self) -> Iterator[Blob]:
-        """Yield every blob of the file, or nothing if there is no file.
+        """Yield every blob in the file, or nothing if there is no file.
 
-        Chunks have READ_BYTES; the last one may be shorter.
-        Raises: ServiceUnavailable if the file is damaged. Starting empty instead would lose the blobs that are intact.
+        Each chunk is READ_BYTES long, except that a blob's last chunk may be shorter.
+
+        Raises: ServiceUnavailable if the file is damaged, because starting empty would lose the intact blobs too.
         """
         if not self.exists():
             return
@@ -96,7 +98,7 @@ class Snapshot:
             yield from _blobs(file)
 
     def read_mark(self) -> bytes | None:
-        """Return the mark, or None if there is no mark or no snapshot. Raises: ServiceUnavailable."""
+        """Return the ownership marker, or None if it or the snapshot is missing. Raises: ServiceUnavailable."""
         with answering():
             if not exists(self._path) or not exists(self._mark_path):
                 return None
@@ -133,7 +135,7 @@ class Snapshot:
         return status.st_dev, status.st_ino
 
     def _tidy_up(self) -> None:
-        """Delete what killed writers left, and restrict the permissions of a snapshot that an older version wrote."""
+        """Delete the temporary files of killed processes, and tighten the permissions of an older release's snapshot."""
         ours = (re.escape(os.path.basename(path)) for path in (self._path, self._mark_path))
         pattern = re.compile(rf"(?:{'|'.join(ours)})\.[0-9a-f]{{16}}\.tmp", re.ASCII)
         for name, _, _ in files(self._directory):
@@ -143,7 +145,7 @@ class Snapshot:
 
 
 class Clockwork:
-    """Calls `save` every `interval_s` in its own thread, until it is stopped.
+    """Calls `save` every `interval_s` in a background thread until stopped.
 
     A failure is logged, and the next call tries again.
     """
@@ -180,7 +182,7 @@ def _write(file: BinaryIO, blobs: Iterable[Blob]) -> None:
 
 
 def _blobs(file: BinaryIO) -> Iterator[Blob]:
-    """Yield the blobs that follow the magic. Raises: ValueError, struct.error if the file is damaged."""
+    """Yield the blobs that follow the magic string. Raises: ValueError or struct.error if the file is damaged."""
     count = 0
     while True:
         head = file.read(_HEAD.size)

@@ -1,4 +1,4 @@
-"""What all backends for network services share: retries, multipart uploads in bounded memory, and resumable downloads."""
+"""Code shared by all remote backends: retries, multipart uploads in bounded memory, and resumable downloads."""
 
 from typing import TYPE_CHECKING
 

@@ -1,17 +1,11 @@
-"""The common part of all back ends that keep blobs in a service over a network.
+"""The base class of backends that store blobs in a network service.
 
     <prefix>blobs/4f/4f0c…    a blob; its name ends with the reference, 32 hexadecimal digits
-    <prefix>probe/9b1f…       written from time to time by one process, to test whether it can write
-    <prefix>identity.json     the mark: whose blobs these are; the only object that is ever replaced
+    <prefix>probe/9b1f…       a test object that one process writes periodically, to check that writes succeed
+    <prefix>identity.json     the ownership marker, the only object that is ever replaced
 
-An adapter derives from RemoteStorage and gives it an Upstream (remote_upstream), which makes single attempts. Bounded
-retries, S3's errors, memory for parts, background uploads of parts, resumed downloads and the probe are here:
-
-    remote_upstream   Upstream, Upload, Download: what an adapter implements
-    remote_calls      Calls: attempts and their bounds; Kind and Trouble: what an exception means
-    remote_writer     RemoteWriter; remote_memory: PartMemory
-    remote_body       RemoteBody
-    remote_probe      Probe
+An adapter subclasses RemoteStorage and supplies an Upstream (upstream.py), which makes one attempt per call. This
+package adds retries, S3 errors, bounded memory for parts, background uploads, resumed downloads and the health probe.
 """
 
 from __future__ import annotations
@@ -34,17 +28,17 @@ from bleepstore.storage.remote.retry import Calls, Kind, NoWatch, Trouble, Upstr
 from bleepstore.storage.remote.upstream import Upstream
 from bleepstore.storage.remote.writer import RemoteWriter
 
-GARBAGE_GRACE_S = 3_600  # the slowest reader may still open a blob this long after its last row was deleted
+GARBAGE_GRACE_S = 3_600  # a slow reader may still open a blob this long after its last row was deleted
 THREAD_WAIT_MAX_S = 10.0
-SCAN_PAGES_MAX = 1_000_000  # ends a listing that would go on for ever
+SCAN_PAGES_MAX = 1_000_000  # stops a listing that would never end
 
 _REFERENCE = re.compile(r"[0-9a-f]{32}", re.ASCII)
 
 
 class RemoteStorage(ObjectStorage):
-    """`connect` returns an Upstream whose client is ready. It is called in each process, after the fork.
+    """A backend on top of an Upstream. `connect` creates the Upstream, and is called in each process after the fork.
 
-    `watch` is told of every attempt. It may be set before `open`.
+    Every attempt is reported to `watch`, which may be set before `open`.
     """
 
     shared = True
@@ -107,14 +101,14 @@ class RemoteStorage(ObjectStorage):
                 calls.run("put", upstream.replace, self.prefix + MARK_NAME, memoryview(mark))
 
     def create(self, size_hint: int | None = None) -> RemoteWriter:
-        """Begin a blob. Nothing is sent before a part is full, or the blob has ended. Raises: EntityTooLarge."""
+        """Start a blob. Nothing is sent until a part is full or the blob is committed. Raises: EntityTooLarge."""
         return self.restore(BlobRef(secrets.token_hex(16)), size_hint)
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> RemoteWriter:
         return RemoteWriter(self.calls, self.upstream, self._memory, ref, self._name(ref), size_hint)
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
-        """Return bytes if the range fits into one chunk, else an iterator.
+        """Return the range as bytes if it fits in one chunk, or as an iterator otherwise.
 
         Raises: BlobMissing, InternalError, SlowDown, ServiceUnavailable.
         """
@@ -124,7 +118,7 @@ class RemoteStorage(ObjectStorage):
         if start < 0 or (end is not None and end < start):
             raise InternalError(f"blob {ref} asked for [{start}, {end})")
         if end == start or (end is None and start):
-            # An empty range cannot be requested, and the blob may end at `start`.
+            # HTTP cannot request an empty range, and an open-ended range is empty if the blob ends at `start`.
             size_bytes = calls.run("size", upstream.size, name)
             end = size_bytes if end is None else end
             if end > size_bytes or start > size_bytes:
@@ -154,11 +148,11 @@ class RemoteStorage(ObjectStorage):
         raise InternalError("The storage service's listing has no end.")
 
     def clean_up(self) -> int:
-        """Do nothing, for services that drop abandoned uploads by themselves. Other adapters abort them here."""
+        """Do nothing, which suits services that expire abandoned uploads. Other adapters override this to abort them."""
         return 0
 
     def is_blob(self, name: str) -> bool:
-        """Return whether an object in the service has a name that only this back end gives."""
+        """Return whether an object's name has the form that this backend uses for blobs."""
         ref = BlobRef(name.rpartition("/")[2])
         return _REFERENCE.fullmatch(ref) is not None and name == self._name(ref)
 
@@ -175,9 +169,9 @@ class RemoteStorage(ObjectStorage):
         return upstream, calls
 
     def _connection_before_open(self) -> tuple[Upstream, Calls]:
-        """Connect for a request or the sweep, which must not fail for all back ends because one has wrong settings.
+        """Create a connection for a request or the sweep while the backend is not open.
 
-        Raises: ServiceUnavailable in place of ConfigError.
+        Raises: ServiceUnavailable instead of ConfigError, so that one misconfigured backend does not affect the others.
         """
         try:
             return self._connection()
@@ -186,7 +180,7 @@ class RemoteStorage(ObjectStorage):
 
     @contextmanager
     def _connected(self) -> Iterator[tuple[Upstream, Calls]]:
-        """Yield the connection of `open`. Before `open`, yield a temporary one and close it afterwards."""
+        """Yield the connection that `open` created. Before `open`, yield a temporary one and close it afterwards."""
         if self._opened is not None:
             yield self._opened
             return
@@ -202,7 +196,7 @@ class RemoteStorage(ObjectStorage):
         return self._opened
 
     def _write_something(self) -> None:
-        """Write and delete a small object, without retries: a health check is about the present state."""
+        """Write and delete a small object. There are no retries, because a health check reports the current state."""
         upstream, calls = self._open()
         calls.once("probe", upstream.put, self._probe_name, memoryview(b"probe"))
         try:
@@ -219,7 +213,7 @@ class RemoteStorage(ObjectStorage):
 def _beginning(upstream: Upstream, name: str) -> bytes:
     """Return the first MARK_MAX_BYTES of an object.
 
-    One attempt reads them all, because the next may find another object.
+    The download is never resumed, because the object may be replaced between two attempts.
     """
     download = upstream.get(name, 0, None)
     try:

@@ -1,7 +1,7 @@
-"""Credentials that a vendor's library obtains from a file, a program or a service.
+"""Error handling for credentials that a vendor's library obtains from a file, a program or a service.
 
-Such a library raises more than its own exceptions: also errors of the files that it reads, and of answers that it does
-not expect. None of them may look like a fault of BleepStore, or stop the server.
+Besides their own exceptions, these libraries raise errors about unreadable files and unexpected responses. None of
+those errors may stop the server or look like a bug in BleepStore.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ from typing import Final, TypeVar
 
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError, describe
 
-AGAIN_S: Final = 5.0  # pause before a source is asked again after a failure that the operator has to fix
+AGAIN_S: Final = 5.0  # delay before retrying a source after a failure that the operator must fix
 
 T = TypeVar("T")
 
 
 class Source:
-    """Obtains credentials in one thread at a time. Threads that wait for it share its failure.
+    """Obtains credentials in one thread at a time. If that fails, the waiting threads get the same failure.
 
-    `explain` says what an exception means to an operator.
+    `explain` converts an exception to a Trouble for the operator.
     """
 
     def __init__(
@@ -31,12 +31,13 @@ class Source:
         self._monotonic = monotonic
         self._lock = threading.Lock()
         self._trouble: Trouble | None = None
-        self._ask_from_s = 0.0  # calls that began before this time get the last failure as their answer
+        self._ask_from_s = 0.0  # calls that began before this time reuse the last failure
 
     def obtain(self, ask: Callable[[], T], spare: T | None = None) -> T:
-        """Return the result of `ask`.
+        """Call `ask` to obtain credentials, and return them.
 
-        If there is a `spare`, return that while another thread asks, or when the source fails.
+        If `spare` is given, return it instead of waiting for another thread or raising an error.
+
         Raises: UpstreamError for every kind of failure.
         """
         began_s = self._monotonic()
@@ -61,6 +62,6 @@ class Source:
 
 
 def cause(error: Exception) -> str:
-    """Return an exception's name and, if it concerns a file, the name of that file."""
+    """Return an exception's class name, followed by the file name if the error concerns a file."""
     file = error.filename if isinstance(error, OSError) else None
     return describe(error) if file is None else f"{describe(error)} {file}"

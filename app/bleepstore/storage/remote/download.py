@@ -1,4 +1,4 @@
-"""Downloads a blob from a storage service. Counts the bytes, and resumes where a connection breaks."""
+"""Downloads a blob from a storage service, verifies its length, and resumes after a broken connection."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.storage.remote.retry import Attempts, Calls, Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download
 
-# Limit for a whole chunk. A service may send it in tiny pieces, each of them within the time-out for reading.
+# Time limit for a whole chunk. The read timeout alone would not stop a service that sends a few bytes at a time.
 CHUNK_TIMEOUT_S = 60.0
 
 _TOO_SLOW = Trouble(Kind.AWAY, "TooSlow")
@@ -19,9 +19,9 @@ ENDS_EARLY = Trouble(Kind.WRONG, "EndsEarly")
 class RemoteBody:
     """An iterator over exactly the bytes [start, end) of one blob, in chunks of at most CHUNK_MAX_BYTES.
 
-    The constructor opens the stream. A stream that breaks or ends early is opened again at the same position. The
-    number of attempts is limited, and counted anew after each complete chunk. Only one thread at a time may use it, not
-    always the same one.
+    The constructor opens the stream. A stream that breaks or ends early is reopened at the same position. The number of
+    attempts is limited, and the count restarts after each complete chunk. Different threads may use the iterator, but
+    only one at a time.
     """
 
     def __init__(
@@ -96,10 +96,7 @@ class RemoteBody:
             stream.close()
 
     def _finish(self) -> None:
-        """Read to the end of the response, so that its connection can be reused.
-
-        Failures of the service are ignored.
-        """
+        """Read to the end of the response, so that its connection can be reused. Ignores service failures."""
         stream = self._stream
         if stream is not None:
             try:

@@ -1,4 +1,4 @@
-"""Connections, request bodies and responses for the clients that use `requests`: those of Google and Azure."""
+"""Connection pooling, request bodies and downloads for the `gcp` and `azure` backends, which use `requests`."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from urllib3.connection import HTTPConnection
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError, describe
 from bleepstore.storage.remote.upstream import CONNECTIONS_MAX, Download
 
-HOSTS_MAX = 4  # the service, and those that issue credentials
+HOSTS_MAX = 4  # the storage service, plus the hosts that issue credentials
 PIECE_BYTES = 1 << 16
-# Firewalls and load balancers on the way may forget an idle connection without telling either side.
+# Firewalls and load balancers may drop an idle connection without notifying either side.
 KEEPALIVE = (
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
     (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 60),
@@ -31,13 +31,13 @@ _CONTENT_RANGE = re.compile(r"bytes (\d+)-\d+/(\d+)", re.ASCII)
 
 
 def prepare(session: requests.Session, url: str) -> None:
-    """Make a session ready for requests to this service: a connection pool, and the environment's proxies and CAs.
+    """Configure a session for the service at `url`: a connection pool, and the proxies and CAs from the environment.
 
-    The environment is read once, because reading it for every request costs a fourth as much as everything else
-    together. The file .netrc is never read, because its credentials would replace the signature.
+    The environment is read only once, because reading it each time adds a quarter to the cost of a request. .netrc is
+    never read, because its credentials would replace the request's signature.
     """
     for adapter in session.adapters.values():
-        # The vendor's adapters stay, because they may have a client certificate to present.
+        # Keep the vendor's adapters, because they may hold a client certificate.
         assert isinstance(adapter, HTTPAdapter), "requests has no others"
         adapter.init_poolmanager(HOSTS_MAX, CONNECTIONS_MAX, socket_options=_SOCKET_OPTIONS)
     session.proxies = get_environ_proxies(url)
@@ -46,10 +46,10 @@ def prepare(session: requests.Session, url: str) -> None:
 
 
 class Pieces:
-    """A request body that is sent in pieces, without copying them together.
+    """A request body that is sent in small chunks, without copying or joining its buffers.
 
-    Each piece has the full time-out for sending. One call of `sendall` has to send everything within the time-out, for
-    which the client uses the short one for connecting.
+    Each chunk gets the full send timeout. A single `sendall` would have to send the whole body within one timeout, and
+    the client uses the short connect timeout for sending.
     """
 
     def __init__(self, contents: tuple[bytes | memoryview, ...]) -> None:
@@ -60,7 +60,7 @@ class Pieces:
         return self._size_bytes
 
     def __iter__(self) -> Iterator[memoryview]:
-        """Yield all pieces, each time anew, because a request may be repeated."""
+        """Yield the chunks. Each call starts from the beginning, because a request may be retried."""
         for content in self._contents:
             view = memoryview(content)
             for start in range(0, len(view), PIECE_BYTES):
@@ -68,10 +68,10 @@ class Pieces:
 
 
 class ResponseDownload(Download):
-    """The response to a GET whose body has not been read yet."""
+    """A GET response whose body has not been read yet."""
 
     def __init__(self, response: requests.Response, start: int) -> None:
-        """A response that does not begin at `start` is closed. Raises: UpstreamError in that case."""
+        """Close the response and raise UpstreamError if it does not begin at `start`."""
         self._response = response
         size_bytes = _size_of_object(response, start)
         if size_bytes is None:
@@ -80,7 +80,7 @@ class ResponseDownload(Download):
         self.size_bytes = size_bytes
 
     def read(self, count: int) -> bytes:
-        """Return what has arrived, as soon as there is something, so that callers notice a service that is too slow."""
+        """Return bytes as soon as any have arrived, so that the caller can detect a service that is too slow."""
         content: bytes = self._response.raw.read1(count, decode_content=False)
         return content
 
@@ -89,17 +89,14 @@ class ResponseDownload(Download):
 
 
 def transport_trouble(error: Exception) -> Trouble | None:
-    """Return what an exception of `requests`, or of the transport below it, means: no connection, or one that broke."""
+    """Classify a failed or broken connection reported by `requests` or urllib3. Return None for other exceptions."""
     if isinstance(error, (OSError, urllib3.exceptions.HTTPError)):  # the exceptions of `requests` are OSErrors
         return Trouble(Kind.AWAY, describe(error))
     return None
 
 
 def _size_of_object(response: requests.Response, start: int) -> int | None:
-    """Return the size of the whole object, from a response that should begin at `start`.
-
-    None if it begins elsewhere.
-    """
+    """Return the size of the whole object, or None if the response does not begin at `start`."""
     status, headers = response.status_code, response.headers
     if status == requests.codes.partial_content:
         match = _CONTENT_RANGE.match(headers.get("Content-Range", ""))

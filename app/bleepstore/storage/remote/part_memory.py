@@ -1,8 +1,8 @@
-"""Memory for parts on their way to a storage service. Its size is limited for each back end and worker.
+"""Memory for upload parts that are waiting to be sent to a storage service, limited per backend and worker.
 
-A writer that waits for its client reports this (`rest`). If another writer then needs memory, the one that has rested
-longest moves its bytes to an unnamed file in the directory for temporary files. So a client that pauses does not keep
-others from writing, and no disk is used while there is enough memory.
+A writer that is waiting for its client marks itself idle. If another writer needs memory, the writer that has been idle
+longest spills its bytes to an unnamed temporary file. A paused client therefore cannot block other uploads, and no disk
+is used while there is enough memory.
 """
 
 from __future__ import annotations
@@ -15,23 +15,24 @@ from typing import Protocol
 
 from bleepstore.domain.errors import SlowDown
 
-PART_BYTES = 8 << 20  # S3 needs at least 5 MiB, other services multiples of 256 KiB; 10,000 parts are 78 GiB
-CAPACITY_BYTES = PART_BYTES + (1 << 16)  # a writer holds this much before it knows that there is more than one part
+PART_BYTES = 8 << 20  # S3 requires at least 5 MiB, other services multiples of 256 KiB; 10,000 parts are 78 GiB
+# A writer buffers this much before it concludes that the blob needs more than one part.
+CAPACITY_BYTES = PART_BYTES + (1 << 16)
 PARTS_MAX = 8
 WAIT_MAX_S = 10.0
-FREE_MAX = 2  # unused buffers of CAPACITY_BYTES that are kept for the next writers
+FREE_MAX = 2  # maximum number of unused full-size buffers kept for reuse
 
 
 class Resting(Protocol):
     def spill(self) -> None:
-        """Move the held bytes to a file and give the memory back, unless this writer is working again.
+        """Move the buffered bytes to a file and release the buffer, unless the writer has become active again.
 
         Raises: OSError.
         """
 
 
 class PartMemory:
-    """One per back end and process. Thread-safe."""
+    """A bounded pool of part buffers. Each backend has one in each process. Thread-safe."""
 
     def __init__(
         self,
@@ -45,7 +46,7 @@ class PartMemory:
         self._monotonic = monotonic
         self._changed = threading.Condition()
         self._used_bytes = 0
-        self._resting: dict[int, Resting] = {}  # by `id`; the one that has rested longest comes first
+        self._resting: dict[int, Resting] = {}  # keyed by `id`, longest idle first
         self._free: list[memoryview] = []
 
     @property
@@ -53,9 +54,9 @@ class PartMemory:
         return self._used_bytes
 
     def take(self, size_bytes: int) -> memoryview:
-        """Return memory with undefined content, and wait for it if necessary. Raises: SlowDown.
+        """Return a buffer with undefined content, waiting for memory if necessary. Raises: SlowDown.
 
-        The caller must not hold any memory yet, because writers could then wait for each other.
+        The caller must not already hold a buffer, or writers could deadlock.
         """
         deadline_s = self._monotonic() + self._wait_max_s
         while True:
@@ -70,10 +71,7 @@ class PartMemory:
                     self._changed.wait(left_s)
 
     def take_at_once(self, size_bytes: int) -> memoryview | None:
-        """Do the same as `take` without waiting.
-
-        None if no memory is free and no resting writer can give up its own.
-        """
+        """Return a buffer without waiting, or None if no memory is free and no idle writer can release any."""
         while not self._claim(size_bytes):
             with self._changed:
                 if not self._resting:
@@ -82,7 +80,7 @@ class PartMemory:
             try:
                 victim.spill()
             except OSError:
-                pass  # no room for a file either: that writer keeps its bytes until its client goes on
+                pass  # no disk space either, so that writer keeps its buffer until its client resumes
         try:
             return self._make(size_bytes)
         except BaseException:
@@ -90,17 +88,17 @@ class PartMemory:
             raise
 
     def give_back(self, buffer: memoryview) -> None:
-        """Take back a buffer that nobody uses any more."""
+        """Release a buffer that is no longer in use."""
         if len(buffer) == CAPACITY_BYTES and len(self._free) < FREE_MAX:
             self._free.append(buffer)
         self._return(len(buffer))
 
     def lose(self, buffer: memoryview) -> None:
-        """Take back a buffer that another thread may still be using. It is not reused."""
+        """Release a buffer without reusing it, because another thread may still be using it."""
         self._return(len(buffer))
 
     def rest(self, writer: Resting) -> None:
-        """Note that a writer holds memory while it waits for its client."""
+        """Record that a writer holds memory while it waits for its client."""
         with self._changed:
             self._resting[id(writer)] = writer
             self._changed.notify_all()
@@ -131,8 +129,5 @@ class PartMemory:
 
 
 def mapped(size_bytes: int) -> memoryview:
-    """Return memory outside the heap.
-
-    When it is released, the system gets it back at once, whichever thread used it.
-    """
+    """Allocate memory with mmap, so that the system reclaims it as soon as it is released, whichever thread used it."""
     return memoryview(mmap.mmap(-1, size_bytes, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS))

@@ -1,4 +1,4 @@
-"""Tests in the background whether a back end would accept a write now, so that nobody waits for one that hangs."""
+"""Checks a backend's health in a background thread, so that callers never block on a service that hangs."""
 
 from __future__ import annotations
 
@@ -9,12 +9,16 @@ from collections.abc import Callable
 from bleepstore.domain.types import Health
 
 FRESH_S = 5.0  # a result is reused for this long
-SLOW_S = 2.0  # a probe under way for longer means that the service hangs
+SLOW_S = 2.0  # if a probe takes longer than this, the service is considered hung
 WAIT_MAX_S = 0.8
 
 
 class Probe:
-    """`attempt` writes something small, or raises. `explain` describes its exception to an operator."""
+    """A background health check with a cached result.
+
+    `attempt` runs the check, such as a small write, and raises on failure. `explain` describes that exception for the
+    operator.
+    """
 
     def __init__(
         self,
@@ -27,15 +31,16 @@ class Probe:
         self._explain = explain
         self._monotonic = monotonic
         self._lock = threading.Lock()
-        self._health: Health | None = None  # of the last probe that ended
+        self._health: Health | None = None  # result of the last finished probe
         self._ended_s = 0.0
-        self._began_s: float | None = None  # of the one that is under way
+        self._began_s: float | None = None  # start time of the running probe, if any
         self._done = threading.Event()
 
     def health(self) -> Health:
-        """Return the latest result, within a second. If it is older than FRESH_S, a new probe is started first.
+        """Return the latest result within a second. Start a new probe if that result is older than FRESH_S.
 
-        While a probe takes longer than WAIT_MAX_S, the previous result is returned, and after SLOW_S a failure.
+        If the probe does not finish within WAIT_MAX_S, return the previous result. Once it has run for SLOW_S, report a
+        failure.
         """
         with self._lock:
             now_s = self._monotonic()

@@ -1,7 +1,7 @@
-"""Requests to a storage service: a limited number of attempts, and failures as S3 errors.
+"""Retries requests to a storage service, and converts their failures to S3 errors.
 
-The retries of the vendor's client are switched off, so only these rules apply: at most ATTEMPTS_MAX attempts, growing
-pauses, and no new attempt after a deadline. Every request may be repeated, because references are fresh (I1).
+The vendor's own retries are disabled, so only these rules apply: at most ATTEMPTS_MAX attempts, exponential backoff,
+and no new attempt after a deadline. Every request is safe to retry, because each blob has a new reference (I1).
 """
 
 from __future__ import annotations
@@ -20,31 +20,28 @@ T = TypeVar("T")
 
 ATTEMPTS_MAX = 4
 FIRST_PAUSE_S = 0.1
-PAUSE_FACTOR = 3  # 0.1 s, 0.3 s, 0.9 s, each varied at random by up to half
+PAUSE_FACTOR = 3  # delays of 0.1 s, 0.3 s and 0.9 s, each with up to 50 % jitter
 DEADLINE_S = 20.0
-# Time-outs for the vendor's client. READ_TIMEOUT_S and JOIN_TIMEOUT_S limit how long a service may be silent.
+# Timeouts for the vendor's client. READ_TIMEOUT_S and JOIN_TIMEOUT_S limit how long a service may send nothing.
 CONNECT_TIMEOUT_S = 3.0
 READ_TIMEOUT_S = 10.0
-JOIN_TIMEOUT_S = 120.0  # for joining an upload's parts into one object, which takes services up to minutes
-JOIN_DEADLINE_S = 300.0  # replaces DEADLINE_S for the same request
+JOIN_TIMEOUT_S = 120.0  # for completing a multipart upload, which can take a service minutes
+JOIN_DEADLINE_S = 300.0  # replaces DEADLINE_S when completing a multipart upload
 
 _log = logging.getLogger("bleepstore.storage")
 
 
 class Kind(enum.Enum):
-    """What went wrong with a request.
+    """The category of a failed request. AWAY, THROTTLED, EXPIRED and WRONG may be transient, and are retried."""
 
-    AWAY, THROTTLED, EXPIRED and WRONG may be temporary, so these requests are repeated.
-    """
-
-    THROTTLED = "throttled"  # the service asks for fewer requests
-    FULL = "full"  # no room, or over a quota
-    AWAY = "away"  # no connection, a time-out, a status of 500 and above
-    EXPIRED = "expired"  # credentials that were valid until now; the adapter gets new ones for the next attempt
-    REFUSED = "refused"  # credentials, permissions, or a bucket that is missing or elsewhere: the operator has to act
+    THROTTLED = "throttled"  # the service is limiting the request rate
+    FULL = "full"  # out of space, or over a quota
+    AWAY = "away"  # unavailable: no connection, a timeout, or a status of 500 or above
+    EXPIRED = "expired"  # the credentials have just expired; the adapter gets new ones for the next attempt
+    REFUSED = "refused"  # bad credentials or permissions, or a missing or misplaced bucket: the operator must act
     MISSING = "missing"  # there is no such object
-    SHORT = "short"  # the object is shorter than the range asked for
-    WRONG = "wrong"  # a checksum or a length does not fit
+    SHORT = "short"  # the object is shorter than the requested range
+    WRONG = "wrong"  # a checksum or length does not match
 
 
 _MAY_PASS = frozenset({Kind.THROTTLED, Kind.AWAY, Kind.EXPIRED, Kind.WRONG})
@@ -64,9 +61,9 @@ _ANSWERS: dict[Kind, tuple[type[S3Error], str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Trouble:
-    """One failure. `code` is the vendor's name for it, `advice` tells an operator what to do.
+    """A classified failure. `code` is the vendor's error code, and `advice` tells the operator what to do.
 
-    Neither contains a secret.
+    Neither may contain a secret.
     """
 
     kind: Kind
@@ -78,7 +75,7 @@ class Trouble:
 
 
 def kind_of_status(status: int) -> Kind | None:
-    """Return what an HTTP status means if the service gives no code of its own. None if that depends on the service."""
+    """Classify an HTTP status that came without a vendor's error code. Return None if its meaning varies by service."""
     return _KINDS_OF_STATUS.get(status) or (Kind.AWAY if status >= 500 else None)
 
 
@@ -86,7 +83,7 @@ _KINDS_OF_STATUS = {408: Kind.AWAY, 416: Kind.SHORT, 429: Kind.THROTTLED, 507: K
 
 
 class UpstreamError(Exception):
-    """Raised by an adapter that finds a failure itself, such as a wrong checksum or a body that ends early."""
+    """A failure that the adapter itself detects, such as a wrong checksum or a truncated body."""
 
     def __init__(self, trouble: Trouble) -> None:
         super().__init__(str(trouble))
@@ -94,16 +91,16 @@ class UpstreamError(Exception):
 
 
 class Watch(Protocol):
-    """Counts requests, from any thread.
+    """Receives a backend's request metrics. May be called from any thread.
 
-    `op` names the operation; `outcome` is "ok" or names the failure, such as a Kind's value.
+    `op` names the operation. `outcome` is "ok" or the name of the failure, such as a Kind's value.
     """
 
     def request(self, op: str, outcome: str, seconds: float) -> None:
-        """One attempt has ended."""
+        """Record a finished attempt."""
 
     def retry(self, op: str) -> None:
-        """An attempt that failed is about to be repeated."""
+        """Record that a failed attempt is about to be retried."""
 
 
 class NoWatch:
@@ -115,9 +112,9 @@ class NoWatch:
 
 
 class Calls:
-    """The requests of one back end.
+    """Runs one backend's requests, with retries, metrics and logging.
 
-    `classify` returns what a vendor's exception means, and None for any other exception.
+    `classify` converts a vendor's exception to a Trouble, and returns None for any other exception.
     """
 
     def __init__(
@@ -142,9 +139,9 @@ class Calls:
         attempts_max: int = ATTEMPTS_MAX,
         deadline_s: float = DEADLINE_S,
     ) -> T:
-        """Call `request(*args)` until it succeeds, and return its result. `op` is one word: "put", "get", "delete" …
+        """Call `request(*args)` with retries, and return its result. `op` names the operation, such as "put".
 
-        Raises: the S3 error of the last Trouble; other exceptions of `request` as they are.
+        Raises: the S3 error for the last failure. An exception that cannot be classified is raised unchanged.
         """
         attempts = Attempts(self, op, attempts_max, deadline_s)
         while True:
@@ -154,7 +151,7 @@ class Calls:
                 attempts.after(error)
 
     def once(self, op: str, request: Callable[..., T], *args: object) -> T:
-        """Make one attempt, and count it. Raises: what `request` raises."""
+        """Make one attempt and record its outcome. Exceptions from `request` are raised unchanged."""
         began_s = self.monotonic()
         outcome = "ok"
         try:
@@ -170,7 +167,7 @@ class Calls:
         return error.trouble if isinstance(error, UpstreamError) else self._classify(error)
 
     def refuse(self, op: str, trouble: Trouble, attempts: int) -> NoReturn:
-        """Log the failure for the operator, and raise the S3 error for the client, without any of the vendor's text."""
+        """Log the failure for the operator, and raise an S3 error that contains none of the vendor's text."""
         kind = trouble.kind
         _log.log(
             logging.INFO if kind is Kind.MISSING else logging.WARNING,
@@ -185,7 +182,7 @@ class Calls:
 
 
 class Attempts:
-    """Counts the attempts of one request, or of a download since its last progress."""
+    """The retry state of one request, or of a download since it last made progress."""
 
     def __init__(self, calls: Calls, op: str, attempts_max: int = ATTEMPTS_MAX, deadline_s: float = DEADLINE_S) -> None:
         """No attempt begins later than `deadline_s` after the first one."""
@@ -200,9 +197,9 @@ class Attempts:
         self._began_s = self._calls.monotonic()
 
     def after(self, error: Exception) -> None:
-        """Wait until the next attempt is due.
+        """Handle a failed attempt: sleep until the next one is due.
 
-        Raises: the S3 error if there is to be none; `error` if it is not the vendor's.
+        Raises: the S3 error if the request must not be retried; `error` itself if it cannot be classified.
         """
         calls = self._calls
         trouble = calls.trouble(error)
@@ -218,5 +215,5 @@ class Attempts:
 
 
 def describe(error: BaseException) -> str:
-    """Return an exception's name for an operator. Its text is left out, because it might contain a signed URL."""
+    """Return an exception's class name. Its message is omitted, because it might contain a signed URL."""
     return type(error).__name__

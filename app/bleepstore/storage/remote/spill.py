@@ -1,7 +1,8 @@
-"""Files for parts that wait to be sent to a storage service while others use their memory.
+"""Temporary files for upload parts whose memory other writers need.
 
-The digest that the service verifies is computed when a part is sent. So bytes that are read back from a file are
-compared with those that were written. Otherwise bytes that the disk has changed would be stored and acknowledged.
+The checksum that the service verifies is computed only when a part is sent, so it cannot reveal corruption on the local
+disk. Each file is therefore checked against a CRC when it is read back. Otherwise corrupted bytes would be stored and
+acknowledged.
 """
 
 from __future__ import annotations
@@ -18,21 +19,18 @@ from bleepstore.storage.remote.part_memory import PART_BYTES
 
 
 class SpilledParts:
-    """Bytes in order, one part per file.
-
-    The files have no names, so they are gone when their descriptors are closed.
-    """
+    """A queue of upload parts, one per temporary file. The files are unnamed, so closing them deletes them."""
 
     def __init__(self) -> None:
         self._files: deque[int] = deque()
-        self._crcs: deque[int] = deque()  # of each file's bytes, as they were in memory
+        self._crcs: deque[int] = deque()  # CRC-32 of each file's bytes, computed before they were written
         self._last_bytes = PART_BYTES  # size of the last file; all others hold a full part
 
     def __len__(self) -> int:
         return len(self._files)
 
     def append(self, content: memoryview) -> None:
-        """Add bytes at the end. Raises: OSError, and then an unknown number of them has been added."""
+        """Append bytes. If this raises OSError, an unknown number of them has been appended."""
         while content:
             if self._last_bytes == PART_BYTES:
                 self._files.append(_nameless_file())
@@ -48,9 +46,9 @@ class SpilledParts:
         return self._last_bytes if len(self._files) == 1 else PART_BYTES
 
     def take_first(self, buffer: memoryview) -> memoryview:
-        """Move the first part to the front of the buffer, and return that range of the buffer.
+        """Move the first part from its file to the start of `buffer`, and return that slice of `buffer`.
 
-        Raises: OSError; InternalError if the bytes are not those that were written.
+        Raises: OSError; InternalError if the bytes differ from those that were written.
         """
         size_bytes, at = self.first_bytes, 0
         file, crc = self._files.popleft(), self._crcs.popleft()
@@ -81,7 +79,7 @@ def _nameless_file() -> int:
 
 @contextmanager
 def answering() -> Iterator[None]:
-    """Turn errors of the files that stand in for memory into SlowDown."""
+    """Convert an OSError from a temporary file to SlowDown."""
     try:
         yield
     except OSError as error:

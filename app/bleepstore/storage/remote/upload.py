@@ -1,4 +1,4 @@
-"""Sends a blob to the service, in one request or in parts, several of them at the same time."""
+"""Sends a blob to a storage service, either in one request or as a multipart upload with concurrent parts."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from bleepstore.storage.remote.part_memory import PART_BYTES
 from bleepstore.storage.remote.retry import DEADLINE_S, JOIN_DEADLINE_S, Calls
 from bleepstore.storage.remote.upstream import Upload, Upstream
 
-ABORT_ATTEMPTS_MAX = 2  # `clean_up` finds an upload that stays
+ABORT_ATTEMPTS_MAX = 2  # if the abort fails, `clean_up` finds the upload later
 
 
 class Sender:
-    """Sends one blob. Use by one thread at a time; parts that are sent in the background have their own threads."""
+    """Sends one blob. Only one thread at a time may use it. Each background part is sent by its own thread."""
 
     def __init__(self, calls: Calls, upstream: Upstream, name: str) -> None:
         self._calls = calls
         self._upstream = upstream
-        self._name = name  # of the object upstream
-        self._upload: Upload | None = None  # begun, and neither complete nor aborted
+        self._name = name  # the object's name in the service
+        self._upload: Upload | None = None  # the multipart upload in progress, if any
         self._parts = 0
-        self._sent_bytes = 0  # includes those that are being sent
+        self._sent_bytes = 0  # includes parts that are still being sent
         self._flights: deque[_Flight] = deque()
         self._is_given_up = False
 
@@ -36,7 +36,7 @@ class Sender:
         return self._sent_bytes
 
     def require_size(self, size_bytes: int) -> None:
-        """Raises: EntityTooLarge."""
+        """Raise EntityTooLarge if a blob of this size needs more parts than the service allows."""
         limit_bytes = self._upstream.parts_max * PART_BYTES
         if size_bytes > limit_bytes:
             raise EntityTooLarge(ProposedSize=str(size_bytes), MaxSizeAllowed=str(limit_bytes))
@@ -46,7 +46,7 @@ class Sender:
         self._calls.run("put", self._upstream.put, self._name, content)
 
     def begin(self) -> None:
-        """Begin an upload in parts, unless there is one. Raises: the same as `Calls.run`."""
+        """Start a multipart upload, unless one is in progress. Raises: the same as `Calls.run`."""
         if self._upload is None:
             self._upload = self._calls.run("begin", self._upstream.begin, self._name)
 
@@ -64,7 +64,7 @@ class Sender:
         self._next_part(content, is_last=is_last)()
 
     def send_beside(self, content: memoryview, after: Callable[[], None]) -> None:
-        """Send the next part in the background. `after` is called when its memory is free again.
+        """Send the next part in a background thread, and call `after` when its buffer is no longer needed.
 
         Raises: EntityTooLarge.
         """
@@ -78,10 +78,7 @@ class Sender:
         self._upload = None
 
     def discard(self) -> None:
-        """Abort the upload.
-
-        Waits for running attempts first, because a part that arrives after the abort would stay.
-        """
+        """Abort the upload. Wait for running attempts first, because a part that arrives after the abort would remain."""
         self._is_given_up = True
         while self._flights:
             self._flights.popleft().end()
@@ -106,7 +103,7 @@ class Sender:
                 raise ValueError("this writer is closed")
             upload.put_part(number, content, is_last)
 
-        # Some services make the whole object when they receive the last part, which takes longer.
+        # Some services assemble the object when they receive the last part, so that request takes longer.
         deadline_s = JOIN_DEADLINE_S if is_last else DEADLINE_S
         return lambda: self._calls.run("put_part", attempt, deadline_s=deadline_s)
 
@@ -119,12 +116,12 @@ class Sender:
 
 
 class _Flight:
-    """One part that is being sent in its own thread. `after` is called when this has ended, even if it failed."""
+    """A part that a background thread is sending. `after` is called when the thread finishes, even on failure."""
 
     def __init__(self, send: Callable[[], None], after: Callable[[], None]) -> None:
         self._error: Exception | None = None
-        # Only the thread refers to the part's memory. This object lives longer, and the memory belongs to another
-        # writer by then.
+        # Only the thread may refer to the part's buffer. This object outlives the thread, and by then the buffer
+        # belongs to another writer.
         self._thread = threading.Thread(target=self._run, args=(send, after), name="part", daemon=True)
         try:
             self._thread.start()
@@ -137,7 +134,7 @@ class _Flight:
         return self._thread.is_alive()
 
     def end(self) -> Exception | None:
-        """Wait until the part has been sent. Returns the error if that failed."""
+        """Wait for the thread to finish. Return its error, or None if the part was sent."""
         self._thread.join()
         return self._error
 
@@ -145,6 +142,6 @@ class _Flight:
         try:
             send()
         except Exception as error:
-            self._error = error.with_traceback(None)  # the traceback's frames refer to the memory too
+            self._error = error.with_traceback(None)  # the traceback's frames would keep the buffer alive
         finally:
             after()

@@ -1,12 +1,11 @@
-"""Writes a blob to a storage service, through memory that others may need (see remote_memory).
+"""Writes a blob to a storage service, buffering it in memory that all writers share (part_memory.py).
 
-    | PART_BYTES | 64 KiB |             the buffer. When it is full there is more than one part, and a separate thread
-                                        sends the first one while the next buffer fills
-    a file | a file | … | 256 KiB |     the same if there was no memory, or another writer needed it: one part per file.
-                                        Each is sent from memory when there is some
+    | PART_BYTES | 64 KiB |             Normally: one buffer. When it fills, the blob needs more than one part, and a
+                                        background thread sends the first part while the next buffer fills.
+    a file | a file | … | 256 KiB |     When memory is short: one part per temporary file, and a small buffer. Each
+                                        part is read back and sent when memory becomes available.
 
-A blob that ends within the buffer is sent in one request. So a small blob costs one request, and so does a blob of
-exactly one part.
+A blob that fits in the buffer is sent in one request. That covers small blobs and blobs of exactly one part.
 """
 
 from __future__ import annotations
@@ -22,12 +21,12 @@ from bleepstore.storage.remote.upload import Sender
 from bleepstore.storage.remote.upstream import Upstream
 
 GROWTH = 4
-HINT_SLACK_BYTES = 4_096  # a caller asks for room once more before it learns that the body has ended
+HINT_SLACK_BYTES = 4_096  # the caller requests one more buffer before it learns that the body has ended
 SPILLED_MAX = 4  # with more parts in files than this, the client waits until one has been sent
 
 
 class RemoteWriter(RoomWriter):
-    """Only one thread at a time may use it, not always the same one. `spill` alone may be called from any thread."""
+    """Writes one blob. Different threads may use it, but only one at a time. Only `spill` may run concurrently."""
 
     def __init__(
         self, calls: Calls, upstream: Upstream, memory: PartMemory, ref: BlobRef, name: str, size_hint: int | None
@@ -39,17 +38,17 @@ class RemoteWriter(RoomWriter):
         self._size_hint = size_hint
         self._is_open = True
         self._buffer: memoryview | None = None
-        self._is_lent = False  # whether `memory` has lent the buffer
+        self._is_lent = False  # whether the buffer came from `memory` and counts towards its limit
         self._held = 0  # bytes in the buffer
-        self._spilled: SpilledParts | None = None  # the bytes before them, if these were moved to files
-        self._lock = threading.Lock()  # held while another thread moves the bytes out of memory
+        self._spilled: SpilledParts | None = None  # earlier bytes that were spilled to files, if any
+        self._lock = threading.Lock()  # held while another thread spills the buffer to a file
         self._rests = False
         self._sender.require_size(size_hint or 0)
 
-    # -- taking bytes --------------------------------------------------------------------------------------------
+    # -- receiving bytes -----------------------------------------------------------------------------------------
 
     def room(self) -> memoryview:
-        """Return memory for the next bytes. Earlier memory stays unchanged unless it was filled to its end.
+        """Return a buffer for the next bytes. Earlier bytes stay in place unless their buffer was filled completely.
 
         Raises: SlowDown, ServiceUnavailable, InternalError, EntityTooLarge.
         """
@@ -65,7 +64,7 @@ class RemoteWriter(RoomWriter):
 
     def wrote(self, count: int) -> None:
         self._require_open()
-        # A full buffer is handled when more bytes follow, because other threads may still be reading it.
+        # Leave a full buffer alone until the next call to `room`, because other threads may still be reading it.
         self._held += count
 
     def pause(self) -> None:
@@ -81,12 +80,12 @@ class RemoteWriter(RoomWriter):
             self._rests = True
             self._memory.rest(self)
 
-    # -- the end -------------------------------------------------------------------------------------------------
+    # -- commit and discard --------------------------------------------------------------------------------------
 
     def commit(self) -> BlobRef:
-        """Send what is left. Raises: the same as `room`.
+        """Send the remaining bytes and return the blob's reference. Raises: the same as `room`.
 
-        After an error the outcome may be unknown. If the blob was stored nevertheless, the sweep finds it.
+        After an error, the blob may still have been stored. The sweep then finds it as an orphan.
         """
         self._require_open()
         self._wake()
@@ -101,19 +100,19 @@ class RemoteWriter(RoomWriter):
         return self._ref
 
     def discard(self) -> None:
-        """Drop the blob. Waits for parts that are being sent."""
+        """Discard the blob, after waiting for parts that are being sent."""
         self._wake()
         self._is_open = False
         self._sender.discard()
         buffer, self._buffer = self._buffer, None
         if buffer is not None and self._is_lent:
-            self._memory.lose(buffer)  # not reused: the thread that was filling it may not have noticed yet
+            self._memory.lose(buffer)  # not reused: another thread may still be filling it
         spilled, self._spilled = self._spilled, None
         if spilled is not None:
             spilled.close()
 
     def _commit_parts(self) -> None:
-        """Send the bytes that follow the parts already sent, at least 64 KiB, and complete the upload."""
+        """Send the remaining buffered bytes (at least 64 KiB), and complete the multipart upload."""
         buffer, at = self._buffer, 0
         assert buffer is not None, "the rest of the last full one"
         while at < self._held:
@@ -147,9 +146,9 @@ class RemoteWriter(RoomWriter):
     # -- memory --------------------------------------------------------------------------------------------------
 
     def _take_first_buffer(self) -> None:
-        """Take a buffer for the expected size. Waits only for a small one.
+        """Get a buffer for the blob's expected size.
 
-        If there is no memory for a large one, the blob begins in a file.
+        If memory is short, wait for a small buffer. If the blob needs a large one, spill it to files instead.
         """
         if self._spilled is not None:
             self._take_small_buffer()
@@ -164,7 +163,7 @@ class RemoteWriter(RoomWriter):
             self._buffer, self._is_lent = buffer or self._memory.take(size_bytes), True
 
     def _make_room(self, buffer: memoryview) -> None:
-        """Provide room for more bytes after the buffer was filled to its end."""
+        """Make room for more bytes when the buffer is full."""
         if self._spilled is not None:
             self._to_file(self._spilled)
             self._send_from_files(self._spilled)
@@ -174,10 +173,7 @@ class RemoteWriter(RoomWriter):
             self._grow(buffer)
 
     def _send_first(self, buffer: memoryview) -> None:
-        """Send the first part of a full buffer.
-
-        The bytes behind it move to the front of this buffer or of a new one.
-        """
+        """Send one part from a full buffer, and move the remaining bytes to the start of this buffer or a new one."""
         self._sender.begin()
         self._sender.wait_for_a_turn()
         rest = self._held - PART_BYTES
@@ -192,9 +188,9 @@ class RemoteWriter(RoomWriter):
         self._held = rest
 
     def _grow(self, buffer: memoryview) -> None:
-        """Replace the buffer with a larger one. If there is no memory, move the bytes to a file.
+        """Replace the buffer with a larger one. If no memory is available, spill the bytes to a file.
 
-        This never waits, because writers that hold memory and wait for more could wait for each other.
+        This never waits, because writers that hold memory while waiting for more could deadlock.
         """
         larger = self._memory.take_at_once(min(max(len(buffer) * GROWTH, ROOM_BYTES), CAPACITY_BYTES))
         if larger is None:
@@ -207,7 +203,7 @@ class RemoteWriter(RoomWriter):
             self._memory.give_back(buffer)
 
     def _drop_buffer(self) -> None:
-        """Give up the buffer, whose bytes are no longer needed in it."""
+        """Release the buffer. Its bytes must already have been sent or spilled."""
         buffer, self._buffer, self._held = self._buffer, None, 0
         if buffer is not None and self._is_lent:
             self._memory.give_back(buffer)
@@ -215,7 +211,7 @@ class RemoteWriter(RoomWriter):
     # -- files ---------------------------------------------------------------------------------------------------
 
     def spill(self) -> None:
-        """Move the held bytes to files and give the memory back, unless this writer is working again.
+        """Move the buffered bytes to files and release the buffer, unless this writer has become active again.
 
         Raises: OSError.
         """
@@ -235,7 +231,7 @@ class RemoteWriter(RoomWriter):
         self._spilled = spilled
 
     def _take_small_buffer(self) -> None:
-        """Take a buffer that does not count towards the limit, because it is given up at the next pause."""
+        """Allocate a small buffer outside the memory limit. It is exempt because it is released at the next pause."""
         self._buffer, self._is_lent, self._held = mapped(ROOM_BYTES), False, 0
 
     def _to_file(self, spilled: SpilledParts) -> None:
@@ -246,7 +242,7 @@ class RemoteWriter(RoomWriter):
             self._held = 0
 
     def _send_from_files(self, spilled: SpilledParts) -> None:
-        """Send parts from files, except the last one, as long as there is memory for them.
+        """Send all spilled parts except the last, for as long as memory is available for them.
 
         Waits for memory only if more than SPILLED_MAX parts are in files.
         """
@@ -275,7 +271,7 @@ class RemoteWriter(RoomWriter):
     # -- state ---------------------------------------------------------------------------------------------------
 
     def _wake(self) -> None:
-        with self._lock:  # a thread that is moving the bytes out finishes first
+        with self._lock:  # waits for any spill in progress
             if self._rests:
                 self._rests = False
                 self._memory.wake(self)
