@@ -22,7 +22,7 @@ def lift_common_timeouts(patch: pytest.MonkeyPatch) -> None:
     lift(patch, connections, "OPEN_WAIT_MS")
     lift(patch, sqlite_file, "BUSY_WAIT_MS")
     lift(patch, remote_probe, "WAIT_MAX_S")
-    lift(patch, credentials, "AGAIN_S")
+    lift(patch, credentials, "RETRY_DELAY_S")
     for function in (
         sqlite.SqliteStore.__init__,
         runtime.SerialThread.submit,

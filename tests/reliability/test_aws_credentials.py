@@ -88,7 +88,7 @@ def test_a_token_file_that_is_wrong_is_told_to_the_operator(
     with Caller(server) as caller:
         assert caller.call("PUT", "/far", IN_COLD).status == 200
         assert is_unavailable(caller.call("PUT", "/far/blob", BLOB))
-        told = "what boto3's credential chain finds" if content else f"FileNotFoundError {token}"
+        told = "the credentials in boto3's provider chain" if content else f"FileNotFoundError {token}"
         assert told in server.log()
         token.write_text("a-token")
         repeat_until_200(caller, "/far/blob", BLOB)

@@ -66,7 +66,7 @@ class Clouds:
 
     def aws_container(self) -> Away:
         proxy = self._source(AwsCredentials())
-        told = "there are no credentials: container-role does not give any"
+        told = "there are no credentials: container-role returned none"
         return Away(self._aws(), proxy.come_back, told, of_container(proxy.url, self._directory))
 
     def aws_machine(self) -> Away:

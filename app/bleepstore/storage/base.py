@@ -54,6 +54,8 @@ class BlobInfo:
 class BlobWriter(ABC):
     """Writes one blob sequentially. Leaving the `with` block without calling `commit` discards the blob."""
 
+    _room: memoryview | None = None  # the unfilled part of the default buffer
+
     @abstractmethod
     def write(self, chunk: bytes | memoryview) -> None: ...
 
@@ -63,7 +65,7 @@ class BlobWriter(ABC):
         Bytes already placed in a buffer stay unchanged until a buffer has been filled completely, so another thread may
         keep reading them. A backend that can write from its own memory returns that memory.
         """
-        room: memoryview | None = getattr(self, "_room", None)
+        room = self._room
         if not room:
             room = self._room = memoryview(bytearray(ROOM_BYTES))
         return room
@@ -74,7 +76,7 @@ class BlobWriter(ABC):
         self.write(room[:count])
         self._room = room[count:]
 
-    def pause(self) -> None:  # noqa: B027 - optional, for back ends that hold memory
+    def pause(self) -> None:  # noqa: B027 - optional, for backends that hold memory
         """Release memory that other writers may need, because the client has paused. Raises: the same as `write`."""
 
     @abstractmethod
@@ -158,7 +160,7 @@ class ObjectStorage(ABC):
     def close(self) -> None:
         """Release all open resources, even if their disk has disappeared. Never raises."""
 
-    def settle(self, max_s: float) -> None:  # noqa: B027 - most back ends have nothing to do
+    def settle(self, max_s: float) -> None:  # noqa: B027 - most backends have nothing to do
         """Bring the backend's files to a state in which a copy of them contains every blob.
 
         Called at a clean shutdown, when no process has the files open. Gives up after `max_s`. Correctness must not
@@ -216,7 +218,7 @@ class ObjectStorage(ABC):
 
         Raises: the same as `create`; ServiceUnavailable if the backend does not support restoring.
         """
-        raise ServiceUnavailable(f"The storage back end {self.name} takes no blobs from a backup.")
+        raise ServiceUnavailable(f"The storage backend {self.name} does not support restoring blobs from a backup.")
 
     @abstractmethod
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
@@ -269,24 +271,24 @@ class Absent(ObjectStorage):
         """Nothing to close."""
 
     def check(self) -> Health:
-        return Health(ok=False, detail=self._refusal().message)
+        return Health(ok=False, detail=self._not_configured().message)
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
-        raise self._refusal()
+        raise self._not_configured()
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
-        raise self._refusal()
+        raise self._not_configured()
 
     def delete(self, ref: BlobRef) -> None:
         """Do nothing. When the backend is configured again, the sweep finds the blob as an orphan."""
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
-        raise self._refusal()
+        raise self._not_configured()
 
     def clean_up(self) -> int:
-        raise self._refusal()
+        raise self._not_configured()
 
-    def _refusal(self) -> ServiceUnavailable:
+    def _not_configured(self) -> ServiceUnavailable:
         return ServiceUnavailable(f"The storage back end {self.name}, which has the bytes, is not configured.")
 
 

@@ -25,7 +25,7 @@ T = TypeVar("T")
 _log = getLogger("bleepstore.places")
 
 
-class Recognises(Protocol):
+class OwnershipChecks(Protocol):
     def recognise(self, name: str) -> None: ...
     def why_unsettled(self, name: str) -> str: ...
 
@@ -40,20 +40,20 @@ class Guarded(ObjectStorage):
         self,
         backend: str,
         below: ObjectStorage,
-        custodian: Recognises,
+        monitor: OwnershipChecks,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self.stand_before(below)
         self._backend = backend
         self._below = below
-        self._custodian = custodian
+        self._monitor = monitor
         self._monotonic = monotonic
         self._lock = threading.Lock()
-        self._is_there = False  # the location passed the ownership check, and the backend is open
-        self._refusal: S3Error | None = None
-        self._looked_s: float | None = None
+        self._is_available = False  # the location passed the ownership check, and the backend is open
+        self._error: S3Error | None = None
+        self._checked_s: float | None = None
         # A health check must not wait for a remote service, so remote locations are checked in the background.
-        self._probe = None if self.threads is runtime.DISK else Probe(self._look, _explained)
+        self._probe = None if self.threads is runtime.DISK else Probe(self._check_location, _explain)
 
     # -- opening, closing and health ------------------------------------------------------------------------------
 
@@ -66,50 +66,50 @@ class Guarded(ObjectStorage):
         """
         if self._probe is None:
             try:
-                self._look()
+                self._check_location()
             except PlaceUnavailable:
                 pass
 
     def close(self) -> None:
-        self._is_there, self._looked_s = False, None
+        self._is_available, self._checked_s = False, None
         self._below.close()
 
     def check(self) -> Health:
         try:
             if self._probe is None:
-                self._look_again()
+                self._check_location_if_due()
             elif not (health := self._probe.health()).ok:
                 return health
             health = self._below.check()
             if not health.ok and self._probe is None:
-                self._look()  # raises a clearer error if the storage location is the cause
-            why = self._custodian.why_unsettled(self._backend) if health.ok else ""
-        except S3Error as refusal:
-            return Health(ok=False, detail=refusal.message)
+                self._check_location()  # raises a clearer error if the storage location is the cause
+            why = self._monitor.why_unsettled(self._backend) if health.ok else ""
+        except S3Error as error:
+            return Health(ok=False, detail=error.message)
         return Health(ok=True, detail=f"nothing is deleted here: {why}") if why else health
 
     # -- blobs ---------------------------------------------------------------------------------------------------
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
-        return self._attempt(lambda below: below.create(size_hint))
+        return self._call(lambda below: below.create(size_hint))
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
-        return self._attempt(lambda below: below.restore(ref, size_hint))
+        return self._call(lambda below: below.restore(ref, size_hint))
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
-        return self._attempt(lambda below: below.read(ref, start, length))
+        return self._call(lambda below: below.read(ref, start, length))
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
-        return self._below.read_at_once(ref, start, length) if self._is_there else None
+        return self._below.read_at_once(ref, start, length) if self._is_available else None
 
     def delete(self, ref: BlobRef) -> None:
-        (self._below if self._is_there else self._returned()).delete(ref)
+        (self._below if self._is_available else self._require_available()).delete(ref)
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
-        return (self._below if self._is_there else self._returned()).scan(before_ms)
+        return (self._below if self._is_available else self._require_available()).scan(before_ms)
 
     def clean_up(self) -> int:
-        return (self._below if self._is_there else self._returned()).clean_up()
+        return (self._below if self._is_available else self._require_available()).clean_up()
 
     def read_mark(self) -> bytes | None:
         return self._below.read_mark()
@@ -122,42 +122,42 @@ class Guarded(ObjectStorage):
 
     # -- the storage location ------------------------------------------------------------------------------------
 
-    def _attempt(self, use: Callable[[ObjectStorage], T]) -> T:
+    def _call(self, use: Callable[[ObjectStorage], T]) -> T:
         """Call `use` with the backend. Retry once if the storage location had disappeared but is back.
 
         Raises: any error from `use`, or the error that explains why the location cannot be used.
         """
         try:
-            return use(self._below if self._is_there else self._returned())
+            return use(self._below if self._is_available else self._require_available())
         except PlaceGone:
-            self._is_there = False
-            self._look()
+            self._is_available = False
+            self._check_location()
             return use(self._below)
         except (BlobMissing, ServiceUnavailable) as error:
             # The real cause may be a missing storage location, in which case the check raises that error instead. Skip
             # the check if a remote service is unavailable, because the caller has already waited for it once.
             if self._probe is None or isinstance(error, BlobMissing):
-                self._look_again()
+                self._check_location_if_due()
             raise
 
-    def _returned(self) -> ObjectStorage:
+    def _require_available(self) -> ObjectStorage:
         """Return the backend if its storage location is available again. Otherwise raise the reason why it is not."""
-        self._look_again()
+        self._check_location_if_due()
         return self._below
 
-    def _look_again(self) -> None:
+    def _check_location_if_due(self) -> None:
         """Raise an error if the storage location is unusable. A check's result is reused for CHECK_INTERVAL_S.
 
         A transient failure, such as a service that did not respond, is never reused.
         """
         now_s = self._monotonic()
-        is_passing = self._refusal is not None and not isinstance(self._refusal, PlaceUnavailable)
-        if self._looked_s is None or is_passing or now_s - self._looked_s >= LOOK_EVERY_S:
-            self._look(now_s)
-        elif self._refusal is not None:
-            raise self._refusal
+        is_transient = self._error is not None and not isinstance(self._error, PlaceUnavailable)
+        if self._checked_s is None or is_transient or now_s - self._checked_s >= LOOK_EVERY_S:
+            self._check_location(now_s)
+        elif self._error is not None:
+            raise self._error
 
-    def _look(self, asked_s: float | None = None) -> None:
+    def _check_location(self, asked_s: float | None = None) -> None:
         """Check the storage location, and open the backend if the location has become available.
 
         If another thread has finished a check since `asked_s`, its result is reused.
@@ -165,33 +165,37 @@ class Guarded(ObjectStorage):
         Raises: PlaceUnavailable, and any error from the backend.
         """
         with self._lock:
-            if asked_s is not None and self._looked_s is not None and self._looked_s > asked_s:
-                if self._refusal is not None:
-                    raise self._refusal
+            if asked_s is not None and self._checked_s is not None and self._checked_s > asked_s:
+                if self._error is not None:
+                    raise self._error
                 return
             try:
-                self._custodian.recognise(self._backend)
-                if self._is_there and not self._below.is_current():
+                self._monitor.recognise(self._backend)
+                if self._is_available and not self._below.is_current():
                     # The location was replaced by a copy or another mount, and the open files belong to the old one.
-                    self._is_there = False
-                if not self._is_there:
-                    if self._looked_s is not None:
+                    self._is_available = False
+                if not self._is_available:
+                    if self._checked_s is not None:
                         self._below.close()  # its open files are on the disk that disappeared
                         _log.info("place.returned", extra={"backend": self._backend})
                     self._below.open()
-            except S3Error as refusal:
-                if isinstance(refusal, PlaceUnavailable):
-                    if self._refusal is None or self._is_there:
-                        fields = {"backend": self._backend, "reason": refusal.advice}
+            except S3Error as error:
+                if isinstance(error, PlaceUnavailable):
+                    if self._error is None or self._is_available:
+                        fields = {"backend": self._backend, "reason": error.advice}
                         _log.error("place.unavailable", extra=fields)
-                    self._is_there = False
-                self._refusal = refusal
+                    self._is_available = False
+                self._error = error
                 raise
             else:
-                self._is_there, self._refusal = True, None
+                self._is_available, self._error = True, None
             finally:
-                self._looked_s = self._monotonic()
+                self._checked_s = self._monotonic()
 
 
-def _explained(error: Exception) -> str:
-    return error.message if isinstance(error, S3Error) else f"the place cannot be checked: {type(error).__name__}"
+def _explain(error: Exception) -> str:
+    return (
+        error.message
+        if isinstance(error, S3Error)
+        else f"the storage location cannot be checked: {type(error).__name__}"
+    )

@@ -58,12 +58,12 @@ class Measured(ObjectStorage):
         return self._below.clean_up()
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
-        return self._begun(lambda: self._below.create(size_hint))
+        return self._start_blob(lambda: self._below.create(size_hint))
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
-        return self._begun(lambda: self._below.restore(ref, size_hint))
+        return self._start_blob(lambda: self._below.restore(ref, size_hint))
 
-    def _begun(self, begin: Callable[[], BlobWriter]) -> BlobWriter:
+    def _start_blob(self, begin: Callable[[], BlobWriter]) -> BlobWriter:
         began_s = _monotonic()
         try:
             return MeasuredWriter(begin(), self._watch)

@@ -61,8 +61,8 @@ class Places(ObjectStorage):
 
     def check(self) -> Health:
         """Report whether every backend would accept a write."""
-        words = {name: each.check() for name, each in self._members.items()}
-        failed = [f"{name}: {health.detail}" for name, health in words.items() if not health.ok]
+        results = {name: each.check() for name, each in self._members.items()}
+        failed = [f"{name}: {health.detail}" for name, health in results.items() if not health.ok]
         return Health(ok=not failed, detail="; ".join(failed))
 
     def read_mark(self) -> bytes | None:
@@ -135,7 +135,7 @@ class Named(ObjectStorage):
         self._monotonic = monotonic
         self._is_open = False
         self._opening = threading.Lock()
-        self._refusal = ""
+        self._open_error = ""
         self._tried_s: float | None = None
 
     def open(self) -> None:
@@ -151,8 +151,8 @@ class Named(ObjectStorage):
     def check(self) -> Health:
         try:
             return self._opened().check()
-        except ServiceUnavailable as refusal:
-            return Health(ok=False, detail=refusal.message)
+        except ServiceUnavailable as error:
+            return Health(ok=False, detail=error.message)
 
     def read_mark(self) -> bytes | None:
         return self._below.read_mark()
@@ -170,16 +170,16 @@ class Named(ObjectStorage):
         return NamedWriter(self._prefix, self._opened().create(size_hint))
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> BlobWriter:
-        return NamedWriter(self._prefix, self._opened().restore(self._own(ref), size_hint))
+        return NamedWriter(self._prefix, self._opened().restore(self._strip_prefix(ref), size_hint))
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
-        return self._readable().read(self._own(ref), start, length)
+        return self._readable().read(self._strip_prefix(ref), start, length)
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
-        return self._below.read_at_once(self._own(ref), start, length) if self._is_open else None
+        return self._below.read_at_once(self._strip_prefix(ref), start, length) if self._is_open else None
 
     def delete(self, ref: BlobRef) -> None:
-        self._opened().delete(self._own(ref))
+        self._opened().delete(self._strip_prefix(ref))
 
     def holder(self, ref: BlobRef) -> ObjectStorage:
         return self
@@ -191,7 +191,7 @@ class Named(ObjectStorage):
     def clean_up(self) -> int:
         return self._opened().clean_up()
 
-    def _own(self, ref: BlobRef) -> BlobRef:
+    def _strip_prefix(self, ref: BlobRef) -> BlobRef:
         return BlobRef(ref.removeprefix(self._prefix))
 
     def _readable(self) -> ObjectStorage:
@@ -212,7 +212,7 @@ class Named(ObjectStorage):
                 if self._tried_s is None or self._monotonic() - self._tried_s >= OPEN_AGAIN_S:
                     self._try_to_open()
             if not self._is_open:
-                raise ServiceUnavailable(f"The storage back end {self.name} cannot be used: {self._refusal}")
+                raise ServiceUnavailable(f"The storage backend {self.name} cannot be used: {self._open_error}")
         return self._below
 
     def _try_to_open(self) -> None:
@@ -222,17 +222,17 @@ class Named(ObjectStorage):
             # A file named in the settings may have disappeared since the server started. That must not affect the other
             # backends.
             _log.warning("storage.not_opened", extra={"backend": self.name, "reason": str(error)})
-            self._refuse("its settings do not work")
+            self._record_failure("its settings are invalid")
         except S3Error as error:
-            self._refuse(error.message)
+            self._record_failure(error.message)
         except OSError as error:
-            self._refuse(error.strerror or str(error))
+            self._record_failure(error.strerror or str(error))
         else:
             self._is_open = True
 
-    def _refuse(self, reason: str) -> None:
+    def _record_failure(self, reason: str) -> None:
         """Record why the backend cannot be opened. Clients see `reason` in error messages."""
-        self._refusal, self._tried_s = reason, self._monotonic()
+        self._open_error, self._tried_s = reason, self._monotonic()
 
 
 class NamedWriter(BlobWriter):

@@ -22,11 +22,11 @@ from botocore.config import Config as ClientConfig
 from botocore.exceptions import BotoCoreError, ClientError
 
 from bleepstore.config.kinds import ConfigError, chosen
-from bleepstore.storage.aws import errors as aws_errors
-from bleepstore.storage.aws.bodies import AwsDownload, Etags, body_of, md5_of, without_needless_wait
-from bleepstore.storage.aws.credentials import FoundCredentials, by_chain
+from bleepstore.storage.aws import errors
+from bleepstore.storage.aws.bodies import AwsDownload, Etags, body_of, md5_of, skip_expect_if_small
+from bleepstore.storage.aws.credentials import ChainCredentials, chain_credentials
 from bleepstore.storage.aws.model import lean_loader
-from bleepstore.storage.aws.multipart import PartedUpload, abandoned, abort
+from bleepstore.storage.aws.multipart import AwsUpload, abandoned, abort
 from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
 from bleepstore.storage.remote.part_memory import CAPACITY_BYTES, PartMemory
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, JOIN_TIMEOUT_S, READ_TIMEOUT_S, Kind, Trouble
@@ -57,9 +57,9 @@ class AwsStorage(RemoteStorage):
     ) -> None:
         """Raises: ConfigError."""
         if not settings.bucket:
-            raise ConfigError("storage.aws.bucket: say which bucket holds the objects' bytes")
+            raise ConfigError("storage.aws.bucket: the name of the bucket is required")
         if bool(settings.access_key_id) != bool(settings.secret_access_key):
-            raise ConfigError("storage.aws: give access_key_id and secret_access_key, or neither")
+            raise ConfigError("storage.aws: set both access_key_id and secret_access_key, or neither")
         super().__init__(
             lambda: S3Upstream(settings), prefix=settings.prefix, garbage_grace_s=garbage_grace_s, memory=memory
         )
@@ -92,7 +92,7 @@ class AwsStorage(RemoteStorage):
 
     def _client(self) -> Any:
         upstream = self.upstream
-        assert isinstance(upstream, S3Upstream), "the one that __init__ has named"
+        assert isinstance(upstream, S3Upstream), "__init__ connects with S3Upstream"
         return upstream.client
 
 
@@ -106,16 +106,16 @@ class S3Upstream(Upstream):
         self._settings = settings
         self._bucket = settings.bucket
         self._etags = Etags()
-        self._found = None if settings.access_key_id else by_chain(settings.region)
+        self._found = None if settings.access_key_id else chain_credentials(settings.region)
         self.client = self._make_client(READ_TIMEOUT_S)  # a botocore client
-        self._patient_client: Any = None
+        self._join_client: Any = None
         self._lock = threading.Lock()
 
     def _make_client(self, read_timeout_s: float) -> Any:
         try:
             client = make_client(self._settings, self._found, read_timeout_s)
         except (BotoCoreError, ValueError) as error:
-            raise ConfigError(f"storage.aws: {aws_errors.classify(error) or 'this endpoint_url is no URL'}") from None
+            raise ConfigError(f"storage.aws: {errors.classify(error) or 'endpoint_url is not a valid URL'}") from None
         client.meta.events.register("after-call.s3", self._replace_refused_credentials)
         return client
 
@@ -125,31 +125,31 @@ class S3Upstream(Upstream):
         A second client is needed because botocore sets timeouts per client, not per request.
         """
         with self._lock:
-            if self._patient_client is None:
-                self._patient_client = self._make_client(JOIN_TIMEOUT_S)
-            return self._patient_client
+            if self._join_client is None:
+                self._join_client = self._make_client(JOIN_TIMEOUT_S)
+            return self._join_client
 
     def _replace_refused_credentials(self, parsed: Mapping[str, Any], **_: object) -> None:
-        if self._found is not None and parsed.get("Error", {}).get("Code") in aws_errors.OF_CREDENTIALS:
+        if self._found is not None and parsed.get("Error", {}).get("Code") in errors.CREDENTIAL_CODES:
             self._found.replace()
 
     def classify(self, error: Exception) -> Trouble | None:
-        trouble = aws_errors.classify(error)
-        if trouble is not None and self._found is not None and trouble.code in aws_errors.OF_CREDENTIALS:
+        trouble = errors.classify(error)
+        if trouble is not None and self._found is not None and trouble.code in errors.CREDENTIAL_CODES:
             return Trouble(Kind.EXPIRED, trouble.code, trouble.advice)
         return trouble
 
     def put(self, name: str, content: memoryview) -> None:
         md5 = md5_of(content)
-        answer = self.client.put_object(
+        response = self.client.put_object(
             Bucket=self._bucket, Key=name, Body=body_of(content), ContentMD5=base64.b64encode(md5).decode()
         )
-        self._etags.compare(answer, md5.hex())
+        self._etags.compare(response, md5.hex())
 
     replace = put
 
     def begin(self, name: str) -> Upload:
-        return PartedUpload(self.client, self._client_to_join, {"Bucket": self._bucket, "Key": name}, self._etags)
+        return AwsUpload(self.client, self._client_to_join, {"Bucket": self._bucket, "Key": name}, self._etags)
 
     def get(self, name: str, start: int, end: int | None) -> Download:
         wanted = {} if end is None and not start else {"Range": f"bytes={start}-{'' if end is None else end - 1}"}
@@ -159,7 +159,7 @@ class S3Upstream(Upstream):
         try:
             return int(self.client.head_object(Bucket=self._bucket, Key=name)["ContentLength"])
         except ClientError as error:
-            trouble = aws_errors.classify(error)
+            trouble = errors.classify(error)
             if trouble is not None and trouble.kind is Kind.MISSING:
                 self._require_bucket()
             raise
@@ -176,22 +176,22 @@ class S3Upstream(Upstream):
 
     def page(self, prefix: str, cursor: str | None) -> Page:
         at = {} if cursor is None else {"ContinuationToken": cursor}
-        answer = self.client.list_objects_v2(Bucket=self._bucket, Prefix=prefix, **at)
+        response = self.client.list_objects_v2(Bucket=self._bucket, Prefix=prefix, **at)
         entries = [
             Entry(str(each["Key"]), int(each["Size"]), round(each["LastModified"].timestamp() * 1_000))
-            for each in answer.get("Contents", ())
+            for each in response.get("Contents", ())
         ]
-        return Page(entries, answer["NextContinuationToken"] if answer.get("IsTruncated") else None)
+        return Page(entries, response["NextContinuationToken"] if response.get("IsTruncated") else None)
 
     def close(self) -> None:
-        for client in filter(None, (self.client, self._patient_client)):
+        for client in filter(None, (self.client, self._join_client)):
             client.close()
 
 
-def make_client(settings: Aws, found: FoundCredentials | None, read_timeout_s: float) -> Any:
+def make_client(settings: Aws, credentials: ChainCredentials | None, read_timeout_s: float) -> Any:
     """Return a botocore client with its own retries and checksums disabled, because ours replace them.
 
-    `found` provides the credentials if the settings have none.
+    `credentials` provides the credentials if the settings have none.
     """
     style = "path" if settings.use_path_style else "virtual" if settings.endpoint_url else "auto"
     options = ClientConfig(
@@ -211,8 +211,8 @@ def make_client(settings: Aws, found: FoundCredentials | None, read_timeout_s: f
     botocore.auth.AUTH_TYPE_MAPS["s3v4"] = botocore.auth.S3SigV4Auth
     session = botocore.session.Session()
     session.register_component("data_loader", lean_loader())
-    if found is not None:
-        session.register_component("credential_provider", found)
+    if credentials is not None:
+        session.register_component("credential_provider", credentials)
     client = session.create_client(
         "s3",
         region_name=settings.region or None,
@@ -221,5 +221,5 @@ def make_client(settings: Aws, found: FoundCredentials | None, read_timeout_s: f
         aws_secret_access_key=settings.secret_access_key or None,
         config=options,
     )
-    client.meta.events.register("before-send.s3", without_needless_wait)
+    client.meta.events.register("before-send.s3", skip_expect_if_small)
     return client

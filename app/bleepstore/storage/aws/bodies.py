@@ -54,7 +54,7 @@ class PartBody:
         return self._at
 
 
-def without_needless_wait(request: Any, **_: object) -> None:
+def skip_expect_if_small(request: Any, **_: object) -> None:
     """Remove `Expect: 100-continue` from a request with a small body, where it costs more than it can save.
 
     botocore adds the header to every request whose body is a file.
@@ -75,27 +75,27 @@ class Etags:
     def __init__(self) -> None:
         self._trusted: set[tuple[str, bool]] = set()
 
-    def compare(self, answer: Mapping[str, Any], expected: str) -> None:
+    def compare(self, response: Mapping[str, Any], expected: str) -> None:
         """Check a response's ETag. Raises: UpstreamError.
 
         `expected` is the hexadecimal MD5, followed by "-n" for an object with n parts.
         """
-        sort = str(answer.get("ServerSideEncryption") or ""), "-" in expected
-        if str(answer.get("ETag", "")).strip('"').lower() == expected:
-            self._trusted.add(sort)
-        elif sort in self._trusted:
+        category = str(response.get("ServerSideEncryption") or ""), "-" in expected
+        if str(response.get("ETag", "")).strip('"').lower() == expected:
+            self._trusted.add(category)
+        elif category in self._trusted:
             raise UpstreamError(_ETAG_DIFFERS)
 
 
 class AwsDownload(Download):
-    def __init__(self, answer: Mapping[str, Any], start: int, end: int | None) -> None:
+    def __init__(self, response: Mapping[str, Any], start: int, end: int | None) -> None:
         """Wrap the response to a request for the bytes [start, end).
 
         If the service returned a different range, close the response and raise UpstreamError.
         """
-        self._body = answer["Body"]
-        self._left_bytes = int(answer["ContentLength"])
-        span, _, total = str(answer.get("ContentRange", "")).rpartition("/")
+        self._body = response["Body"]
+        self._left_bytes = int(response["ContentLength"])
+        span, _, total = str(response.get("ContentRange", "")).rpartition("/")
         self.size_bytes = int(total) if total.isdigit() else self._left_bytes
         is_whole = not span and not start and end in (None, self._left_bytes)
         if not is_whole and not span.startswith(f"bytes {start}-"):

@@ -16,15 +16,15 @@ from botocore.config import Config as ClientConfig
 from botocore.credentials import Credentials, RefreshableCredentials, create_credential_resolver
 from botocore.exceptions import NoCredentialsError
 
-from bleepstore.storage.aws import errors as aws_errors
+from bleepstore.storage.aws import errors
 from bleepstore.storage.aws.model import lean_loader
-from bleepstore.storage.remote.credentials import AGAIN_S, Source
+from bleepstore.storage.remote.credentials import RETRY_DELAY_S, Source
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
 
 METADATA_TIMEOUT_S: Final = 2  # botocore's default of one second is too short for a busy machine
 
 
-class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no types
+class ChainCredentials(Credentials):  # type: ignore[misc]  # botocore brings no types
     """Lazily resolved credentials, shared by all threads. Also serves as botocore's "credential_provider" component."""
 
     method = "found"
@@ -34,7 +34,7 @@ class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
         """`find` returns botocore's Credentials, which refresh themselves if they can, or None if there are none."""
         self._find = find
         self._monotonic = monotonic
-        self._source = Source(aws_errors.of_credentials, monotonic=monotonic)
+        self._source = Source(errors.classify_credential_error, monotonic=monotonic)
         self._found: Any = None
         self._frozen: Any = None  # the keys that `_found` last returned
         self._replace_from_s = 0.0
@@ -47,7 +47,7 @@ class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
 
         Raises: UpstreamError.
         """
-        return self._source.obtain(self._look, None if _has_expired(self._found) else self._frozen)
+        return self._source.obtain(self._fetch, None if _has_expired(self._found) else self._frozen)
 
     def replace(self) -> None:
         """Drop credentials that the service has rejected, so that the next request resolves them again.
@@ -56,10 +56,10 @@ class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
         """
         now_s = self._monotonic()
         if now_s >= self._replace_from_s:
-            self._replace_from_s = now_s + AGAIN_S
+            self._replace_from_s = now_s + RETRY_DELAY_S
             self._found = self._frozen = None
 
-    def _look(self) -> Any:
+    def _fetch(self) -> Any:
         """Fetch the keys from the provider chain. Its exceptions are raised unchanged."""
         found = self._found or self._find()
         if found is None:
@@ -69,7 +69,7 @@ class FoundCredentials(Credentials):  # type: ignore[misc]  # botocore brings no
         return frozen
 
 
-def by_chain(region: str) -> FoundCredentials:
+def chain_credentials(region: str) -> ChainCredentials:
     """Return credentials that query botocore's provider chain on first use.
 
     `region` selects the token service (STS) that issues credentials. If it is empty, botocore's default applies.
@@ -88,7 +88,7 @@ def by_chain(region: str) -> FoundCredentials:
         session.set_config_variable("metadata_service_timeout", timeout_s)
         return create_credential_resolver(session, region_name=region or None).load_credentials()
 
-    return FoundCredentials(find)
+    return ChainCredentials(find)
 
 
 def _has_expired(found: Any) -> bool:

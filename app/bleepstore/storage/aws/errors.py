@@ -33,12 +33,12 @@ _KINDS = {code: kind for kind, codes in _CODES.items() for code in codes}
 _STATUSES = {307: Kind.AWAY, 404: Kind.MISSING, 501: Kind.REFUSED}
 
 _BUCKET = "check storage.aws.bucket"
-_KEYS = "check storage.aws.access_key_id and secret_access_key, or what boto3's credential chain finds"
-_REGION = "check storage.aws.region and endpoint_url: the bucket is elsewhere"
+_KEYS = "check storage.aws.access_key_id and secret_access_key, or the credentials in boto3's provider chain"
+_REGION = "check storage.aws.region and endpoint_url: the bucket is in another region"
 _ADVICE = {
     "NoSuchBucket": f"there is no such bucket; {_BUCKET}",
     "InvalidBucketName": _BUCKET,
-    "AccessDenied": "the credentials may not do this: reading, writing, deleting and listing are needed",
+    "AccessDenied": "the credentials need permission to read, write, delete and list",
     "InvalidAccessKeyId": _KEYS,
     "SignatureDoesNotMatch": _KEYS,
     "ExpiredToken": "the session has expired; " + _KEYS,
@@ -52,7 +52,7 @@ _ADVICE = {
 
 # Codes for rejected credentials where fresh ones (a new session, or rotated keys) may work. "400" is included because a
 # HEAD response has no body, so an expired session shows only as that status.
-OF_CREDENTIALS = frozenset({"400", "ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidAccessKeyId"})
+CREDENTIAL_CODES = frozenset({"400", "ExpiredToken", "TokenRefreshRequired", "InvalidToken", "InvalidAccessKeyId"})
 
 # Transport errors. Only their class names are logged, so a signed URL in a message cannot leak.
 _TRANSPORT = (
@@ -68,7 +68,7 @@ _CREDENTIALS = (
 def classify(error: Exception) -> Trouble | None:
     """Classify an exception from botocore or its transport. Return None for any other exception."""
     if isinstance(error, exceptions.ClientError):
-        return _of_answer(error)
+        return _classify_response(error)
     if isinstance(error, _CREDENTIALS):
         return Trouble(Kind.REFUSED, describe(error), _KEYS)
     if isinstance(error, exceptions.ProfileNotFound):
@@ -80,26 +80,30 @@ def classify(error: Exception) -> Trouble | None:
     if isinstance(error, _TRANSPORT):
         return Trouble(Kind.AWAY, describe(error))
     if isinstance(error, exceptions.BotoCoreError):
-        return Trouble(Kind.REFUSED, describe(error), "check the settings below storage.aws")
+        return Trouble(Kind.REFUSED, describe(error), "check the settings under storage.aws")
     return None
 
 
-def of_credentials(error: Exception) -> Trouble:
+def classify_credential_error(error: Exception) -> Trouble:
     """Classify an exception that was raised while botocore was obtaining credentials."""
     if isinstance(error, exceptions.ClientError):
-        return Trouble(Kind.REFUSED, code_of(error), "AWS's token service refuses: check the role and its trust policy")
+        return Trouble(
+            Kind.REFUSED,
+            code_of(error),
+            "AWS's token service rejected the request: check the role and its trust policy",
+        )
     if isinstance(error, exceptions.CredentialRetrievalError):
         source = error.kwargs.get("provider")
-        return Trouble(Kind.REFUSED, describe(error), f"there are no credentials: {source} does not give any")
-    is_of_files = isinstance(error, OSError) and error.filename is not None
-    return (None if is_of_files else classify(error)) or Trouble(Kind.REFUSED, cause(error), _KEYS)
+        return Trouble(Kind.REFUSED, describe(error), f"there are no credentials: {source} returned none")
+    is_file_error = isinstance(error, OSError) and error.filename is not None
+    return (None if is_file_error else classify(error)) or Trouble(Kind.REFUSED, cause(error), _KEYS)
 
 
 def code_of(error: exceptions.ClientError) -> str:
     return str(error.response.get("Error", {}).get("Code", ""))
 
 
-def _of_answer(error: exceptions.ClientError) -> Trouble:
+def _classify_response(error: exceptions.ClientError) -> Trouble:
     code = code_of(error)
     status = int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0))
     kind = _KINDS.get(code)

@@ -20,11 +20,11 @@ from bleepstore.storage.remote.upstream import Upload
 LISTING_PAGES_MAX = 100_000
 PART_PAGES_MAX = 10  # a page lists 1,000 parts
 
-_TAKEN = Trouble(Kind.AWAY, "NoSuchUpload", "another program has completed or aborted the upload")
+_UPLOAD_GONE = Trouble(Kind.AWAY, "NoSuchUpload", "another program has completed or aborted the upload")
 _SIZE_DIFFERS = Trouble(Kind.WRONG, "SizeDiffers")
 
 
-class PartedUpload(Upload):
+class AwsUpload(Upload):
     """One multipart upload to S3. `target` holds the Bucket and Key arguments.
 
     `client_to_join` returns the client for CompleteMultipartUpload, which may take minutes.
@@ -40,40 +40,42 @@ class PartedUpload(Upload):
 
     def put_part(self, number: int, content: memoryview, is_last: bool) -> None:
         md5 = md5_of(content)
-        answer = self._client.upload_part(
+        response = self._client.upload_part(
             **self._upload, PartNumber=number, Body=body_of(content), ContentMD5=base64.b64encode(md5).decode()
         )
-        self._etags.compare(answer, md5.hex())
-        self._parts[number] = str(answer["ETag"]), md5
+        self._etags.compare(response, md5.hex())
+        self._parts[number] = str(response["ETag"]), md5
 
     def complete(self, size_bytes: int) -> None:
         parts = [{"PartNumber": number, "ETag": etag} for number, (etag, _) in sorted(self._parts.items())]
         try:
-            answer = self._client_to_join().complete_multipart_upload(**self._upload, MultipartUpload={"Parts": parts})
+            response = self._client_to_join().complete_multipart_upload(
+                **self._upload, MultipartUpload={"Parts": parts}
+            )
         except ClientError as error:
             if code_of(error) != "NoSuchUpload":
                 raise
-            answer = self._whole(size_bytes)
+            response = self._completed_object(size_bytes)
         joined = b"".join(md5 for _, (_, md5) in sorted(self._parts.items()))
-        self._etags.compare(answer, f"{hashlib.md5(joined, usedforsecurity=False).hexdigest()}-{len(parts)}")
+        self._etags.compare(response, f"{hashlib.md5(joined, usedforsecurity=False).hexdigest()}-{len(parts)}")
 
     def abort(self) -> None:
         abort(self._client, self._upload)
 
-    def _whole(self, size_bytes: int) -> dict[str, Any]:
+    def _completed_object(self, size_bytes: int) -> dict[str, Any]:
         """Return the HeadObject response for an upload that an earlier attempt completed, but whose response was lost.
 
         Raises: UpstreamError if the object is missing or has the wrong size.
         """
         try:
-            answer: dict[str, Any] = self._client.head_object(**self._target)
+            response: dict[str, Any] = self._client.head_object(**self._target)
         except ClientError as error:
             if error.response.get("ResponseMetadata", {}).get("HTTPStatusCode") != 404:
                 raise
-            raise UpstreamError(_TAKEN) from None
-        if answer["ContentLength"] != size_bytes:
+            raise UpstreamError(_UPLOAD_GONE) from None
+        if response["ContentLength"] != size_bytes:
             raise UpstreamError(_SIZE_DIFFERS)
-        return answer
+        return response
 
 
 def abort(client: Any, upload: dict[str, str]) -> None:
@@ -98,7 +100,7 @@ def abandoned(
             upload = {"Bucket": where["Bucket"], "Key": str(each["Key"]), "UploadId": str(each["UploadId"])}
             if not is_ours(upload["Key"]):
                 continue
-            if _age_s(page, each["Initiated"]) > after_s and _silent_s(calls, client, upload) > after_s:
+            if _age_s(page, each["Initiated"]) > after_s and _idle_s(calls, client, upload) > after_s:
                 yield upload
         if not page.get("IsTruncated"):
             return
@@ -107,22 +109,22 @@ def abandoned(
             where["UploadIdMarker"] = page["NextUploadIdMarker"]
 
 
-def _silent_s(calls: Calls, client: Any, upload: dict[str, str]) -> float:
+def _idle_s(calls: Calls, client: Any, upload: dict[str, str]) -> float:
     """Return the age of an upload's newest part, in seconds.
 
     Returns infinity if the upload has no parts, and 0 if it has been completed or aborted meanwhile.
     """
-    silent_s, marker = float("inf"), 0
+    idle_s, marker = float("inf"), 0
     for _ in range(PART_PAGES_MAX):
         page = calls.run("list", _parts_of, client, {**upload, "PartNumberMarker": marker})
         if page is None:
             return 0.0
         for part in page.get("Parts", ()):
-            silent_s = min(silent_s, _age_s(page, part["LastModified"]))
+            idle_s = min(idle_s, _age_s(page, part["LastModified"]))
         if not page.get("IsTruncated"):
             break
         marker = page["NextPartNumberMarker"]
-    return silent_s
+    return idle_s
 
 
 def _parts_of(client: Any, arguments: dict[str, Any]) -> dict[str, Any] | None:

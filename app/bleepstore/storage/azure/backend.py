@@ -29,8 +29,8 @@ from azure.storage.blob import ContainerClient
 
 from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.domain.digests import checksum_of
-from bleepstore.storage.azure import errors as azure_errors
-from bleepstore.storage.azure.identity import MachineIdentity
+from bleepstore.storage.azure import errors
+from bleepstore.storage.azure.identity import ManagedIdentity
 from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
 from bleepstore.storage.remote.http_pool import Pieces, ResponseDownload, prepare
 from bleepstore.storage.remote.retry import (
@@ -87,7 +87,7 @@ class AzureUpstream(Upstream):
         self._url, _, self._signature = self._container.url.partition("?")
 
     def classify(self, error: Exception) -> Trouble | None:
-        return azure_errors.classify(error)
+        return errors.classify(error)
 
     def close(self) -> None:
         self._container.close()
@@ -101,7 +101,7 @@ class AzureUpstream(Upstream):
         try:
             self.send("PUT", name, "", headers, content, md5)
         except HttpResponseError as error:
-            if azure_errors.code_of(error) not in azure_errors.THERE_ALREADY:
+            if errors.code_of(error) not in errors.ALREADY_STORED:
                 raise
             found = self.send("HEAD", name)  # an earlier attempt, whose response was lost, may have stored it
             if (found.headers.get("Content-Length"), found.headers.get("Content-MD5")) != (str(len(content)), md5):
@@ -138,7 +138,7 @@ class AzureUpstream(Upstream):
             # Backup products take snapshots, and without this header the service refuses to delete a blob that has any.
             self.send("DELETE", name, "", {"x-ms-delete-snapshots": "include"})
         except HttpResponseError as error:
-            if azure_errors.code_of(error) != azure_errors.NO_BLOB:
+            if errors.code_of(error) != errors.NO_BLOB:
                 raise
 
     # -- requests, also for uploads ------------------------------------------------------------------------------
@@ -167,20 +167,20 @@ class AzureUpstream(Upstream):
                 "Content-MD5": md5,
             }
         body: Any = Pieces((content,)) if content else None  # the library's type hints do not allow this iterable
-        question = "&".join(part for part in (query, self._signature) if part)
+        query_string = "&".join(part for part in (query, self._signature) if part)
         request = HttpRequest(
-            method, f"{self._url}/{quote(name, safe='/~')}{'?' if question else ''}{question}", headers=sent,
+            method, f"{self._url}/{quote(name, safe='/~')}{'?' if query_string else ''}{query_string}", headers=sent,
             content=body,
         )  # fmt: skip
         # The pipeline signs the request. `_pipeline` is private, but other Azure packages use it too.
         options = {} if silence_max_s is None else {"read_timeout": silence_max_s}
-        answer = self._container._pipeline.run(request, stream=is_stream, **options).http_response
-        if 200 <= answer.status_code < 300:
-            return answer
+        response = self._container._pipeline.run(request, stream=is_stream, **options).http_response
+        if 200 <= response.status_code < 300:
+            return response
         if is_stream:
-            with answer:
-                answer.read()
-        raise HttpResponseError(response=answer)
+            with response:
+                response.read()
+        raise HttpResponseError(response=response)
 
 
 class BlockUpload(Upload):
@@ -192,28 +192,28 @@ class BlockUpload(Upload):
         self._parts = 0
 
     def put_part(self, number: int, content: memoryview, is_last: bool) -> None:
-        block = quote(_block(number))
+        block = quote(_block_id(number))
         self._upstream.send(
             "PUT", self._name, f"comp=block&blockid={block}", None, content, checksum_of("MD5", content)
         )
         self._parts = max(self._parts, number)
 
     def complete(self, size_bytes: int) -> None:
-        if not self._list(self._parts) and self._upstream.size(self._name) != size_bytes:
+        if not self._commit_blocks(self._parts) and self._upstream.size(self._name) != size_bytes:
             raise UpstreamError(DIFFERS)
 
     def abort(self) -> None:
         """Discard the blocks. Azure cannot delete blocks, so commit an empty block list and delete the empty blob."""
-        if self._list(0):
+        if self._commit_blocks(0):
             self._upstream.delete(self._name)
         # Otherwise the blob had already been completed. No row refers to it, so the sweep finds it as an orphan.
 
-    def _list(self, parts: int) -> bool:
+    def _commit_blocks(self, parts: int) -> bool:
         """Commit the first `parts` blocks as the blob. Return False if the blob already exists.
 
         Raises: HttpResponseError.
         """
-        blocks = "".join(f"<Latest>{_block(number)}</Latest>" for number in range(1, parts + 1))
+        blocks = "".join(f"<Latest>{_block_id(number)}</Latest>" for number in range(1, parts + 1))
         content = memoryview(f'<?xml version="1.0" encoding="utf-8"?><BlockList>{blocks}</BlockList>'.encode())
         md5 = checksum_of("MD5", content)
         # Without `timeout` the service may give up after 30 s. Source: "Setting timeouts for Blob service operations".
@@ -224,13 +224,13 @@ class BlockUpload(Upload):
                 "PUT", self._name, query, {"If-None-Match": "*"}, content, md5, silence_max_s=silence_max_s
             )
         except HttpResponseError as error:
-            if azure_errors.code_of(error) not in azure_errors.THERE_ALREADY:
+            if errors.code_of(error) not in errors.ALREADY_STORED:
                 raise
             return False
         return True
 
 
-def _block(number: int) -> str:
+def _block_id(number: int) -> str:
     """Return a block's id. Azure requires base64 ids of equal length within a blob."""
     return base64.b64encode(b"%08d" % number).decode()
 
@@ -238,13 +238,13 @@ def _block(number: int) -> str:
 def _check(settings: Azure) -> None:
     """Raises: ConfigError."""
     if not settings.container:
-        raise ConfigError("storage.azure.container: the container that holds the objects' bytes must be named")
+        raise ConfigError("storage.azure.container: the name of the container is required")
     if bool(settings.connection_string) == settings.use_managed_identity:
-        raise ConfigError("storage.azure: give either connection_string or use_managed_identity")
+        raise ConfigError("storage.azure: set either connection_string or use_managed_identity")
     if settings.use_managed_identity and not (settings.account or settings.endpoint_url):
         raise ConfigError("storage.azure.account: a managed identity needs the name of the account")
     if settings.use_managed_identity and settings.endpoint_url.startswith("http://"):
-        raise ConfigError("storage.azure.endpoint_url: a managed identity goes over https only")
+        raise ConfigError("storage.azure.endpoint_url: a managed identity requires https")
 
 
 def _make_client(settings: Azure, session: requests.Session) -> ContainerClient:
@@ -259,7 +259,7 @@ def _make_client(settings: Azure, session: requests.Session) -> ContainerClient:
     options: dict[str, Any] = {"transport": transport, "retry_total": 0}
     if settings.use_managed_identity:
         account_url = settings.endpoint_url or f"https://{settings.account}.blob.core.windows.net"
-        return ContainerClient(account_url, settings.container, credential=MachineIdentity(), **options)
+        return ContainerClient(account_url, settings.container, credential=ManagedIdentity(), **options)
     parts = [part for part in settings.connection_string.strip().split(";") if part]
     if settings.endpoint_url:
         parts = [part for part in parts if not part.lower().startswith("blobendpoint=")]

@@ -13,11 +13,11 @@ from bleepstore.storage.remote.retry import Kind, Trouble, describe, kind_of_sta
 
 NO_BLOB = "BlobNotFound"
 # Error codes that the service returns if an earlier attempt has already stored the blob or block list.
-THERE_ALREADY = frozenset({"BlobAlreadyExists", "ConditionNotMet", "InvalidBlockList", "UnauthorizedBlobOverwrite"})
+ALREADY_STORED = frozenset({"BlobAlreadyExists", "ConditionNotMet", "InvalidBlockList", "UnauthorizedBlobOverwrite"})
 
 _BUSY = frozenset({"ServerBusy", "TooManyRequests"})
 _WRONG = frozenset({"Md5Mismatch", "Crc64Mismatch"})
-_LOOK = "check the account, the container, and the permissions of the credentials"
+_CHECK_ACCOUNT = "check the account, the container, and the permissions of the credentials"
 _IDENTITY = "check the account's managed identity; AZURE_CLIENT_ID selects one of several"
 _WORD = re.compile(r"\w{1,64}", re.ASCII)
 _CODE = re.compile(r"<Code>(\w{1,64})</Code>", re.ASCII)
@@ -26,21 +26,23 @@ _CODE = re.compile(r"<Code>(\w{1,64})</Code>", re.ASCII)
 def classify(error: Exception) -> Trouble | None:
     """Classify an exception from Azure's client or its transport. Return None for any other exception."""
     if isinstance(error, HttpResponseError):
-        return _of_answer(error)
+        return _classify_response(error)
     if type(error) is AzureError:  # the client raises the base class when a response's MD5 does not match
         return Trouble(Kind.WRONG, "Md5Mismatch")
     if isinstance(error, AzureError):
         return Trouble(Kind.AWAY, describe(error))
     if isinstance(error.__context__, HttpResponseError):
-        return _of_answer(error.__context__)  # the client fails to parse error responses from a proxy
+        return _classify_response(error.__context__)  # the client fails to parse error responses from a proxy
     return transport_trouble(error)
 
 
-def of_credentials(error: Exception) -> Trouble:
+def classify_credential_error(error: Exception) -> Trouble:
     """Classify an exception that was raised while azure-identity was obtaining a token."""
     trouble = classify(error) if isinstance(error, AzureError) else None
     if trouble is not None and trouble.kind is Kind.AWAY:
-        return Trouble(Kind.AWAY, trouble.code, "the service that issues the managed identity's tokens does not answer")
+        return Trouble(
+            Kind.AWAY, trouble.code, "the service that issues the managed identity's tokens is not responding"
+        )
     return Trouble(Kind.REFUSED, cause(error) if trouble is None else trouble.code, _IDENTITY)
 
 
@@ -49,29 +51,29 @@ def code_of(error: HttpResponseError) -> str:
 
     The exception's message is not used, because it may contain a signed URL.
     """
-    answer: Any = error.response
-    if answer is None:
+    response: Any = error.response
+    if response is None:
         return ""
-    code = answer.headers.get("x-ms-error-code", "")
-    found = _CODE.search(answer.text()) if not code else None
+    code = response.headers.get("x-ms-error-code", "")
+    found = _CODE.search(response.text()) if not code else None
     return found[1] if found else code if _WORD.fullmatch(code) else ""
 
 
-def _of_answer(error: HttpResponseError) -> Trouble:
+def _classify_response(error: HttpResponseError) -> Trouble:
     status, word = error.status_code or 0, code_of(error)
     code = f"{status} {word}".rstrip()
     if error.response is None:
-        return _without_answer(error)
+        return _classify_without_response(error)
     kind = Kind.THROTTLED if word in _BUSY else kind_of_status(status)
     if kind is None and word == NO_BLOB:
         kind = Kind.MISSING
     if kind is None and word in _WRONG:
         kind = Kind.WRONG
-    return Trouble(Kind.REFUSED, code, _LOOK) if kind is None else Trouble(kind, code)
+    return Trouble(Kind.REFUSED, code, _CHECK_ACCOUNT) if kind is None else Trouble(kind, code)
 
 
-def _without_answer(error: HttpResponseError) -> Trouble:
+def _classify_without_response(error: HttpResponseError) -> Trouble:
     """Classify an error that has no response: either a failed authentication or a broken connection."""
     if isinstance(error, ClientAuthenticationError):
-        return Trouble(Kind.REFUSED, describe(error), _LOOK)
+        return Trouble(Kind.REFUSED, describe(error), _CHECK_ACCOUNT)
     return Trouble(Kind.AWAY, describe(error))

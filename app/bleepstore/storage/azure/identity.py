@@ -6,7 +6,7 @@ import os
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-from bleepstore.storage.azure import errors as azure_errors
+from bleepstore.storage.azure import errors
 from bleepstore.storage.remote.credentials import Source
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
 
@@ -14,14 +14,14 @@ if TYPE_CHECKING:
     from azure.core.credentials import AccessToken, AccessTokenInfo, TokenRequestOptions
 
 
-class MachineIdentity:
+class ManagedIdentity:
     """The managed identity of the machine, or of the pod if it has one. AZURE_CLIENT_ID selects one of several.
 
     Azure's clients accept this object as a credential. Both methods raise UpstreamError.
     """
 
     def __init__(self) -> None:
-        self._source = Source(azure_errors.of_credentials)
+        self._source = Source(errors.classify_credential_error)
 
     def get_token(self, *scopes: str, **options: Any) -> AccessToken:
         token: AccessToken = self._source.obtain(lambda: self._credential.get_token(*scopes, **options))

@@ -27,7 +27,7 @@ from google.api_core.exceptions import PreconditionFailed, from_http_response
 
 from bleepstore.config.kinds import ConfigError, chosen
 from bleepstore.domain.digests import checksum_of
-from bleepstore.storage.gcp import errors as gcp_errors
+from bleepstore.storage.gcp import errors
 from bleepstore.storage.gcp.session import GcpSession
 from bleepstore.storage.gcp.upload import ResumableUpload, Stored
 from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
@@ -45,7 +45,7 @@ PAGE_ENTRIES_MAX = 1_000
 BYTES = "application/octet-stream"
 _LISTED = "items(name,size,timeCreated),nextPageToken"
 
-_NO_BUCKET = Trouble(Kind.REFUSED, "NoSuchBucket", "create the bucket, or name another in storage.gcp.bucket")
+_NO_BUCKET = Trouble(Kind.REFUSED, "NoSuchBucket", "create the bucket, or set storage.gcp.bucket to an existing one")
 _UNEXPECTED = Trouble(Kind.WRONG, "UnexpectedAnswer")
 _DIFFERS = Trouble(Kind.WRONG, "StoredBytesDiffer")
 
@@ -58,7 +58,7 @@ class GcpStorage(RemoteStorage):
     def from_config(cls, config: Config) -> Self:
         settings, grace = config.storage.gcp, config.storage.garbage_grace_s
         if not settings.bucket:
-            raise ConfigError("storage.gcp.bucket: the bucket that holds the objects' bytes must be named")
+            raise ConfigError("storage.gcp.bucket: the name of the bucket is required")
         return cls(
             lambda: GcpUpstream(settings),
             prefix=settings.prefix,
@@ -70,7 +70,7 @@ class GcpUpstream(Upstream):
     """One Google Cloud Storage bucket."""
 
     parts_max = OBJECT_MAX_BYTES // PART_BYTES
-    classify = staticmethod(gcp_errors.classify)
+    classify = staticmethod(errors.classify)
 
     def __init__(self, settings: Gcp) -> None:
         """Raises: ConfigError."""
@@ -96,25 +96,25 @@ class GcpUpstream(Upstream):
         """Raises: GoogleAPICallError, UpstreamError."""
         wanted = Stored(len(content), checksum_of("CRC32C", content))
         boundary = secrets.token_hex(16)
-        about = json.dumps({"name": name, "contentType": BYTES, "crc32c": wanted.crc32c})
-        head = f"--{boundary}\r\nContent-Type: application/json\r\n\r\n{about}\r\n--{boundary}\r\nContent-Type: {BYTES}\r\n\r\n"
-        answer = self.session.send(
+        resource = json.dumps({"name": name, "contentType": BYTES, "crc32c": wanted.crc32c})
+        head = f"--{boundary}\r\nContent-Type: application/json\r\n\r\n{resource}\r\n--{boundary}\r\nContent-Type: {BYTES}\r\n\r\n"
+        response = self.session.send(
             "POST",
             self._url("upload/", uploadType="multipart", fields="size,crc32c", **conditions),
             {"Content-Type": f"multipart/related; boundary={boundary}"},
             Pieces((head.encode(), content, f"\r\n--{boundary}--".encode())),
         )
-        self._require_bucket_in(answer)
-        self.require_same(self.stored(answer.json()), wanted)
+        self._require_bucket_in(response)
+        self.require_same(self.stored(response.json()), wanted)
 
     def begin(self, name: str) -> Upload:
         url = self._url("upload/", uploadType="resumable", ifGenerationMatch="0", fields="size,crc32c")
-        about = json.dumps({"name": name, "contentType": BYTES}).encode()
-        answer = self.session.send(
-            "POST", url, {"Content-Type": "application/json", "X-Upload-Content-Type": BYTES}, about
+        resource = json.dumps({"name": name, "contentType": BYTES}).encode()
+        response = self.session.send(
+            "POST", url, {"Content-Type": "application/json", "X-Upload-Content-Type": BYTES}, resource
         )
-        self._require_bucket_in(answer)
-        session_url = answer.headers.get("Location")
+        self._require_bucket_in(response)
+        session_url = response.headers.get("Location")
         if session_url is None:
             raise UpstreamError(_UNEXPECTED)
         return ResumableUpload(self, name, self.session.reachable(session_url))
@@ -125,44 +125,44 @@ class GcpUpstream(Upstream):
         headers = {"Accept-Encoding": "identity"}
         if start or end is not None:
             headers["Range"] = f"bytes={start}-{'' if end is None else end - 1}"
-        answer = self.session.send("GET", self._url("download/", name, alt="media"), headers, is_stream=True)
-        if answer.status_code not in (requests.codes.ok, requests.codes.partial_content):
-            with answer:
-                self._require_object(answer)
-        return ResponseDownload(answer, start)
+        response = self.session.send("GET", self._url("download/", name, alt="media"), headers, is_stream=True)
+        if response.status_code not in (requests.codes.ok, requests.codes.partial_content):
+            with response:
+                self._require_object(response)
+        return ResponseDownload(response, start)
 
     def size(self, name: str) -> int:
-        answer = self.session.send("GET", self._url("", name, fields="size,crc32c"))
-        self._require_object(answer)
-        return self.stored(answer.json()).size_bytes
+        response = self.session.send("GET", self._url("", name, fields="size,crc32c"))
+        self._require_object(response)
+        return self.stored(response.json()).size_bytes
 
     def page(self, prefix: str, cursor: str | None) -> Page:
         query = {"prefix": prefix, "maxResults": str(PAGE_ENTRIES_MAX), "fields": _LISTED}
-        answer = self.session.send("GET", self._url("", **query, **({} if cursor is None else {"pageToken": cursor})))
-        self._require_bucket_in(answer)
-        found = answer.json()
+        response = self.session.send("GET", self._url("", **query, **({} if cursor is None else {"pageToken": cursor})))
+        self._require_bucket_in(response)
+        found = response.json()
         return Page([_entry(each) for each in found.get("items", ())], found.get("nextPageToken"))
 
     # -- deleting ------------------------------------------------------------------------------------------------
 
     def delete(self, name: str) -> None:
-        answer = self.session.send("DELETE", self._url("", name))
-        if answer.status_code == gcp_errors.MISSING:
+        response = self.session.send("DELETE", self._url("", name))
+        if response.status_code == errors.MISSING:
             self._require_bucket()
         else:
-            self.require_success(answer)
+            self.require_success(response)
 
     # -- response handling, also used by uploads -----------------------------------------------------------------
 
-    def require_success(self, answer: requests.Response) -> None:
+    def require_success(self, response: requests.Response) -> None:
         """Raise GoogleAPICallError unless the status is 2xx."""
-        if not 200 <= answer.status_code < 300:
-            raise from_http_response(answer)
+        if not 200 <= response.status_code < 300:
+            raise from_http_response(response)
 
-    def stored(self, about: dict[str, Any]) -> Stored:
+    def stored(self, resource: dict[str, Any]) -> Stored:
         """Return the size and checksum from an object's JSON resource. Raises: UpstreamError."""
         try:
-            return Stored(int(about["size"]), str(about["crc32c"]))
+            return Stored(int(resource["size"]), str(resource["crc32c"]))
         except (KeyError, ValueError) as error:
             raise UpstreamError(_UNEXPECTED) from error
 
@@ -171,22 +171,22 @@ class GcpUpstream(Upstream):
 
         Raises: GoogleAPICallError, and the same as `GcpSession.send`.
         """
-        answer = self.session.send("GET", self._url("", name, fields="size,crc32c"))
-        if answer.status_code == gcp_errors.MISSING:
+        response = self.session.send("GET", self._url("", name, fields="size,crc32c"))
+        if response.status_code == errors.MISSING:
             return None
-        self.require_success(answer)
-        return self.stored(answer.json())
+        self.require_success(response)
+        return self.stored(response.json())
 
     def require_same(self, found: Stored | None, wanted: Stored) -> None:
         """Raise UpstreamError unless the stored object has the expected size and checksum."""
         if found != wanted:
             raise UpstreamError(_DIFFERS)
 
-    def _require_object(self, answer: requests.Response) -> None:
+    def _require_object(self, response: requests.Response) -> None:
         """Raises: GoogleAPICallError; UpstreamError if the bucket is missing."""
-        if answer.status_code == gcp_errors.MISSING:
+        if response.status_code == errors.MISSING:
             self._require_bucket()
-        self.require_success(answer)
+        self.require_success(response)
 
     def _require_bucket(self) -> None:
         """Raise UpstreamError if the bucket is missing.
@@ -198,24 +198,24 @@ class GcpUpstream(Upstream):
         """
         self._require_bucket_in(self.session.send("GET", self._url("", maxResults="1", fields="nextPageToken")))
 
-    def _require_bucket_in(self, answer: requests.Response) -> None:
+    def _require_bucket_in(self, response: requests.Response) -> None:
         """Check the response to a request for which a 404 can only mean that the bucket is missing.
 
         Raises: GoogleAPICallError, UpstreamError.
         """
-        if answer.status_code == gcp_errors.MISSING:
+        if response.status_code == errors.MISSING:
             raise UpstreamError(_NO_BUCKET)
-        self.require_success(answer)
+        self.require_success(response)
 
     def _url(self, service: str, name: str | None = None, **query: str) -> str:
         path = self._path if name is None else f"{self._path}/{quote(name, safe='')}"
         return f"/{service}{path}?{urlencode(query)}"
 
 
-def _entry(about: dict[str, str]) -> Entry:
+def _entry(resource: dict[str, str]) -> Entry:
     """Raises: UpstreamError."""
     try:
-        created_s = datetime.fromisoformat(about["timeCreated"]).timestamp()
-        return Entry(about["name"], int(about["size"]), int(created_s * 1_000))
+        created_s = datetime.fromisoformat(resource["timeCreated"]).timestamp()
+        return Entry(resource["name"], int(resource["size"]), int(created_s * 1_000))
     except (KeyError, ValueError) as error:
         raise UpstreamError(_UNEXPECTED) from error

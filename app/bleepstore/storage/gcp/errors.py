@@ -23,20 +23,20 @@ _WORD = re.compile(r"\w{1,64}", re.ASCII)
 def classify(error: Exception) -> Trouble | None:
     """Classify an exception from Google's client or its transport. Return None for any other exception."""
     if isinstance(error, GoogleAPICallError):
-        return _of_answer(error)
-    return of_credentials(error) if isinstance(error, GoogleAuthError) else transport_trouble(error)
+        return _classify_response(error)
+    return classify_credential_error(error) if isinstance(error, GoogleAuthError) else transport_trouble(error)
 
 
-def of_credentials(error: Exception) -> Trouble:
+def classify_credential_error(error: Exception) -> Trouble:
     """Classify an exception that was raised while google-auth was obtaining credentials or a client certificate."""
     if isinstance(error, TransportError) or (isinstance(error, GoogleAuthError) and error.retryable):
-        return Trouble(Kind.AWAY, cause(error), "the source of the credentials does not answer")
+        return Trouble(Kind.AWAY, cause(error), "the source of the credentials is not responding")
     if isinstance(error, (ClientCertError, MutualTLSChannelError)):
         return Trouble(Kind.REFUSED, cause(error), "check the client certificate that Google's libraries present")
     return Trouble(Kind.REFUSED, cause(error), "check the credentials (storage.gcp.credentials_file)")
 
 
-def _of_answer(error: GoogleAPICallError) -> Trouble:
+def _classify_response(error: GoogleAPICallError) -> Trouble:
     status, reason = int(error.code or 0), _reason(error)
     code = f"{status} {reason}".rstrip()
     if status == BUSY or reason in _BUSY_REASONS:
@@ -46,7 +46,7 @@ def _of_answer(error: GoogleAPICallError) -> Trouble:
     kind = Kind.MISSING if status == MISSING else kind_of_status(status)
     if kind is not None:
         return Trouble(kind, code)
-    if status == 400 and _CHECKSUM.search(_told(error.response)):
+    if status == 400 and _CHECKSUM.search(_message(error.response)):
         return Trouble(Kind.WRONG, f"{code} checksum")
     return Trouble(Kind.REFUSED, code, "check the bucket, and the permissions of the credentials for its objects")
 
@@ -56,7 +56,7 @@ def _reason(error: GoogleAPICallError) -> str:
 
     The exception's message is not used, because it begins with the request's URL.
     """
-    errors = error.errors or _about(error.response).get("errors")
+    errors = error.errors or _error_object(error.response).get("errors")
     for each in errors if isinstance(errors, list) else ():
         reason = each.get("reason") if isinstance(each, dict) else None
         if isinstance(reason, str) and _WORD.fullmatch(reason):
@@ -64,14 +64,14 @@ def _reason(error: GoogleAPICallError) -> str:
     return ""
 
 
-def _told(answer: Any) -> str:
-    return str(_about(answer).get("message", ""))
+def _message(response: Any) -> str:
+    return str(_error_object(response).get("message", ""))
 
 
-def _about(answer: Any) -> dict[str, Any]:
+def _error_object(response: Any) -> dict[str, Any]:
     """Return the "error" object of a JSON response, or an empty dict if there is none."""
     try:
-        about = answer.json()["error"]
+        details = response.json()["error"]
     except (AttributeError, LookupError, TypeError, ValueError):
         return {}
-    return about if isinstance(about, dict) else {}
+    return details if isinstance(details, dict) else {}

@@ -12,7 +12,7 @@ from google.auth.credentials import AnonymousCredentials, Credentials
 from google.cloud import storage as sdk
 
 from bleepstore.config.gcp_accounts import credentials_in
-from bleepstore.storage.gcp import errors as gcp_errors
+from bleepstore.storage.gcp import errors
 from bleepstore.storage.remote.credentials import Source
 from bleepstore.storage.remote.http_pool import Pieces, prepare
 from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
@@ -20,7 +20,7 @@ from bleepstore.storage.remote.retry import CONNECT_TIMEOUT_S, READ_TIMEOUT_S
 if TYPE_CHECKING:
     from bleepstore.config.storage import Gcp
 
-GOOGLES = ".googleapis.com"  # identifies Google's own hosts, including private endpoints
+GOOGLE_HOST_SUFFIX = ".googleapis.com"  # identifies Google's own hosts, including private endpoints
 SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"
 
 _TIMEOUTS_S = (CONNECT_TIMEOUT_S, READ_TIMEOUT_S)
@@ -41,7 +41,7 @@ class GcpSession:
         self._endpoint = settings.endpoint_url.rstrip("/")
         self._project = settings.project or None
         self._credentials = _credentials(settings)
-        self._source = Source(gcp_errors.of_credentials)
+        self._source = Source(errors.classify_credential_error)
         self._client: sdk.Client | None = None
         self._service_url = ""  # base URL that `_client` uses
 
@@ -74,7 +74,7 @@ class GcpSession:
         )
 
     def reachable(self, url: str) -> str:
-        """Rewrite a URL from the service to use the configured endpoint. The service may know itself by another name."""
+        """Rewrite a URL from the service to use the configured endpoint. The service may report another host name."""
         parts = urlsplit(url)
         return f"{self._endpoint}{parts.path}?{parts.query}" if self._endpoint else url
 
@@ -117,4 +117,4 @@ def _credentials(settings: Gcp) -> Any:
     if settings.credentials_file:
         return credentials_in(settings.credentials_file, SCOPE, "storage.gcp.credentials_file")
     host = urlsplit(settings.endpoint_url).hostname or ""
-    return AnonymousCredentials() if host and not host.endswith(GOOGLES) else None
+    return AnonymousCredentials() if host and not host.endswith(GOOGLE_HOST_SUFFIX) else None

@@ -45,9 +45,9 @@ class Bucket(Protocol):
 
     session: GcpSession
 
-    def require_success(self, answer: requests.Response) -> None: ...
+    def require_success(self, response: requests.Response) -> None: ...
 
-    def stored(self, about: dict[str, Any]) -> Stored: ...
+    def stored(self, resource: dict[str, Any]) -> Stored: ...
 
     def find(self, name: str) -> Stored | None: ...
 
@@ -69,28 +69,28 @@ class ResumableUpload(Upload):
 
     def put_part(self, number: int, content: memoryview, is_last: bool) -> None:
         if number == self._number:
-            position = self._ask(is_last)  # this is a retry, so query how much has arrived
+            position = self._query_position(is_last)  # this is a retry, so query how much has arrived
         else:
             self._number, self._start, self._end = number, self._end, self._end + len(content)
             self._digests.update_others(content)
             position = self._start
         while not self._is_finished and position < self._end:
-            gone_on = self._send(content[position - self._start :], position, is_last)
-            if not self._is_finished and gone_on <= position:
+            next_position = self._send(content[position - self._start :], position, is_last)
+            if not self._is_finished and next_position <= position:
                 raise UpstreamError(_GOES_BACK)
-            position = gone_on
+            position = next_position
         if self._is_finished != is_last:
             raise UpstreamError(_UNFINISHED)
 
     def complete(self, size_bytes: int) -> None:
         """Do nothing: the last part has completed the object."""
         assert self._is_finished, "the last part was sent"
-        assert size_bytes == self._end, "all that was sent"
+        assert size_bytes == self._end, "the size matches the bytes sent"
 
     def abort(self) -> None:
-        answer = self._upstream.session.send("DELETE", self._session_url)
-        if answer.status_code != _ABORTED and answer.status_code not in _GONE:
-            self._upstream.require_success(answer)
+        response = self._upstream.session.send("DELETE", self._session_url)
+        if response.status_code != _ABORTED and response.status_code not in _GONE:
+            self._upstream.require_success(response)
 
     # -- one request ---------------------------------------------------------------------------------------------
 
@@ -101,21 +101,21 @@ class ResumableUpload(Upload):
             headers["X-Goog-Hash"] = f"crc32c={self._crc32c}"
         return self._position(self._upstream.session.send("PUT", self._session_url, headers, content), is_last)
 
-    def _ask(self, is_last: bool) -> int:
+    def _query_position(self, is_last: bool) -> int:
         headers = {"Content-Range": f"bytes */{self._end if is_last else '*'}"}
         position = self._position(self._upstream.session.send("PUT", self._session_url, headers), is_last)
         if position < self._start:
             raise UpstreamError(_GOES_BACK)
         return position
 
-    def _position(self, answer: requests.Response, is_last: bool) -> int:
+    def _position(self, response: requests.Response, is_last: bool) -> int:
         """Return the offset of the next byte that the service expects. Raises: GoogleAPICallError, UpstreamError."""
-        if answer.status_code == _RESUME:
-            came = _RANGE.fullmatch(answer.headers.get("Range", ""))
-            return int(came[1]) + 1 if came else 0
+        if response.status_code == _RESUME:
+            received = _RANGE.fullmatch(response.headers.get("Range", ""))
+            return int(received[1]) + 1 if received else 0
         try:
-            self._upstream.require_success(answer)
-            found = self._upstream.stored(answer.json()) if is_last else None
+            self._upstream.require_success(response)
+            found = self._upstream.stored(response.json()) if is_last else None
         except PreconditionFailed:
             found = self._upstream.find(self._name)  # an earlier attempt, whose response was lost, may have stored it
         except GoogleAPICallError as error:

@@ -25,9 +25,9 @@ from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, FileSpan, Health
 from bleepstore.storage.base import MARK_MAX_BYTES, BlobInfo, BlobMissing, ObjectStorage
 from bleepstore.storage.buffers import Buffers
-from bleepstore.storage.local import files as local_files
+from bleepstore.storage.local import files
 from bleepstore.storage.local.cached_open import open_cached
-from bleepstore.storage.local.directories import LocalPlace
+from bleepstore.storage.local.directories import LocalDirectories
 from bleepstore.storage.local.files import answering
 from bleepstore.storage.local.temp_dir import remove_dead
 from bleepstore.storage.local.writer import LocalWriter
@@ -66,8 +66,8 @@ class LocalStorage(ObjectStorage):
     ) -> None:
         self.garbage_grace_s = garbage_grace_s
         self._root = os.path.abspath(root_dir)
-        self._place = LocalPlace(self._root, self._sync_directory)
-        self._space = local_files.Space(self._root, reserve_bytes, monotonic)
+        self._place = LocalDirectories(self._root, self._sync_directory)
+        self._space = files.Space(self._root, reserve_bytes, monotonic)
         self._monotonic = monotonic
         self.buffers = Buffers()
         self.writes_directly = writes_directly  # set to False when the file system rejects direct I/O
@@ -95,9 +95,9 @@ class LocalStorage(ObjectStorage):
         try:
             with answering():
                 self._place.open()
-        except (SlowDown, ServiceUnavailable) as refusal:
+        except (SlowDown, ServiceUnavailable) as error:
             if not self._place.is_open:
-                raise ServiceUnavailable(f"{self._root}: {refusal.message}") from refusal
+                raise ServiceUnavailable(f"{self._root}: {error.message}") from error
 
     def close(self) -> None:
         self._place.close()
@@ -124,12 +124,12 @@ class LocalStorage(ObjectStorage):
 
     def _probe(self) -> Health:
         try:
-            with self._place.answering():
+            with self._place.as_s3_errors():
                 self._place.require()
                 self._space.require(0)
-                local_files.try_write(*self._place.create(new_reference()))
-        except (SlowDown, ServiceUnavailable) as refusal:
-            return Health(ok=False, detail=refusal.message)
+                files.try_write(*self._place.create(new_reference()))
+        except (SlowDown, ServiceUnavailable) as error:
+            return Health(ok=False, detail=error.message)
         return Health(ok=True)
 
     def read_mark(self) -> bytes | None:
@@ -141,7 +141,7 @@ class LocalStorage(ObjectStorage):
                 return None
 
     def write_mark(self, mark: bytes) -> None:
-        with self._place.answering():
+        with self._place.as_s3_errors():
             self._place.write_mark(mark, new_reference())
 
     def create(self, size_hint: int | None = None) -> LocalWriter:
@@ -149,13 +149,13 @@ class LocalStorage(ObjectStorage):
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> LocalWriter:
         self._path(ref)
-        with self._place.answering():
+        with self._place.as_s3_errors():
             self.require_space(size_hint or 0)
             return LocalWriter(self, ref, *self._place.create(ref), size_hint or 0)
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
         path = self._path(ref)
-        with self._place.answering():
+        with self._place.as_s3_errors():
             try:
                 fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
             except FileNotFoundError as error:
@@ -173,25 +173,25 @@ class LocalStorage(ObjectStorage):
     def delete(self, ref: BlobRef) -> None:
         # The directory is not fsynced. If a power cut brings the blob back, the sweep finds it as an orphan.
         path = self._path(ref)
-        with self._place.answering():
+        with self._place.as_s3_errors():
             try:
                 os.unlink(path)
             except FileNotFoundError:
                 self._place.require()
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
-        with self._place.answering():
+        with self._place.as_s3_errors():
             self._place.require()
-            for first in local_files.names(self._place.blobs):
-                for second in local_files.names(os.path.join(self._place.blobs, first)):
+            for first in files.names(self._place.blobs):
+                for second in files.names(os.path.join(self._place.blobs, first)):
                     directory = os.path.join(self._place.blobs, first, second)
-                    for name, size_bytes, modified_ms in local_files.files(directory):
+                    for name, size_bytes, modified_ms in files.files(directory):
                         if modified_ms < before_ms and name[:2] == first + second and _REFERENCE.fullmatch(name):
                             yield BlobInfo(BlobRef(name), size_bytes, modified_ms)
             self._place.require()
 
     def clean_up(self) -> int:
-        with self._place.answering():
+        with self._place.as_s3_errors():
             self._place.require()
             return remove_dead(self._place.tmp)
 
@@ -206,11 +206,11 @@ class LocalStorage(ObjectStorage):
         self._place.move_in(temporary, self._path(ref))
 
     def _sync_directory(self, directory: str) -> None:
-        local_files.sync_directory(directory)
+        files.sync_directory(directory)
 
     def _path(self, ref: BlobRef) -> str:
         if not _REFERENCE.fullmatch(ref):
-            raise BlobMissing("not a reference of this back end")
+            raise BlobMissing("not a reference of this backend")
         return os.path.join(self._place.blobs, ref[0], ref[1], ref)
 
 

@@ -15,17 +15,19 @@ from collections.abc import Callable
 _OPENAT2 = 437  # the system call number on every architecture except alpha
 _AT_FDCWD = -100
 _RESOLVE_CACHED = 0x20
-_NEVER = frozenset({errno.ENOSYS, errno.EPERM, errno.EINVAL})  # an older kernel, or a sandbox that forbids openat2
+_UNSUPPORTED = frozenset(
+    {errno.ENOSYS, errno.EPERM, errno.EINVAL}
+)  # an older kernel, or a sandbox that forbids openat2
 
 
 def open_cached(path: str) -> int | None:
     """Open a file for reading and return its descriptor, or None if the path is not in the kernel's cache."""
-    call = _call()
+    call = _opener()
     return None if call is None else call(os.fsencode(path))
 
 
 @functools.cache
-def _call() -> Callable[[bytes], int | None] | None:
+def _opener() -> Callable[[bytes], int | None] | None:
     """Return a function that opens a file with openat2, or None if that system call is unavailable."""
     if sys.platform != "linux" or os.uname().machine == "alpha":
         return None
@@ -45,4 +47,4 @@ def _call() -> Callable[[bytes], int | None] | None:
     tried = open_at_once(b"/")
     if tried is not None:
         os.close(tried)
-    return None if ctypes.get_errno() in _NEVER else open_at_once
+    return None if ctypes.get_errno() in _UNSUPPORTED else open_at_once

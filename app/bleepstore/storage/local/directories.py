@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import MARK_NAME, PlaceGone
-from bleepstore.storage.local import files as local_files
+from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import HeldDirectory, OwnDirectory
 from bleepstore.util import file_modes
 
@@ -25,7 +25,7 @@ _LOST = frozenset({errno.ENOENT, errno.ENOTDIR, errno.ESTALE, errno.ENOTCONN, er
 _GONE = "The storage directory is gone. Is its disk mounted?"
 
 
-class LocalPlace:
+class LocalDirectories:
     """The directory tree of one local backend. Thread-safe. `sync_directory` makes a directory's entries durable."""
 
     def __init__(self, root: str, sync_directory: Callable[[str], None]) -> None:
@@ -34,13 +34,13 @@ class LocalPlace:
         self.tmp = os.path.join(self.root, "tmp")
         self.mark = os.path.join(self.root, MARK_NAME)
         self._sync_directory = sync_directory
-        self._own = OwnDirectory(self.tmp)
+        self._temp_dir = OwnDirectory(self.tmp)
         self._file_mode: int | None = None  # mode of new files under `tmp`
         self._opened: tuple[int, int] | None = None  # device and inode of `blobs`
         self._had_mark = False  # if True and the ownership marker is missing, the storage location has been replaced
         # Directories whose entry in their parent this process has fsynced. It is not enough that a directory exists:
         # another process may have created it and died before the fsync.
-        self._settled: set[str] = set()
+        self._durable: set[str] = set()
 
     # -- opening, closing and checking ---------------------------------------------------------------------------
 
@@ -57,7 +57,7 @@ class LocalPlace:
                 self._make(directory)
             for directory in (self.blobs, self.tmp):
                 file_modes.restrict(directory)
-            self._file_mode = file_modes.file_mode(self._own.path())
+            self._file_mode = file_modes.file_mode(self._temp_dir.path())
         finally:
             with suppress(OSError):
                 self._opened = _identity(self.blobs)
@@ -74,15 +74,15 @@ class LocalPlace:
         # Use a separate temporary directory, because another thread may call `open` or `close` meanwhile.
         own = HeldDirectory(self.tmp)
         try:
-            local_files.replace(self.mark, mark, os.path.join(own.path, temporary_name))
+            files.replace(self.mark, mark, os.path.join(own.path, temporary_name))
         finally:
             own.close()
         self._had_mark = True
 
     def close(self) -> None:
-        self._own.close()
+        self._temp_dir.close()
         self._opened = None
-        self._settled.clear()
+        self._durable.clear()
 
     @property
     def is_open(self) -> bool:
@@ -95,7 +95,7 @@ class LocalPlace:
         """
         try:
             if self._opened is None:
-                return not self._had_mark or local_files.exists(self.mark)
+                return not self._had_mark or files.exists(self.mark)
             return _identity(self.blobs) == self._opened
         except OSError as error:
             if error.errno not in _LOST:
@@ -108,9 +108,9 @@ class LocalPlace:
             raise PlaceGone(_GONE)
 
     @contextmanager
-    def answering(self) -> Iterator[None]:
+    def as_s3_errors(self) -> Iterator[None]:
         """Convert OSError to an S3 error, or to PlaceGone if the storage directory has disappeared."""
-        with local_files.answering():
+        with files.answering():
             try:
                 yield
             except OSError as error:
@@ -125,16 +125,16 @@ class LocalPlace:
 
         Raises: OSError, ServiceUnavailable.
         """
-        own = self._own.path()
+        own = self._temp_dir.path()
         try:
             return self._create(own, name)
         except FileNotFoundError:
             self.require()
-            return self._create(self._own.another(own), name)
+            return self._create(self._temp_dir.another(own), name)
 
     def _create(self, directory: str, name: str) -> tuple[str, int]:
         path = os.path.join(directory, name)
-        return path, local_files.create(path, self._file_mode)
+        return path, files.create(path, self._file_mode)
 
     def move_in(self, temporary: str, path: str) -> None:
         """Rename a written and fsynced file to its final name, and make the rename durable (I2).
@@ -146,39 +146,39 @@ class LocalPlace:
         for _ in range(_TRIES_MAX):
             try:
                 for each in below_blobs:
-                    if each not in self._settled:
+                    if each not in self._durable:
                         _make(each, owned_like=self.blobs)
                 os.rename(temporary, path)
                 break
             except FileNotFoundError:
-                if local_files.exists(path):
+                if files.exists(path):
                     break  # the rename succeeded: NFS retransmits a request whose reply was lost
                 self.require()
-                if not local_files.exists(temporary):
+                if not files.exists(temporary):
                     raise ServiceUnavailable("Another process removed a file while it was being written.") from None
-                self._settled.difference_update(below_blobs)  # another process removed the empty directories
+                self._durable.difference_update(below_blobs)  # another process removed the empty directories
         else:
             raise ServiceUnavailable("Another process keeps removing the storage's directories.")
         # The directories now contain a file, so a job that removes empty directories will leave them alone.
         for each in (self.root, self.blobs, *below_blobs):
-            self._settle(each)
+            self._make_durable(each)
         self._sync_directory(directory)
 
     # -- directories ---------------------------------------------------------------------------------------------
 
     def _make(self, directory: str) -> None:
         """Durably create a directory and any missing parents. Raises: OSError."""
-        if directory in self._settled:
+        if directory in self._durable:
             return
         parent = os.path.dirname(directory)
         if not os.path.isdir(parent):
             self._make(parent)
         _make(directory)
-        self._settle(directory)
+        self._make_durable(directory)
 
-    def _settle(self, directory: str) -> None:
+    def _make_durable(self, directory: str) -> None:
         """Make a directory's entry in its parent durable. Raises: OSError."""
-        if directory in self._settled:
+        if directory in self._durable:
             return
         try:
             self._sync_directory(os.path.dirname(directory))
@@ -186,7 +186,7 @@ class LocalPlace:
             if directory != self.root:
                 raise
             # The root's parent may belong to the operator, so the server may lack permission to open it.
-        self._settled.add(directory)
+        self._durable.add(directory)
 
 
 def _make(directory: str, owned_like: str | None = None) -> None:
@@ -202,4 +202,4 @@ def _identity(directory: str) -> tuple[int, int]:
     return status.st_dev, status.st_ino
 
 
-__all__ = ["LocalPlace"]
+__all__ = ["LocalDirectories"]

@@ -17,9 +17,9 @@ MIB = 1 << 20
 SPACE_EVERY_S = 1.0
 O_DIRECT = getattr(os, "O_DIRECT", 0)  # not available on every platform
 _FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
-_SHORT_OF = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM})
-NOT_DIRECT = frozenset({errno.EINVAL, errno.EOPNOTSUPP})
-_NOT_ALLOCATING = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
+_OUT_OF_RESOURCES = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM})
+DIRECT_UNSUPPORTED = frozenset({errno.EINVAL, errno.EOPNOTSUPP})
+_ALLOCATE_UNSUPPORTED = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
 
 
 @contextmanager
@@ -31,7 +31,7 @@ def answering() -> Iterator[None]:
         reason = os.strerror(error.errno) if error.errno else "unknown"
         if error.errno in _FULL:
             raise SlowDown("The storage is full. Please free space, or try again later.") from error
-        if error.errno in _SHORT_OF:
+        if error.errno in _OUT_OF_RESOURCES:
             raise SlowDown(f"The server is short of resources: {reason}.") from error
         raise ServiceUnavailable(f"The storage is not available: {reason}.") from error
 
@@ -136,22 +136,22 @@ class Space:
         self._path = path
         self._reserve_bytes = reserve_bytes
         self._monotonic = monotonic
-        self._asked_at: float | None = None
+        self._queried_at: float | None = None
         self._free_bytes = 0
         self._least_bytes = 0
 
     def require(self, size_bytes: int) -> None:
         """Raise SlowDown if writing `size_bytes` would leave less free space than the reserve."""
         now_s = self._monotonic()
-        if self._asked_at is None or now_s - self._asked_at >= SPACE_EVERY_S:
-            self._ask()
-            self._asked_at = now_s
+        if self._queried_at is None or now_s - self._queried_at >= SPACE_EVERY_S:
+            self._query()
+            self._queried_at = now_s
         if self._free_bytes - size_bytes < self._least_bytes:
             raise SlowDown(
                 f"The storage is nearly full: {self._free_bytes} bytes are free, {self._least_bytes} are kept in reserve."
             )
 
-    def _ask(self) -> None:
+    def _query(self) -> None:
         status = os.statvfs(self._path)
         self._free_bytes = status.f_bavail * status.f_frsize
         if self._reserve_bytes is None:
@@ -178,7 +178,7 @@ def allocate(fd: int, size_bytes: int) -> int:
     if function is None:
         return 0
     error = function(fd, size_bytes)
-    if error in _NOT_ALLOCATING:
+    if error in _ALLOCATE_UNSUPPORTED:
         return 0
     if error:
         raise OSError(error, os.strerror(error))

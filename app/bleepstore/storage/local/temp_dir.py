@@ -37,34 +37,34 @@ class OwnDirectory:
 
     def __init__(self, parent: str) -> None:
         self._parent = parent
-        self._making = threading.Lock()
-        self._held: HeldDirectory | None = None
+        self._lock = threading.Lock()
+        self._directory: HeldDirectory | None = None
 
     def path(self) -> str:
         """Return the directory's path, creating the directory on first use. Raises: OSError, ServiceUnavailable."""
-        held = self._held
-        return self.another("") if held is None else held.path
+        current = self._directory
+        return self.another("") if current is None else current.path
 
     def another(self, lost: str) -> str:
         """Create a directory to replace `lost`, which has been removed, and return its path.
 
         If another thread has already replaced `lost`, return that thread's directory. Raises: the same as `path`.
         """
-        with self._making:
-            held = self._held
-            if held is None or held.path == lost:
-                made = HeldDirectory(self._parent)
-                self._held = made
-                if held is not None:
-                    held.close()
-                held = made
-            return held.path
+        with self._lock:
+            current = self._directory
+            if current is None or current.path == lost:
+                created = HeldDirectory(self._parent)
+                self._directory = created
+                if current is not None:
+                    current.close()
+                current = created
+            return current.path
 
     def close(self) -> None:
-        with self._making:
-            held, self._held = self._held, None
-            if held is not None:
-                held.close()
+        with self._lock:
+            current, self._directory = self._directory, None
+            if current is not None:
+                current.close()
 
 
 class HeldDirectory:
@@ -89,7 +89,7 @@ class HeldDirectory:
         """Remove the directory and our files in it, then release the lock. `remove_dead` deletes any leftovers."""
         try:
             with suppress(OSError):
-                _empty(self.path)
+                _remove(self.path)
         finally:
             os.close(self._lock_fd)
 
@@ -104,7 +104,7 @@ def _remove_if_dead(directory: str) -> int:
     if lock_fd is None:
         return 0
     try:
-        return _empty(directory)
+        return _remove(directory)
     finally:
         os.close(lock_fd)
 
@@ -131,14 +131,14 @@ def _take_lock(directory: str) -> int | None:
         if error.errno not in _NO_LOCKS:
             raise
         raise ServiceUnavailable(
-            f"The storage's file system has no file locks ({os.strerror(error.errno)}), and they are needed. "
-            "Mount it with locks (NFS: the service nlm or version 4), or use another one."
+            f"The storage's file system has no file locks ({os.strerror(error.errno)}), which the server requires. "
+            "Mount it with locking enabled (for NFS, use NLM or version 4), or use another file system."
         ) from error
     os.close(fd)
     return None
 
 
-def _empty(directory: str) -> int:
+def _remove(directory: str) -> int:
     """Remove a directory that we have locked, and our files in it. Return the number of files removed.
 
     The lock file is deleted last, because it keeps other processes out.

@@ -15,7 +15,7 @@ from typing import Protocol
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import RoomWriter
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
-from bleepstore.storage.local import files as local_files
+from bleepstore.storage.local import files
 
 ALLOCATE_MIN_BYTES = 4 << 20  # for smaller files, preallocating costs more than it saves
 PAGE_BYTES = 4_096
@@ -49,10 +49,10 @@ class LocalWriter(RoomWriter):
         self._allocated_bytes = 0
         self._is_done = False
         self._buffer: memoryview | None = None
-        self._held = 0  # bytes in the buffer, not yet written to the file
-        self._odd = b""  # unwritten bytes (less than a page), kept here while the writer has no buffer
+        self._buffered_bytes = 0  # bytes in the buffer, not yet written to the file
+        self._remainder = b""  # unwritten bytes (less than a page), kept here while the writer has no buffer
         self._fd = fd
-        self._is_direct = storage.writes_directly and self._go_direct()
+        self._is_direct = storage.writes_directly and self._enable_direct()
         if size_hint >= ALLOCATE_MIN_BYTES:
             self._allocate(size_hint)
 
@@ -61,29 +61,29 @@ class LocalWriter(RoomWriter):
         buffer = self._buffer
         if buffer is None:
             buffer = self._buffer = self._storage.buffers.take()
-            self._held = len(self._odd)
-            buffer[: self._held] = self._odd
-            self._odd = b""
-        return buffer[self._held :]
+            self._buffered_bytes = len(self._remainder)
+            buffer[: self._buffered_bytes] = self._remainder
+            self._remainder = b""
+        return buffer[self._buffered_bytes :]
 
     def wrote(self, count: int) -> None:
         """Raises: SlowDown when the disk is full, ServiceUnavailable when it fails."""
-        self._held += count
-        if self._held == BUFFER_BYTES:
-            self._flush(self._held)
+        self._buffered_bytes += count
+        if self._buffered_bytes == BUFFER_BYTES:
+            self._flush(self._buffered_bytes)
 
     def pause(self) -> None:
         """Raises: SlowDown when the disk is full, ServiceUnavailable when it fails."""
         buffer = self._buffer
-        if buffer is None or (self._held and not self._storage.buffers.are_scarce):
+        if buffer is None or (self._buffered_bytes and not self._storage.buffers.are_scarce):
             return
-        self._flush(self._held - self._held % PAGE_BYTES)
-        self._odd = bytes(buffer[: self._held])
+        self._flush(self._buffered_bytes - self._buffered_bytes % PAGE_BYTES)
+        self._remainder = bytes(buffer[: self._buffered_bytes])
         self._give_back()
 
     def commit(self) -> BlobRef:
         fd = self._open_fd()
-        with local_files.answering():
+        with files.answering():
             self._write_rest(fd)
             if self._allocated_bytes > self._size_bytes:
                 os.ftruncate(fd, self._size_bytes)
@@ -114,21 +114,21 @@ class LocalWriter(RoomWriter):
         buffer, fd = self._buffer, self._open_fd()
         if buffer is None or not count:
             return
-        with local_files.answering():
+        with files.answering():
             if self._size_bytes + count > self._allocated_bytes:
                 self._storage.require_space(0)
             self._write_all(fd, buffer[:count])
-        rest = self._held - count
-        buffer[:rest] = buffer[count : self._held]
-        self._held = rest
+        rest = self._buffered_bytes - count
+        buffer[:rest] = buffer[count : self._buffered_bytes]
+        self._buffered_bytes = rest
 
     def _write_rest(self, fd: int) -> None:
-        self._flush(self._held - self._held % PAGE_BYTES)
-        rest = self._odd if self._buffer is None else self._buffer[: self._held]
+        self._flush(self._buffered_bytes - self._buffered_bytes % PAGE_BYTES)
+        rest = self._remainder if self._buffer is None else self._buffer[: self._buffered_bytes]
         if rest:
             self._storage.require_space(0)
             if self._is_direct:
-                self._through_the_cache(fd)
+                self._disable_direct(fd)
             self._write_all(fd, rest)
         self._give_back()
 
@@ -138,43 +138,43 @@ class LocalWriter(RoomWriter):
             try:
                 written = os.write(fd, left)
             except OSError as error:
-                if not self._is_direct or error.errno not in local_files.NOT_DIRECT:
+                if not self._is_direct or error.errno not in files.DIRECT_UNSUPPORTED:
                     raise
-                self._give_up_direct(fd)
+                self._fall_back_to_cache(fd)
                 continue
             self._size_bytes += written
             left = left[written:]
 
     def _give_back(self) -> None:
-        buffer, self._buffer, self._held = self._buffer, None, 0
+        buffer, self._buffer, self._buffered_bytes = self._buffer, None, 0
         if buffer is not None:
             self._storage.buffers.give_back(buffer)
 
     # -- the file ------------------------------------------------------------------------------------------------
 
-    def _go_direct(self) -> bool:
+    def _enable_direct(self) -> bool:
         try:
-            local_files.set_direct(self._fd, is_direct=True)
+            files.set_direct(self._fd, is_direct=True)
         except OSError:
             self._storage.writes_directly = False
         return self._storage.writes_directly
 
-    def _give_up_direct(self, fd: int) -> None:
+    def _fall_back_to_cache(self, fd: int) -> None:
         """Stop using direct I/O for this file, because the file system rejected it.
 
         If the first write was rejected, disable direct I/O for later files too.
         """
         if not self._size_bytes:
             self._storage.writes_directly = False
-        self._through_the_cache(fd)
+        self._disable_direct(fd)
 
-    def _through_the_cache(self, fd: int) -> None:
+    def _disable_direct(self, fd: int) -> None:
         self._is_direct = False
-        local_files.set_direct(fd, is_direct=False)
+        files.set_direct(fd, is_direct=False)
 
     def _allocate(self, size_hint: int) -> None:
         try:
-            self._allocated_bytes = local_files.allocate(self._fd, size_hint)
+            self._allocated_bytes = files.allocate(self._fd, size_hint)
         except BaseException:
             self.discard()
             raise

@@ -16,14 +16,13 @@ from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import BlobInfo, BlobMissing, BlobWriter, ObjectStorage
-from bleepstore.storage.memory import snapshot as memory_snapshot
-from bleepstore.storage.memory.snapshot import Chunks, Clockwork, Snapshot
+from bleepstore.storage.memory.snapshot import READ_BYTES, Blob, Chunks, PeriodicSaver, Snapshot
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
 SIZE_MAX_BYTES = 1 << 30
-CHUNK_BYTES = memory_snapshot.READ_BYTES  # size of a blob's chunks; the last one may be shorter
+CHUNK_BYTES = READ_BYTES  # size of a blob's chunks; the last one may be shorter
 GARBAGE_GRACE_S = 60  # after looking up a version, a reader has this long to open the object's later parts
 
 
@@ -58,7 +57,7 @@ class MemoryStorage(ObjectStorage):
         self._is_loaded = False
         self._saving = threading.Lock()  # one snapshot at a time, so that the last one written is the newest
         self._snapshot_interval_s = snapshot_interval_s
-        self._clockwork: Clockwork | None = None
+        self._saver: PeriodicSaver | None = None
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
@@ -73,24 +72,24 @@ class MemoryStorage(ObjectStorage):
     def open(self) -> None:
         """Load the snapshot, if any, and start saving. Raises: ServiceUnavailable if it is damaged or unreadable."""
         snapshot = self._snapshot
-        if snapshot is None or self._clockwork is not None:
+        if snapshot is None or self._saver is not None:
             return
         snapshot.open()
         if self._is_loaded:
             self._saved_changes = -1  # force a new snapshot: the file may have changed while the backend was closed
         else:
             self._load(snapshot)
-        self._clockwork = Clockwork(self.save, self._snapshot_interval_s)
-        self._clockwork.start()
+        self._saver = PeriodicSaver(self.save, self._snapshot_interval_s)
+        self._saver.start()
 
     def close(self) -> None:
         """Stop writing snapshots. The blobs stay in memory for as long as this object exists.
 
         No final snapshot is written, because the server is crash-only: it is stopped by being killed.
         """
-        clockwork, self._clockwork = self._clockwork, None
-        if clockwork is not None:
-            clockwork.stop()
+        saver, self._saver = self._saver, None
+        if saver is not None:
+            saver.stop()
         if self._snapshot is not None:
             self._snapshot.close()
 
@@ -123,8 +122,8 @@ class MemoryStorage(ObjectStorage):
         try:
             if self._snapshot is not None:
                 self._snapshot.require()
-        except ServiceUnavailable as refusal:
-            return Health(ok=False, detail=refusal.message)
+        except ServiceUnavailable as error:
+            return Health(ok=False, detail=error.message)
         is_full = self._used_bytes >= self._size_max_bytes
         return Health(ok=not is_full, detail="the storage is full" if is_full else "")
 
@@ -151,7 +150,7 @@ class MemoryStorage(ObjectStorage):
         first, last = start // CHUNK_BYTES, (end - 1) // CHUNK_BYTES
         if first == last:
             return chunks[first][start % CHUNK_BYTES : (end - 1) % CHUNK_BYTES + 1]
-        return _pieces(chunks, start, end)
+        return _iter_range(chunks, start, end)
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
         return self.read(ref, start, length) if ref in self._blobs else None
@@ -189,7 +188,7 @@ class MemoryStorage(ObjectStorage):
         snapshot.write((ref, chunks, at_ms) for ref, (chunks, at_ms) in blobs)
         self._saved_changes = changes
 
-    def _unloaded_blobs(self) -> Iterator[memory_snapshot.Blob]:
+    def _unloaded_blobs(self) -> Iterator[Blob]:
         """Read the blobs from the snapshot file. Yields nothing if `open` has already loaded them."""
         return iter(()) if self._is_loaded or self._snapshot is None else self._snapshot.read()
 
@@ -259,7 +258,7 @@ class MemoryWriter(BlobWriter):
             raise ValueError("this writer is closed")
 
 
-def _pieces(chunks: Chunks, start: int, end: int) -> Iterator[bytes]:
+def _iter_range(chunks: Chunks, start: int, end: int) -> Iterator[bytes]:
     """Yield the bytes [start, end). The iterator keeps the chunks alive even if the blob is deleted."""
     while start < end:
         stop = min(end, (start // CHUNK_BYTES + 1) * CHUNK_BYTES)

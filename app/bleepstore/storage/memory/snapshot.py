@@ -92,7 +92,7 @@ class Snapshot:
         """
         if not self.exists():
             return
-        with answering(), _answering_damage(self._path), open(self._path, "rb") as file:
+        with answering(), _damage_as_s3_error(self._path), open(self._path, "rb") as file:
             if file.read(len(MAGIC)) != MAGIC:
                 raise ValueError
             yield from _blobs(file)
@@ -144,7 +144,7 @@ class Snapshot:
         file_modes.restrict(self._path)
 
 
-class Clockwork:
+class PeriodicSaver:
     """Calls `save` every `interval_s` in a background thread until stopped.
 
     A failure is logged, and the next call tries again.
@@ -209,7 +209,7 @@ def _crc(head: bytes, chunks: Chunks) -> int:
 
 
 @contextlib.contextmanager
-def _answering_damage(path: str) -> Iterator[None]:
+def _damage_as_s3_error(path: str) -> Iterator[None]:
     try:
         yield
     except (ValueError, struct.error) as error:

@@ -62,7 +62,7 @@ class RemoteStorage(ObjectStorage):
         self._memory = memory or PartMemory()
         self._sleep = sleep
         self._opened: tuple[Upstream, Calls] | None = None
-        self._probe = Probe(self._write_something, self._explain)
+        self._probe = Probe(self._probe_write, self._explain)
         self._probe_name = f"{prefix}probe/{secrets.token_hex(8)}"
 
     def open(self) -> None:
@@ -91,7 +91,7 @@ class RemoteStorage(ObjectStorage):
             return None
         with self._connected() as (upstream, calls):
             try:
-                return calls.run("get", _beginning, upstream, self.prefix + MARK_NAME)
+                return calls.run("get", _read_marker, upstream, self.prefix + MARK_NAME)
             except BlobMissing:
                 return None
 
@@ -145,7 +145,7 @@ class RemoteStorage(ObjectStorage):
                 cursor = page.cursor
                 if cursor is None:
                     return
-        raise InternalError("The storage service's listing has no end.")
+        raise InternalError("The storage service's listing does not end.")
 
     def clean_up(self) -> int:
         """Do nothing, which suits services that expire abandoned uploads. Other adapters override this to abort them."""
@@ -158,7 +158,7 @@ class RemoteStorage(ObjectStorage):
 
     def _name(self, ref: BlobRef) -> str:
         if not _REFERENCE.fullmatch(ref):
-            raise BlobMissing("not a reference of this back end")
+            raise BlobMissing("not a reference of this backend")
         return f"{self.prefix}blobs/{ref[:2]}/{ref}"
 
     def _connection(self) -> tuple[Upstream, Calls]:
@@ -192,10 +192,10 @@ class RemoteStorage(ObjectStorage):
 
     def _open(self) -> tuple[Upstream, Calls]:
         if self._opened is None:
-            raise ValueError(f"the back end {self.name} is not open")
+            raise ValueError(f"the backend {self.name} is not open")
         return self._opened
 
-    def _write_something(self) -> None:
+    def _probe_write(self) -> None:
         """Write and delete a small object. There are no retries, because a health check reports the current state."""
         upstream, calls = self._open()
         calls.once("probe", upstream.put, self._probe_name, memoryview(b"probe"))
@@ -210,7 +210,7 @@ class RemoteStorage(ObjectStorage):
         return describe(error) if trouble is None else str(trouble)
 
 
-def _beginning(upstream: Upstream, name: str) -> bytes:
+def _read_marker(upstream: Upstream, name: str) -> bytes:
     """Return the first MARK_MAX_BYTES of an object.
 
     The download is never resumed, because the object may be replaced between two attempts.
@@ -220,10 +220,10 @@ def _beginning(upstream: Upstream, name: str) -> bytes:
         content = b""
         size_bytes = min(download.size_bytes, MARK_MAX_BYTES)
         while len(content) < size_bytes:
-            piece = download.read(size_bytes - len(content))
-            if not piece:
+            chunk = download.read(size_bytes - len(content))
+            if not chunk:
                 raise UpstreamError(ENDS_EARLY)
-            content += piece
+            content += chunk
         return content
     finally:
         download.close()

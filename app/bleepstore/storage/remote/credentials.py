@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError, describe
 
-AGAIN_S: Final = 5.0  # delay before retrying a source after a failure that the operator must fix
+RETRY_DELAY_S: Final = 5.0  # delay before retrying a source after a failure that the operator must fix
 
 T = TypeVar("T")
 
@@ -42,7 +42,7 @@ class Source:
         """
         began_s = self._monotonic()
         if not self._lock.acquire(blocking=spare is None):
-            assert spare is not None, "else it blocks"
+            assert spare is not None, "acquire blocks if there is no spare"
             return spare
         try:
             if self._trouble is None or began_s >= self._ask_from_s:
@@ -52,7 +52,7 @@ class Source:
                     return found
                 except Exception as error:
                     self._trouble = error.trouble if isinstance(error, UpstreamError) else self._explain(error)
-                    pause_s = 0.0 if self._trouble.kind is Kind.AWAY else AGAIN_S
+                    pause_s = 0.0 if self._trouble.kind is Kind.AWAY else RETRY_DELAY_S
                     self._ask_from_s = self._monotonic() + pause_s
             if spare is None:
                 raise UpstreamError(self._trouble)

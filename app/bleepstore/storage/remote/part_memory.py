@@ -23,7 +23,7 @@ WAIT_MAX_S = 10.0
 FREE_MAX = 2  # maximum number of unused full-size buffers kept for reuse
 
 
-class Resting(Protocol):
+class IdleWriter(Protocol):
     def spill(self) -> None:
         """Move the buffered bytes to a file and release the buffer, unless the writer has become active again.
 
@@ -46,7 +46,7 @@ class PartMemory:
         self._monotonic = monotonic
         self._changed = threading.Condition()
         self._used_bytes = 0
-        self._resting: dict[int, Resting] = {}  # keyed by `id`, longest idle first
+        self._resting: dict[int, IdleWriter] = {}  # keyed by `id`, longest idle first
         self._free: list[memoryview] = []
 
     @property
@@ -97,13 +97,13 @@ class PartMemory:
         """Release a buffer without reusing it, because another thread may still be using it."""
         self._return(len(buffer))
 
-    def rest(self, writer: Resting) -> None:
+    def mark_idle(self, writer: IdleWriter) -> None:
         """Record that a writer holds memory while it waits for its client."""
         with self._changed:
             self._resting[id(writer)] = writer
             self._changed.notify_all()
 
-    def wake(self, writer: Resting) -> None:
+    def mark_active(self, writer: IdleWriter) -> None:
         with self._changed:
             self._resting.pop(id(writer), None)
 

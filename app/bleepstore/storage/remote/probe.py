@@ -51,9 +51,9 @@ class Probe:
             done = self._done
         done.wait(WAIT_MAX_S)
         with self._lock:
-            under_way_s = 0.0 if self._began_s is None else self._monotonic() - self._began_s
-            if self._health is None or under_way_s > SLOW_S:
-                return Health(ok=False, detail=f"no answer for {under_way_s:.0f} s")
+            running_s = 0.0 if self._began_s is None else self._monotonic() - self._began_s
+            if self._health is None or running_s > SLOW_S:
+                return Health(ok=False, detail=f"no answer for {running_s:.0f} s")
             return self._health
 
     def _begin(self, now_s: float) -> None:

@@ -44,13 +44,13 @@ class Kind(enum.Enum):
     WRONG = "wrong"  # a checksum or length does not match
 
 
-_MAY_PASS = frozenset({Kind.THROTTLED, Kind.AWAY, Kind.EXPIRED, Kind.WRONG})
-_BUSY = "The storage service asks for fewer requests. Please reduce your request rate."
-_REFUSED = "The storage service refuses our requests. The operator has to look at it."
-_ANSWERS: dict[Kind, tuple[type[S3Error], str]] = {
+_TRANSIENT = frozenset({Kind.THROTTLED, Kind.AWAY, Kind.EXPIRED, Kind.WRONG})
+_BUSY = "The storage service is throttling requests. Please reduce your request rate."
+_REFUSED = "The storage service rejects the server's requests. Please contact the operator."
+_S3_ERRORS: dict[Kind, tuple[type[S3Error], str]] = {
     Kind.THROTTLED: (SlowDown, _BUSY),
-    Kind.FULL: (SlowDown, "The storage service has no room. Please free space, or try again later."),
-    Kind.AWAY: (ServiceUnavailable, "The storage service does not answer. Please try again."),
+    Kind.FULL: (SlowDown, "The storage service is full. Please free space, or try again later."),
+    Kind.AWAY: (ServiceUnavailable, "The storage service is not responding. Please try again."),
     Kind.EXPIRED: (ServiceUnavailable, _REFUSED),
     Kind.REFUSED: (ServiceUnavailable, _REFUSED),
     Kind.MISSING: (BlobMissing, "A blob is missing."),
@@ -177,8 +177,8 @@ class Calls:
                 "attempts": attempts,
             },
         )  # fmt: skip
-        made, message = _ANSWERS[kind]
-        raise made(message) from None
+        error_class, message = _S3_ERRORS[kind]
+        raise error_class(message) from None
 
 
 class Attempts:
@@ -193,7 +193,7 @@ class Attempts:
         self.renew()
 
     def renew(self) -> None:
-        self._made = 0
+        self._failures = 0
         self._began_s = self._calls.monotonic()
 
     def after(self, error: Exception) -> None:
@@ -205,11 +205,11 @@ class Attempts:
         trouble = calls.trouble(error)
         if trouble is None:
             raise error
-        self._made += 1
-        pause_s = FIRST_PAUSE_S * PAUSE_FACTOR ** (self._made - 1) * random.uniform(0.5, 1.5)
+        self._failures += 1
+        pause_s = FIRST_PAUSE_S * PAUSE_FACTOR ** (self._failures - 1) * random.uniform(0.5, 1.5)
         is_late = calls.monotonic() + pause_s - self._began_s >= self._deadline_s
-        if trouble.kind not in _MAY_PASS or self._made >= self._attempts_max or is_late:
-            calls.refuse(self._op, trouble, self._made)
+        if trouble.kind not in _TRANSIENT or self._failures >= self._attempts_max or is_late:
+            calls.refuse(self._op, trouble, self._failures)
         calls.sleep(pause_s)
         calls.watch.retry(self._op)
 

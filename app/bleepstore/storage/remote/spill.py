@@ -33,7 +33,7 @@ class SpilledParts:
         """Append bytes. If this raises OSError, an unknown number of them has been appended."""
         while content:
             if self._last_bytes == PART_BYTES:
-                self._files.append(_nameless_file())
+                self._files.append(_unnamed_file())
                 self._crcs.append(0)
                 self._last_bytes = 0
             written = os.pwrite(self._files[-1], content[: PART_BYTES - self._last_bytes], self._last_bytes)
@@ -72,13 +72,13 @@ class SpilledParts:
             os.close(self._files.popleft())
 
 
-def _nameless_file() -> int:
+def _unnamed_file() -> int:
     with tempfile.TemporaryFile(buffering=0) as file:
         return os.dup(file.fileno())
 
 
 @contextmanager
-def answering() -> Iterator[None]:
+def as_slow_down() -> Iterator[None]:
     """Convert an OSError from a temporary file to SlowDown."""
     try:
         yield

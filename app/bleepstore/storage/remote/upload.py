@@ -24,8 +24,8 @@ class Sender:
         self._upload: Upload | None = None  # the multipart upload in progress, if any
         self._parts = 0
         self._sent_bytes = 0  # includes parts that are still being sent
-        self._flights: deque[_Flight] = deque()
-        self._is_given_up = False
+        self._in_flight: deque[_PartInFlight] = deque()
+        self._is_discarded = False
 
     @property
     def has_begun(self) -> bool:
@@ -50,38 +50,38 @@ class Sender:
         if self._upload is None:
             self._upload = self._calls.run("begin", self._upstream.begin, self._name)
 
-    def wait_for_a_turn(self) -> None:
+    def wait_for_slot(self) -> None:
         """Wait until another part may be sent. Raises: the error of a part that failed."""
-        self._land(self._upstream.flights_max - 1)
+        self._wait_for_parts(self._upstream.flights_max - 1)
 
     @property
-    def has_a_turn(self) -> bool:
+    def has_free_slot(self) -> bool:
         """Return whether another part may be sent without waiting."""
-        return len(self._flights) < self._upstream.flights_max or not self._flights[0].is_under_way
+        return len(self._in_flight) < self._upstream.flights_max or not self._in_flight[0].is_running
 
     def send(self, content: memoryview, *, is_last: bool = False) -> None:
         """Send the next part in the calling thread. Raises: EntityTooLarge, and the same as `Calls.run`."""
         self._next_part(content, is_last=is_last)()
 
-    def send_beside(self, content: memoryview, after: Callable[[], None]) -> None:
+    def send_in_background(self, content: memoryview, after: Callable[[], None]) -> None:
         """Send the next part in a background thread, and call `after` when its buffer is no longer needed.
 
         Raises: EntityTooLarge.
         """
-        self._flights.append(_Flight(self._next_part(content), after))
+        self._in_flight.append(_PartInFlight(self._next_part(content), after))
 
     def complete(self) -> None:
         """Join the parts into one object. Raises: the error of a part that failed, and the same as `Calls.run`."""
-        self._land(0)
+        self._wait_for_parts(0)
         assert self._upload is not None, "parts have been sent"
         self._calls.run("complete", self._upload.complete, self._sent_bytes, deadline_s=JOIN_DEADLINE_S)
         self._upload = None
 
     def discard(self) -> None:
         """Abort the upload. Wait for running attempts first, because a part that arrives after the abort would remain."""
-        self._is_given_up = True
-        while self._flights:
-            self._flights.popleft().end()
+        self._is_discarded = True
+        while self._in_flight:
+            self._in_flight.popleft().end()
         upload, self._upload = self._upload, None
         if upload is not None:
             try:
@@ -99,7 +99,7 @@ class Sender:
         number = self._parts
 
         def attempt() -> None:
-            if self._is_given_up:
+            if self._is_discarded:
                 raise ValueError("this writer is closed")
             upload.put_part(number, content, is_last)
 
@@ -107,15 +107,15 @@ class Sender:
         deadline_s = JOIN_DEADLINE_S if is_last else DEADLINE_S
         return lambda: self._calls.run("put_part", attempt, deadline_s=deadline_s)
 
-    def _land(self, flights_max: int) -> None:
+    def _wait_for_parts(self, flights_max: int) -> None:
         """Wait until at most `flights_max` parts are being sent. Raises: the error of a part that failed."""
-        while len(self._flights) > flights_max:
-            error = self._flights.popleft().end()
+        while len(self._in_flight) > flights_max:
+            error = self._in_flight.popleft().end()
             if error is not None:
                 raise error
 
 
-class _Flight:
+class _PartInFlight:
     """A part that a background thread is sending. `after` is called when the thread finishes, even on failure."""
 
     def __init__(self, send: Callable[[], None], after: Callable[[], None]) -> None:
@@ -130,7 +130,7 @@ class _Flight:
             raise
 
     @property
-    def is_under_way(self) -> bool:
+    def is_running(self) -> bool:
         return self._thread.is_alive()
 
     def end(self) -> Exception | None:

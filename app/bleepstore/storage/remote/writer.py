@@ -16,7 +16,7 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import ROOM_BYTES, RoomWriter
 from bleepstore.storage.remote.part_memory import CAPACITY_BYTES, PART_BYTES, PartMemory, mapped
 from bleepstore.storage.remote.retry import Calls
-from bleepstore.storage.remote.spill import SpilledParts, answering
+from bleepstore.storage.remote.spill import SpilledParts, as_slow_down
 from bleepstore.storage.remote.upload import Sender
 from bleepstore.storage.remote.upstream import Upstream
 
@@ -38,11 +38,11 @@ class RemoteWriter(RoomWriter):
         self._size_hint = size_hint
         self._is_open = True
         self._buffer: memoryview | None = None
-        self._is_lent = False  # whether the buffer came from `memory` and counts towards its limit
-        self._held = 0  # bytes in the buffer
+        self._is_pooled = False  # whether the buffer came from `memory` and counts towards its limit
+        self._buffered_bytes = 0  # bytes in the buffer
         self._spilled: SpilledParts | None = None  # earlier bytes that were spilled to files, if any
         self._lock = threading.Lock()  # held while another thread spills the buffer to a file
-        self._rests = False
+        self._is_idle = False
         self._sender.require_size(size_hint or 0)
 
     # -- receiving bytes -----------------------------------------------------------------------------------------
@@ -53,19 +53,19 @@ class RemoteWriter(RoomWriter):
         Raises: SlowDown, ServiceUnavailable, InternalError, EntityTooLarge.
         """
         self._require_open()
-        self._wake()
+        self._mark_active()
         if self._buffer is None:
             self._take_first_buffer()
-        elif self._held == len(self._buffer):
+        elif self._buffered_bytes == len(self._buffer):
             self._make_room(self._buffer)
         buffer = self._buffer
-        assert buffer is not None, "there is one now"
-        return buffer[self._held :]
+        assert buffer is not None, "a buffer was allocated above"
+        return buffer[self._buffered_bytes :]
 
     def wrote(self, count: int) -> None:
         self._require_open()
         # Leave a full buffer alone until the next call to `room`, because other threads may still be reading it.
-        self._held += count
+        self._buffered_bytes += count
 
     def pause(self) -> None:
         """Raises: SlowDown."""
@@ -74,11 +74,11 @@ class RemoteWriter(RoomWriter):
         if self._spilled is not None:
             self._to_file(self._spilled)
             self._drop_buffer()
-        elif not self._held:
+        elif not self._buffered_bytes:
             self._drop_buffer()
         else:
-            self._rests = True
-            self._memory.rest(self)
+            self._is_idle = True
+            self._memory.mark_idle(self)
 
     # -- commit and discard --------------------------------------------------------------------------------------
 
@@ -88,24 +88,24 @@ class RemoteWriter(RoomWriter):
         After an error, the blob may still have been stored. The sweep then finds it as an orphan.
         """
         self._require_open()
-        self._wake()
+        self._mark_active()
         self._is_open = False
         if self._spilled is not None:
             self._commit_files(self._spilled)
         elif self._sender.has_begun:
             self._commit_parts()
         else:
-            self._sender.put(memoryview(b"") if self._buffer is None else self._buffer[: self._held])
+            self._sender.put(memoryview(b"") if self._buffer is None else self._buffer[: self._buffered_bytes])
         self._drop_buffer()
         return self._ref
 
     def discard(self) -> None:
         """Discard the blob, after waiting for parts that are being sent."""
-        self._wake()
+        self._mark_active()
         self._is_open = False
         self._sender.discard()
         buffer, self._buffer = self._buffer, None
-        if buffer is not None and self._is_lent:
+        if buffer is not None and self._is_pooled:
             self._memory.lose(buffer)  # not reused: another thread may still be filling it
         spilled, self._spilled = self._spilled, None
         if spilled is not None:
@@ -114,11 +114,11 @@ class RemoteWriter(RoomWriter):
     def _commit_parts(self) -> None:
         """Send the remaining buffered bytes (at least 64 KiB), and complete the multipart upload."""
         buffer, at = self._buffer, 0
-        assert buffer is not None, "the rest of the last full one"
-        while at < self._held:
-            count = min(PART_BYTES, self._held - at)
-            self._sender.wait_for_a_turn()
-            self._sender.send(buffer[at : at + count], is_last=at + count == self._held)
+        assert buffer is not None, "it holds the bytes that followed the last full part"
+        while at < self._buffered_bytes:
+            count = min(PART_BYTES, self._buffered_bytes - at)
+            self._sender.wait_for_slot()
+            self._sender.send(buffer[at : at + count], is_last=at + count == self._buffered_bytes)
             at += count
         self._sender.complete()
 
@@ -131,14 +131,14 @@ class RemoteWriter(RoomWriter):
         while spilled:
             is_last = len(spilled) == 1
             buffer = self._buffer = self._memory.take(spilled.first_bytes)
-            self._is_lent = True
-            with answering():
+            self._is_pooled = True
+            with as_slow_down():
                 part = spilled.take_first(buffer)
             if is_last and not self._sender.has_begun:
                 self._sender.put(part)
                 return
             self._sender.begin()
-            self._sender.wait_for_a_turn()
+            self._sender.wait_for_slot()
             self._sender.send(part, is_last=is_last)
             self._drop_buffer()
         self._sender.complete()
@@ -160,7 +160,7 @@ class RemoteWriter(RoomWriter):
             self._spilled = SpilledParts()
             self._take_small_buffer()
         else:
-            self._buffer, self._is_lent = buffer or self._memory.take(size_bytes), True
+            self._buffer, self._is_pooled = buffer or self._memory.take(size_bytes), True
 
     def _make_room(self, buffer: memoryview) -> None:
         """Make room for more bytes when the buffer is full."""
@@ -175,17 +175,17 @@ class RemoteWriter(RoomWriter):
     def _send_first(self, buffer: memoryview) -> None:
         """Send one part from a full buffer, and move the remaining bytes to the start of this buffer or a new one."""
         self._sender.begin()
-        self._sender.wait_for_a_turn()
-        rest = self._held - PART_BYTES
+        self._sender.wait_for_slot()
+        rest = self._buffered_bytes - PART_BYTES
         following = self._memory.take_at_once(CAPACITY_BYTES)
         if following is None:
             self._sender.send(buffer[:PART_BYTES])
-            buffer[:rest] = buffer[PART_BYTES : self._held]
+            buffer[:rest] = buffer[PART_BYTES : self._buffered_bytes]
         else:
-            following[:rest] = buffer[PART_BYTES : self._held]
+            following[:rest] = buffer[PART_BYTES : self._buffered_bytes]
             self._buffer = following
-            self._sender.send_beside(buffer[:PART_BYTES], lambda: self._memory.give_back(buffer))
-        self._held = rest
+            self._sender.send_in_background(buffer[:PART_BYTES], lambda: self._memory.give_back(buffer))
+        self._buffered_bytes = rest
 
     def _grow(self, buffer: memoryview) -> None:
         """Replace the buffer with a larger one. If no memory is available, spill the bytes to a file.
@@ -194,18 +194,18 @@ class RemoteWriter(RoomWriter):
         """
         larger = self._memory.take_at_once(min(max(len(buffer) * GROWTH, ROOM_BYTES), CAPACITY_BYTES))
         if larger is None:
-            with answering():
+            with as_slow_down():
                 self._move_out(buffer)
             self._take_small_buffer()
         else:
-            larger[: self._held] = buffer[: self._held]
+            larger[: self._buffered_bytes] = buffer[: self._buffered_bytes]
             self._buffer = larger
             self._memory.give_back(buffer)
 
     def _drop_buffer(self) -> None:
         """Release the buffer. Its bytes must already have been sent or spilled."""
-        buffer, self._buffer, self._held = self._buffer, None, 0
-        if buffer is not None and self._is_lent:
+        buffer, self._buffer, self._buffered_bytes = self._buffer, None, 0
+        if buffer is not None and self._is_pooled:
             self._memory.give_back(buffer)
 
     # -- files ---------------------------------------------------------------------------------------------------
@@ -216,14 +216,14 @@ class RemoteWriter(RoomWriter):
         Raises: OSError.
         """
         with self._lock:
-            if self._rests and self._buffer is not None:
-                self._rests = False
+            if self._is_idle and self._buffer is not None:
+                self._is_idle = False
                 self._move_out(self._buffer)
 
     def _move_out(self, buffer: memoryview) -> None:
         spilled = SpilledParts()
         try:
-            spilled.append(buffer[: self._held])
+            spilled.append(buffer[: self._buffered_bytes])
         except BaseException:
             spilled.close()
             raise
@@ -232,14 +232,14 @@ class RemoteWriter(RoomWriter):
 
     def _take_small_buffer(self) -> None:
         """Allocate a small buffer outside the memory limit. It is exempt because it is released at the next pause."""
-        self._buffer, self._is_lent, self._held = mapped(ROOM_BYTES), False, 0
+        self._buffer, self._is_pooled, self._buffered_bytes = mapped(ROOM_BYTES), False, 0
 
     def _to_file(self, spilled: SpilledParts) -> None:
         """Raises: SlowDown."""
         if self._buffer is not None:
-            with answering():
-                spilled.append(self._buffer[: self._held])
-            self._held = 0
+            with as_slow_down():
+                spilled.append(self._buffer[: self._buffered_bytes])
+            self._buffered_bytes = 0
 
     def _send_from_files(self, spilled: SpilledParts) -> None:
         """Send all spilled parts except the last, for as long as memory is available for them.
@@ -249,32 +249,32 @@ class RemoteWriter(RoomWriter):
         while len(spilled) > 1:
             must_wait = len(spilled) > SPILLED_MAX
             if must_wait:
-                self._sender.wait_for_a_turn()
-            elif not self._sender.has_a_turn:
+                self._sender.wait_for_slot()
+            elif not self._sender.has_free_slot:
                 return
             buffer = self._memory.take(CAPACITY_BYTES) if must_wait else self._memory.take_at_once(CAPACITY_BYTES)
             if buffer is None:
                 return
-            self._send_beside(spilled, buffer)
+            self._send_spilled_part(spilled, buffer)
 
-    def _send_beside(self, spilled: SpilledParts, buffer: memoryview) -> None:
+    def _send_spilled_part(self, spilled: SpilledParts, buffer: memoryview) -> None:
         try:
             self._sender.begin()
-            self._sender.wait_for_a_turn()
-            with answering():
+            self._sender.wait_for_slot()
+            with as_slow_down():
                 part = spilled.take_first(buffer)
         except BaseException:
             self._memory.give_back(buffer)
             raise
-        self._sender.send_beside(part, lambda: self._memory.give_back(buffer))
+        self._sender.send_in_background(part, lambda: self._memory.give_back(buffer))
 
     # -- state ---------------------------------------------------------------------------------------------------
 
-    def _wake(self) -> None:
+    def _mark_active(self) -> None:
         with self._lock:  # waits for any spill in progress
-            if self._rests:
-                self._rests = False
-                self._memory.wake(self)
+            if self._is_idle:
+                self._is_idle = False
+                self._memory.mark_active(self)
 
     def _require_open(self) -> None:
         if not self._is_open:
