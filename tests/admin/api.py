@@ -1,4 +1,4 @@
-"""A client of the administration API that compares every answer with the OpenAPI document."""
+"""A client of the administration API that validates every response against the OpenAPI document."""
 
 from __future__ import annotations
 
@@ -32,11 +32,11 @@ class Keys(NamedTuple):
 class Answer(NamedTuple):
     status: int
     headers: http.client.HTTPMessage
-    body: Any  # JSON, or text
+    body: Any  # parsed JSON, or text
 
     @property
     def code(self) -> str:
-        """The error's code."""
+        """Return the error code."""
         code: str = self.body["code"]
         return code
 
@@ -74,18 +74,18 @@ def operation_of(method: str, target: str) -> Operation | None:
 
 
 def check_schema(schema: dict[str, Any], value: object) -> None:
-    """Raises: jsonschema.ValidationError."""
+    """Validate a value against a schema of the OpenAPI document. Raises: jsonschema.ValidationError."""
     jsonschema = require_python("jsonschema", "openapi-spec-validator")
     jsonschema.Draft202012Validator({**schema, "components": document()["components"]}).validate(value)
 
 
 @dataclass
 class Admin:
-    """Asks the API at a port of this machine, by default with the token."""
+    """Sends requests to the API on a loopback port, authenticated with the token by default."""
 
     port: int
     token: str
-    answered: set[str] = field(default_factory=set)  # operations that were answered with success
+    answered: set[str] = field(default_factory=set)  # operations that returned a successful response
 
     def ask(
         self,
@@ -96,7 +96,11 @@ class Admin:
         keys: Keys | None = None,
         headers: dict[str, str] | None = None,
     ) -> Answer:
-        """`keys` sign the request, and `headers` replace both ways to prove who calls. `body` is JSON unless it is bytes."""
+        """Send a request and validate the response.
+
+        The request is signed with `keys` if they are given. `headers`, if given, replace both the token and the
+        signature. `body` is sent as JSON unless it is bytes.
+        """
         sent = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
         if headers is None:
             headers = (
@@ -129,7 +133,7 @@ class Admin:
                 405,
                 413,
                 503,
-            )  # those that any request may get
+            )  # statuses that any request may receive
             assert documented or str(answer.status) in operation.node["responses"], (operation, answer)
         elif operation is not None:
             response = operation.node["responses"][str(answer.status)]

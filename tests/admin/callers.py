@@ -1,4 +1,4 @@
-"""One caller's requests to every API of a server: S3, IAM, STS and both admin APIs."""
+"""A client that calls every API of a server as one identity: S3, IAM, STS and both admin APIs."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def element(answer: Answer, name: str) -> str:
 
 @dataclass(frozen=True)
 class Caller:
-    """`name` is that of the user. `headers` go with every request."""
+    """An identity that sends requests. `name` is the user's name, and `headers` are added to every request."""
 
     port: int
     admin_port: int
@@ -88,7 +88,7 @@ class Caller:
         return replace(self.with_credentials(self.iam("CreateAccessKey", UserName=name)), name=name)
 
     def key(self, user: str, *statements: Statement, **fields: Any) -> Caller:
-        """Create an access key, which these statements narrow."""
+        """Create an access key whose permissions are limited by these statements."""
         policy = document(*statements) if statements else None
         made = done(self.admin("POST", "credentials", {"user": user, "policy": policy, **fields})).json
         return replace(self, name=user, keys=Keys(made["access_key"], made["secret_key"]), headers=())
@@ -109,7 +109,7 @@ class Caller:
         return self.session("AssumeRole", RoleArn=role, RoleSessionName="job", **parameters)
 
     def with_credentials(self, answer: Answer) -> Caller:
-        """Return the caller who signs with the credentials in an answer of IAM or STS."""
+        """Return a caller that signs with the credentials from an IAM or STS response."""
         keys, token = (
             Keys(element(answer, "AccessKeyId"), element(answer, "SecretAccessKey")),
             element(answer, "SessionToken"),

@@ -1,4 +1,4 @@
-"""A server with its administration API, which the tests of this folder share: use names of your own."""
+"""A server with the administration API enabled. All tests in this directory share it, so use unique names."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ CONFIGURED = Keys("carl-key", "carl-secret-0123456789")
 
 
 class Done(NamedTuple):
-    """How a command has ended."""
+    """The exit status and output of a command."""
 
     status: int
     out: str
@@ -64,12 +64,12 @@ def root(administered: RunningServer, admin: Admin) -> Caller:
 
 @pytest.fixture
 def name() -> str:
-    """A name that nobody has yet."""
+    """Return an unused name."""
     return f"n{secrets.token_hex(6)}"
 
 
 def user_with(admin: Admin, name: str, *policies: str) -> Keys:
-    """Create a user who has these policies, and return his access key."""
+    """Create a user with these policies, and return their access key."""
     assert admin.ask("POST", "/admin/users", {"name": name, "policies": policies}).status == 201
     made = admin.ask("POST", "/admin/credentials", {"user": name}).body
     return Keys(made["access_key"], made["secret_key"])
@@ -79,7 +79,10 @@ def user_with(admin: Admin, name: str, *policies: str) -> Keys:
 def run(
     administered: RunningServer, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> Run:
-    """Run a command with the server's own environment, as in its container. `stdin` is what it reads."""
+    """Return a function that runs a command with the server's environment, as inside its container.
+
+    The function's `stdin` argument is the command's standard input.
+    """
     monkeypatch.chdir(tmp_path)
     for name, value in (administered.environment() | {"BLEEPSTORE_DATA_DIR": str(administered.data_dir)}).items():
         if name.startswith("BLEEPSTORE_"):

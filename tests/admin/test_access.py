@@ -1,4 +1,4 @@
-"""Who may use the administration API, and where it is answered."""
+"""Who may use the administration API, and on which listener it is served."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from tests.support.servers import RunningServer
 
 
 def target_of(operation: Operation) -> str:
-    """A path of the operation that would do harm if it were answered to somebody who may not."""
+    """Return a path for the operation that would do harm if an unauthorised request succeeded."""
     return re.sub(r"{\w+}", "readwrite" if "/policies/" in operation.path else "carl", operation.path)
 
 
 def ask_all(admin: Admin, keys: Keys | None) -> dict[str, int]:
-    """The status of every operation, asked with an empty object. Nothing that exists is named."""
+    """Call every operation with an empty JSON object, and return the statuses. The bodies name no existing resource."""
     headers = {} if keys is None else None
     return {
         each.name: admin.ask(each.method, target_of(each), b"" if each.method == "GET" else b"{}", keys=keys, headers=headers).status
@@ -31,7 +31,7 @@ def ask_all(admin: Admin, keys: Keys | None) -> dict[str, int]:
 
 
 def test_an_unsigned_request_is_refused_everywhere(admin: Admin) -> None:
-    """S-26. Paths that do not exist answer the same."""
+    """S-26. Paths that do not exist return the same error."""
     assert set(ask_all(admin, None).values()) == {401}
     for path in ("/admin/", "/admin/nothing", "/admin/users/x/y/z"):
         answer = admin.ask("GET", path, headers={})
@@ -39,7 +39,7 @@ def test_an_unsigned_request_is_refused_everywhere(admin: Admin) -> None:
 
 
 def test_users_of_s3_may_do_nothing(admin: Admin, name: str) -> None:
-    """S-26. Neither users of the configuration, nor users who may do everything with S3."""
+    """S-26. This covers users defined in the configuration and users with full access to S3."""
     for keys in (CONFIGURED, user_with(admin, name, "readwrite", "AmazonS3FullAccess")):
         assert set(ask_all(admin, keys).values()) == {403}
 
@@ -108,7 +108,7 @@ def test_a_signature_covers_the_body(admin: Admin, name: str) -> None:
 
 
 def test_without_a_token_only_signed_requests_work(start_server: StartServer) -> None:
-    """Not with an empty token either."""
+    """An empty bearer token must not match the unset token."""
     port = free_port()
     start_server("--server.admin_bind", f":{port}", "--metadata.engine", "sqlite")
     other = Admin(port, "")

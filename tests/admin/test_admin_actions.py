@@ -25,7 +25,7 @@ PLAIN = {"Bool": {"aws:SecureTransport": "false"}}
 
 
 def lists_groups(caller: Caller) -> bool:
-    """Return whether both APIs answer. They must agree."""
+    """Return whether the caller may list groups. Both admin APIs must agree."""
     statuses = {caller.admin("GET", "groups").status, caller.minio("GET", "groups").status}
     assert statuses in ({200}, {403})
     return statuses == {200}
@@ -51,21 +51,24 @@ def lists_groups(caller: Caller) -> bool:
 def test_a_statement_names_the_action_or_allows_everything(
     root: Caller, statements: list[Statement], is_allowed: bool
 ) -> None:
-    """As a user's policy and as the limit of a key. Seen to fail when `_covers` looks at the resources alone."""
+    """The statements are tested both as a user's policy and as the policy that limits an access key.
+
+    Fails if `_covers` checks only the resources.
+    """
     assert lists_groups(root.user(*statements)) == is_allowed
     assert lists_groups(root.key(root.user(allow("*")).name, *statements)) == is_allowed
 
 
 @pytest.mark.parametrize("condition", [PAST, HERE, PLAIN])
 def test_conditions_hold(root: Caller, condition: dict[str, Any]) -> None:
-    """Seen to fail when `Permissions` gives no values of the request."""
+    """Fails if `Permissions` does not supply the request's condition values."""
     assert lists_groups(root.user(allow("admin:*", Condition=condition)))
     assert not lists_groups(root.user(allow("*"), deny("admin:*", Condition=condition)))
 
 
 @pytest.mark.full
 def test_address_and_tls_are_those_that_a_trusted_proxy_tells(start_server: StartServer) -> None:
-    """Also for the tokens of `mc admin prometheus generate`. Seen to fail when `current_request` ignores proxies."""
+    """This also applies to tokens from `mc admin prometheus generate`. Fails if `current_request` ignores proxies."""
     port = free_port()
     server = start_server(
         "--server.admin_bind", f"127.0.0.1:{port}",
@@ -97,7 +100,8 @@ def scrape_token(keys: Keys) -> str:
 
 # -- What IAM denies -----------------------------------------------------------------------------------------------
 
-# The IAM action whose denial refuses a request. @ stands for the name of a user, a group, a policy and "@-key".
+# Each row has a request and the IAM action whose denial must reject it. In the rows, "@" is a placeholder for the name
+# shared by a user, a group and a policy, and "@-key" for the access key.
 POLICY = document(allow("s3:GetObject"))
 OURS = [
     ("ListUsers", "GET", "users", None),
@@ -173,7 +177,7 @@ SEALED = [
 
 @pytest.fixture(scope="module")
 def target(root: Caller) -> str:
-    """The name of a user, of their group and of their policy."""
+    """Create a user, a group and a policy that all have the same name, and return the name."""
     name = new_name()
     done(root.admin("PUT", f"policies/{name}", POLICY))
     done(root.admin("POST", "groups", {"name": name}))
@@ -193,7 +197,7 @@ def refuse(root: Caller, action: str, target: str, request: list[Any], *, is_min
 def test_what_iam_denies_is_refused(
     root: Caller, target: str, action: str, method: str, path: str, fields: Any
 ) -> None:
-    """Seen to fail when `Permissions.is_denied` returns False."""
+    """Fails if `Permissions.is_denied` returns False."""
     refuse(root, action, target, [method, path, fields], is_minio=False)
 
 
@@ -206,7 +210,7 @@ def test_what_iam_denies_is_refused_to_mc(root: Caller, target: str, action: str
 
 
 def test_the_tables_have_every_operation_on_identities() -> None:
-    """A new operation gets a row above, unless IAM has nothing like it."""
+    """Every new operation needs a row in the tables above, unless IAM has no equivalent."""
     ours = {operation_of(method, f"/admin/{path}").name for _, method, path, _ in OURS}  # type: ignore[union-attr]
     kinds = ("/admin/users", "/admin/groups", "/admin/policies", "/admin/credentials")
     assert ours == {name for name, each in operations().items() if each.path.startswith(kinds) and "Quota" not in name}
@@ -221,7 +225,7 @@ def test_the_tables_have_every_operation_on_identities() -> None:
 
 
 def test_a_denial_has_iams_resources_and_condition_keys(root: Caller) -> None:
-    """It refuses no more than it does in IAM."""
+    """A denial must not reject more requests in the admin API than it does in IAM."""
     boss = root.user(Path="/bosses/")
     tagged = root.user(**{"Tags.member.1.Key": "locked", "Tags.member.1.Value": "yes"})
     other = root.user()

@@ -1,4 +1,4 @@
-"""The commands of docs/administration.md do what it says, in the order of the page."""
+"""Runs the commands in docs/administration.md in page order, and checks that they work as described."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_the_commands_of_the_page_work(start_server: StartServer, tmp_path: Path
     blocks = re.findall(r"^```sh\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
     in_table = re.findall(r"\| `(bleepstore admin .*?)` \|", PAGE)
     assert (len(blocks), len(in_table)) == (6, 5)
-    # The table's second command removes the user whom the others need.
+    # The second command in the table removes the user that the other commands need, so it runs last.
     here = [*blocks[:4], *sorted(in_table, key=lambda line: "remove" in line)]
     elsewhere = ["unset BLEEPSTORE_AUTH_SECRET_KEY BLEEPSTORE_AUTH_ADMIN_TOKEN BLEEPSTORE_SERVER_ADMIN_BIND", blocks[4]]
     commands = "\n".join([*here, *elsewhere, f"BLEEPSTORE_AUTH_ADMIN_TOKEN={TOKEN}", blocks[5]])

@@ -1,4 +1,4 @@
-"""`bleepstore admin …` against a real server, as people and scripts use it."""
+"""The `bleepstore admin` commands against a real server, used interactively and from scripts."""
 
 from __future__ import annotations
 

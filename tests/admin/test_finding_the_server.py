@@ -1,4 +1,4 @@
-"""How `bleepstore admin` finds a server that nobody has told it about, and what it says if it does not."""
+"""How `bleepstore admin` finds the server when no endpoint is given, and what it reports if it cannot."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.support.servers import RunningServer
 
 @dataclass
 class MakeRun(RunningServer):
-    """A server started by `make run`, in an environment whose command runs this checkout."""
+    """A server started by `make run`, with a `bleepstore` script that runs the code of this checkout."""
 
     def command(self) -> list[str]:
         python, _, _, _, *arguments = super().command()

@@ -1,4 +1,4 @@
-"""Users, groups, policies and access keys, changed by the API and used with S3."""
+"""Users, groups, policies and access keys that are changed through the admin API and then used with S3."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def may_list(server: RunningServer, keys: Keys, bucket: str) -> bool:
 def test_a_user_may_do_what_his_policies_allow_until_he_is_disabled(
     admin: Admin, administered: RunningServer, name: str
 ) -> None:
-    """Each change holds for the next request, whichever worker answers it."""
+    """Each change applies to the next request, whichever worker handles it."""
     administered.client().create_bucket(Bucket=name)
     keys = user_with(admin, name)
     assert not may_list(administered, keys, name)
@@ -106,7 +106,7 @@ def test_listings_go_on_behind_each_page(admin: Admin, name: str) -> None:
 
 
 def test_a_user_with_many_access_keys_can_be_deleted(admin: Admin, name: str) -> None:
-    """With them he is more than one commit changes."""
+    """The user and their keys together are more records than one commit can change."""
     admin.ask("POST", "/admin/users", {"name": name, "policies": ["readonly", "readwrite"]})
     made = [admin.ask("POST", "/admin/credentials", {"user": name}).body["access_key"] for _ in range(40)]
     assert admin.ask("POST", "/admin/credentials", {"user": name}).code == "LimitExceeded"

@@ -1,4 +1,4 @@
-"""What `bleepstore admin` reads, in each way of saving it."""
+"""The inputs of `bleepstore admin`, in every form in which a user may save them."""
 
 from __future__ import annotations
 

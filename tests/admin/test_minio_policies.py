@@ -1,4 +1,4 @@
-"""Policies as MinIO takes them: with "ID", of 20 KiB, and named like the groups of an identity provider."""
+"""Policies that MinIO accepts: with an "ID" element, 20 KiB long, or named after an identity provider's groups."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def lists(caller: Caller) -> bool:
 
 @pytest.mark.parametrize("value", ["", "app"])
 def test_minios_id_is_stored_as_aws_spells_it(root: Caller, name: str, value: str) -> None:
-    """Servers of earlier releases could not load "ID"."""
+    """Servers of earlier releases cannot load a policy that contains "ID"."""
     statement = LISTING | {"Sid": ', "ID": stays'}
     assert put(root, name, {"ID": value, **document(statement)}) == 200
     assert root.admin("GET", f"policies/{name}").json["document"] == {"Id": value, **document(statement)}
@@ -106,7 +106,7 @@ def test_a_claim_names_such_a_policy_after_export_and_import(start_server: Start
 
 
 def test_no_two_policies_have_one_arn(root: Caller, name: str) -> None:
-    """S-26. Else whoever may create policies below a path could take the place of another."""
+    """S-26. Otherwise a user who may create policies under one path could shadow another policy."""
 
     def create(last: str) -> int:
         return root.iam("CreatePolicy", Path=f"/{name}/", PolicyName=last, PolicyDocument=text(LISTING)).status
@@ -124,7 +124,7 @@ def test_a_denial_knows_the_policy_by_its_arn(root: Caller, name: str) -> None:
 
 
 def test_names_that_stay_refused(root: Caller, name: str) -> None:
-    """S-26. A session would take the policy key/1/NAME for a reference to the limits of the access key NAME."""
+    """S-26. A session would mistake a policy named key/1/NAME for a reference to the limits of access key NAME."""
     for each in (f"key/1/{name}", f"{name}/", f"{name} a", "a/" + "b" * 127):
         assert put(root, each, document(LISTING)) == 400
     assert root.iam("CreatePolicy", PolicyName=f"{name}/a", PolicyDocument=text(LISTING)).code == "ValidationError"

@@ -1,4 +1,7 @@
-"""What MinIO's Terraform provider sends, and the words that it waits for. Source: aminueza/terraform-provider-minio."""
+"""The requests that MinIO's Terraform provider sends, and the response text that it expects.
+
+Source: aminueza/terraform-provider-minio.
+"""
 
 from __future__ import annotations
 
@@ -86,4 +89,4 @@ def test_a_user_in_more_groups_than_one_commit_changes_can_be_removed(root: Call
     assert rights(user) == ["ListRoles"]
     done(root.minio("DELETE", f"remove-user?accessKey={user.name}"))
     for group in groups:
-        done(members(root, group, isRemove=True))  # refused while the group counts a member
+        done(members(root, group, isRemove=True))  # rejected if the group still counts a member

@@ -1,4 +1,7 @@
-"""The OpenAPI document says what the routes are and what the server answers. tests/admin/api.py checks every answer."""
+"""Checks that the admin API's OpenAPI document matches its routes and responses.
+
+The client in tests/admin/api.py validates every response.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "
 
 
 def routes() -> dict[str, tuple[str, str, Any]]:
-    """The method, path and view of every route, by the name of its operation."""
+    """Return the method, path and view of every route, keyed by operation name."""
     application = flask.Flask("routes", static_folder=None)
     for blueprint in BLUEPRINTS:
         application.register_blueprint(blueprint, url_prefix=f"/admin{blueprint.url_prefix or ''}")
@@ -53,7 +56,7 @@ def test_the_document_is_valid_and_of_this_version() -> None:
 
 
 def test_every_operation_answers_as_described(admin: Admin, administered: RunningServer, name: str) -> None:
-    """Every operation is answered with success at least once."""
+    """Every operation must return a successful response at least once."""
     admin.answered.clear()
     ask = admin.ask
     administered.client().create_bucket(Bucket=name)

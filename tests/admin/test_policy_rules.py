@@ -1,4 +1,4 @@
-"""What policies cannot do: trust another account, replace a built-in policy, or pass the size of inline ones."""
+"""Policies cannot trust another account, replace a built-in policy or exceed the size limit for inline policies."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ OTHER = "111122223333"
 def test_a_trust_policy_that_names_another_account_trusts_nobody_here(
     root: Caller, administered: RunningServer
 ) -> None:
-    """S-26. Seen to fail when `_TrustReader` ignores the account."""
+    """S-26. Fails if `_TrustReader` ignores the account."""
     user, first = root.user(allow("sts:AssumeRole")), root.role(allow("sts:AssumeRole"))
     session, name = user.assume(first), first.rpartition("/")[2]
     foreign = [
@@ -39,7 +39,7 @@ def test_a_trust_policy_that_names_another_account_trusts_nobody_here(
 
 
 def test_no_api_replaces_a_built_in_policy(root: Caller) -> None:
-    """S-26. Seen to fail without the check in `create_policy`."""
+    """S-26. Fails if `create_policy` does not check for built-in policies."""
     assert root.admin("PUT", "policies/readonly", document(allow("*"))).status == 409
     assert root.minio("PUT", "add-canned-policy?name=readonly", document(allow("*"))).status == 409
     assert root.iam("CreatePolicy", PolicyName="readonly", PolicyDocument=text(allow("*"))).status == 409
@@ -48,11 +48,11 @@ def test_no_api_replaces_a_built_in_policy(root: Caller) -> None:
 
 @pytest.mark.full
 def test_a_stored_replacement_stays_in_force_and_is_reported(start_server: StartServer, run: Run) -> None:
-    """Seen to fail when `delete_policy` goes by the policy's counts, or does not look for holders at all."""
+    """Fails if `delete_policy` relies on the policy's attachment counts, or does not check for attachments at all."""
     port = free_port()
     server = start_server("--server.admin_bind", f"127.0.0.1:{port}", "--auth.admin_token", TOKEN)
     root = Caller(server.port, port, "root", Keys(server.access_key, server.secret_key))
-    earlier = root.user()  # the replacement does not count this holder
+    earlier = root.user()  # this attachment is missing from the replacement's count
     done(root.admin("PUT", f"users/{earlier.name}/policies/readonly"))
     replacement = ManagedPolicy(name="readonly", versions=(PolicyVersion(1, 0, text(allow("iam:ListGroups"))),))
     with identities_of(server) as identities:
@@ -80,7 +80,7 @@ def test_a_stored_replacement_stays_in_force_and_is_reported(start_server: Start
 
 
 def test_inline_policies_are_measured_together_and_without_white_space(root: Caller) -> None:
-    """Seen to fail when white space counts."""
+    """Fails if white space counts towards the size."""
     user = root.user().name
 
     def put(name: str, size_chars: int, indent: int = 8) -> int:

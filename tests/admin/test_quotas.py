@@ -1,4 +1,4 @@
-"""Quotas as operators set them, and as a user of the store meets them, whatever he writes with."""
+"""How operators set quotas, and how quotas apply to every kind of write that a user makes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def used(admin: Admin, name: str) -> tuple[int, int]:
 
 
 def test_all_that_a_stored_user_writes_counts_for_him(administered: RunningServer, admin: Admin, name: str) -> None:
-    """Although all his objects belong to the account. What others write beside him does not."""
+    """The writes count for the user although the account owns the objects. Other users' writes do not count."""
     keys = user_with(admin, name, "readwrite")
     his, root = boto_client(administered.endpoint, *keys), administered.client()
     root.create_bucket(Bucket=name)
@@ -62,7 +62,8 @@ def test_all_that_a_stored_user_writes_counts_for_him(administered: RunningServe
     assert used(admin, name) == (0, 0)
 
 
-@pytest.mark.parametrize("size_bytes", [1_001, 2 << 20])  # refused by the commit, and before the body is received
+# The first size is rejected at commit, the second before the body is received.
+@pytest.mark.parametrize("size_bytes", [1_001, 2 << 20])
 def test_a_user_meets_his_quota_and_the_buckets(
     administered: RunningServer, admin: Admin, name: str, size_bytes: int
 ) -> None:
@@ -85,7 +86,7 @@ def test_a_user_meets_his_quota_and_the_buckets(
 def test_above_a_lowered_quota_a_large_object_can_be_replaced_by_a_smaller_one(
     administered: RunningServer, admin: Admin, name: str
 ) -> None:
-    """Large bodies are checked before they are received. That check must allow what the commit allows."""
+    """Large bodies are checked before they are received. That check must allow every write that the commit allows."""
     s3, mib = administered.client(), 1 << 20
     s3.create_bucket(Bucket=name)
     s3.put_object(Bucket=name, Key="large", Body=b"x" * 3 * mib)

@@ -1,4 +1,4 @@
-"""Refused calls of both administration APIs are in the audit log."""
+"""Rejected calls to either administration API are recorded in the audit log."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_who_was_refused_what_is_logged(administered: RunningServer, admin: Admi
             for each in found
             if each.get("event") == "identity.refused"
             and each["principal"] == name
-            and each["request_id"] in operations  # the request's own line is written when it has ended
+            and each["request_id"] in operations  # the request's own line is written after it completes
         ]
 
     assert eventually(lambda: len(logged()) == 2)

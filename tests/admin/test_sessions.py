@@ -1,4 +1,4 @@
-"""Whom sessions belong to: when they end, and whose quota they use (S-26)."""
+"""Sessions belong to a user, which determines when they end and whose quota they use (S-26)."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def role(root: Caller) -> str:
 
 @pytest.mark.parametrize("kind", ["stored", "configured", "root"])
 def test_one_command_revokes_all_sessions_of_a_user(root: Caller, role: str, run: Run, kind: str) -> None:
-    """Seen to fail when `Identities._origin` does not compare the revocation."""
+    """Fails if `Identities._origin` does not compare the revocation."""
     configured = replace(root, name="carl", keys=Keys(*CONFIGURED))
     user = {"stored": root.user(allow("*")), "configured": configured, "root": root}[kind]
     others = sessions_of(root.user(allow("*")), role)
@@ -62,13 +62,13 @@ def test_a_revoked_session_gets_nothing_from_memory(root: Caller, name: str) -> 
 
 
 def test_a_revocation_after_a_restore_revives_no_session(root: Caller, administered: RunningServer) -> None:
-    """Seen to fail when revocations are counted."""
+    """Fails if revocations are identified by a counter."""
     user = root.user()
     path, user_id = f"users/{user.name}/sessions", root.admin("GET", f"users/{user.name}").json["id"]
     before = user.session("GetSessionToken")
     done(root.admin("DELETE", path))
     after = user.session("GetSessionToken")
-    with identities_of(administered) as identities:  # the backup had no record of a revocation
+    with identities_of(administered) as identities:  # simulate restoring a backup from before the revocation
         record = identities.metadata.identity("sessions", user_id)
         assert identities.metadata.change_identities([IdentityEdit("sessions", user_id, record, None)])
     assert before.is_valid
@@ -87,7 +87,7 @@ def test_a_revoked_session_is_told_so(root: Caller) -> None:
 def test_what_a_role_session_of_release_0_2_makes_ends_with_it(
     root: Caller, administered: RunningServer, role: str
 ) -> None:
-    """No revocation reaches it. Seen to fail when `Identities._untied_origin` gives it no expiry."""
+    """Such a session cannot be revoked. Fails if `Identities._untied_origin` gives it no expiry."""
     keys, until_s = Keys("ASIA" + "B" * 16, "secret-of-a-session"), int(time.time()) + 1_800
     fields = {"until_s": until_s, "issued_s": 2**32, "role": role.rpartition("/")[2], "name": "job"}
     with identities_of(administered) as identities:
@@ -107,7 +107,7 @@ def test_only_root_revokes_roots_sessions(root: Caller) -> None:
 
 
 def test_sessions_follow_their_user_and_not_the_name(root: Caller, role: str) -> None:
-    """Seen to fail when `Identities._origin` does not compare the ids."""
+    """Fails if `Identities._origin` does not compare the user ids."""
     older, user, renamed = root.user(allow("*")), root.user(allow("*")), new_name()
     sessions = sessions_of(user, role)
     done(root.iam("UpdateUser", UserName=user.name, NewUserName=renamed))
@@ -129,7 +129,7 @@ def test_a_session_does_not_pass_to_a_role_of_the_same_name(root: Caller, name: 
 
 
 def test_every_kind_of_session_writes_within_its_users_quota(root: Caller, role: str, name: str) -> None:
-    """Seen to fail when `Principal.writer_id` ignores the origin."""
+    """Fails if `Principal.writer_id` ignores the session's origin."""
     user = root.user(allow("*"))
     sessions = sessions_of(user, role)
     done(root.s3("PUT", f"/{name}"))
@@ -141,7 +141,10 @@ def test_every_kind_of_session_writes_within_its_users_quota(root: Caller, role:
 
 @pytest.mark.full
 def test_tokens_of_release_0_2_work_where_that_is_safe(root: Caller, administered: RunningServer, role: str) -> None:
-    """They have no unique ids. That release reads today's tokens too, which a rolling upgrade needs."""
+    """Tokens of release 0.2 contain no unique ids.
+
+    A rolling upgrade also requires that release 0.2 can read current tokens.
+    """
     user, older = root.user(allow("*")), root.user(allow("*"))
     with identities_of(administered) as identities:
 

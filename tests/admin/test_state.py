@@ -1,4 +1,4 @@
-"""What the API tells of the server and its buckets, and what is logged of it."""
+"""The admin API's reports on the server and its buckets, and how calls to the API are logged."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_each_request_and_each_change_is_logged_with_who_made_it(
     refused = admin.ask("GET", "/admin/users", headers={}).headers["x-amz-request-id"]
     path = Path(administered.environ["BLEEPSTORE_OBSERVABILITY_AUDIT_FILE"])
 
-    # The line of a request follows its answer, and each of the three may come from another worker.
+    # A request is logged after its response is sent, and each of the three requests may go to a different worker.
     def has_all() -> bool:
         found = {each["request_id"] for each in audit_lines(path) if "event" not in each}
         return (

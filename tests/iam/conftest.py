@@ -1,4 +1,4 @@
-"""A server whose identities the tests of this folder share, and clients that compare each answer with AWS's model."""
+"""A server shared by the tests in this directory, and clients that validate each response against AWS's model."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ from bleepstore.domain.names import canonical_id
 from tests.s3 import raw
 from tests.support.servers import RunningServer, boto_client
 
-ANSWERED: set[str] = set()  # the actions whose answers had AWS's shape in this session
+ANSWERED: set[str] = set()  # actions whose responses matched AWS's model in this pytest session
 _making_clients = threading.Lock()
 
 
 @dataclass(frozen=True)
 class Account:
     server: RunningServer
-    root: Any = field(repr=False)  # the root user's client of IAM
+    root: Any = field(repr=False)  # the root user's IAM client
 
     def client(self, access_key: str, secret_key: str, service: str = "iam", token: str | None = None) -> Any:
-        """Return a client of IAM or STS. An answer that lacks something required, or has a wrong type, is a failure."""
+        """Return an IAM or STS client that fails if a response lacks a required field or has a wrong type."""
         with _making_clients:
             client = boto3.client(
                 service, endpoint_url=self.server.endpoint, region_name="us-east-1", aws_access_key_id=access_key,
@@ -44,7 +44,7 @@ class Account:
         return client
 
     def ask(self, form: bytes, keys: tuple[str, str] | None = None) -> raw.Reply:
-        """Send a form as it is, signed with `keys` or by the root user."""
+        """Send a form unmodified, signed with `keys` or with the root user's keys."""
         headers = {"content-type": "application/x-www-form-urlencoded"}
         request = AWSRequest("POST", f"{self.server.endpoint}/", headers, form)
         SigV4Auth(
@@ -85,7 +85,7 @@ def policy(*actions: str, resource: str = "*", effect: str = "Allow", **more: An
 
 
 def code_of(call: Any, **parameters: Any) -> str:
-    """Return the error that a call is refused with."""
+    """Make a call that must fail, and return its error code."""
     with pytest.raises(ClientError) as refused:
         call(**parameters)
     return str(refused.value.response["Error"]["Code"])
@@ -100,7 +100,7 @@ def _compare(parsed: dict[str, Any], model: Any, **_: Any) -> None:
         assert not answer, f"{model.name} has no result, but answers {answer}"
     else:
         report = ParamValidator().validate(answer, model.output_shape)
-        # The configuration may have keys that are shorter than AWS's.
+        # Keys from the configuration may be shorter than AWS allows.
         wrong = [each for each in report.generate_report().splitlines() if not each.startswith("Invalid length")]
         assert not wrong, f"{model.name}: {wrong}"
     ANSWERED.add(model.name)
@@ -108,7 +108,10 @@ def _compare(parsed: dict[str, Any], model: Any, **_: Any) -> None:
 
 @pytest.fixture(scope="session")
 def account(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Account]:
-    """Two workers, and `alice`, a user of the configuration. Use names of your own, and leave it running."""
+    """Run a server with two workers and the configured user `alice`.
+
+    Tests share the server, so they must use unique names and leave it running.
+    """
     with running(tmp_path_factory.mktemp("account")) as found:
         yield found
 
@@ -136,5 +139,5 @@ def running(folder: Path) -> Iterator[Account]:
 
 @pytest.fixture
 def name() -> str:
-    """A name that nothing in the account has yet."""
+    """Return a name that is not yet used in the account."""
     return f"test-{secrets.token_hex(6)}"

@@ -1,4 +1,4 @@
-"""A small OpenID provider on 127.0.0.1, with real keys: its configuration, its keys, and any token that a test wants."""
+"""A small OpenID provider on 127.0.0.1 that serves its configuration and real keys, and issues any token on demand."""
 
 from __future__ import annotations
 
@@ -24,14 +24,15 @@ class _Server(ThreadingHTTPServer):
     daemon_threads = True
 
     def handle_error(self, *_: object) -> None:
-        """Print nothing of clients that do not wait for an answer."""
+        """Suppress the errors caused by clients that disconnect before the response."""
 
 
 class OpenIdProvider:
-    """`answers` are the documents that it serves by path, `asked` the paths that were asked for. Change them at will.
+    """An OpenID provider that tests can inspect and modify.
 
-    It hangs while `answering` is cleared. `headers` are those of the requests. With a `bearer`, it refuses all requests
-    without that token.
+    `answers` maps paths to the documents served. `asked` lists the requested paths, and `headers` the headers of those
+    requests. Requests hang while the `answering` event is cleared. If `bearer` is set, requests without that token are
+    rejected.
     """
 
     def __init__(self, certificate: Path | None = None) -> None:
@@ -59,7 +60,7 @@ class OpenIdProvider:
                 self.wfile.write(body)
 
             def log_message(self, *_: object) -> None:
-                """Print nothing."""
+                """Suppress the request log."""
 
         self._server = _Server(("127.0.0.1", free_port()), Handler)
         if certificate is not None:
@@ -77,7 +78,7 @@ class OpenIdProvider:
         threading.Thread(target=self._server.serve_forever, args=(0.05,), daemon=True).start()
 
     def close(self) -> None:
-        """Stop. Nobody listens at `url` from now on."""
+        """Stop the server, so that nothing listens at `url`."""
         self.answering.set()
         self._server.shutdown()
         self._server.server_close()
@@ -90,7 +91,7 @@ class OpenIdProvider:
         self.say("/keys", {"keys": [each.as_dict(private=False) for each in self.keys.values()]})
 
     def token(self, *, key: str = "rsa", header: dict[str, Any] | None = None, **claims: Any) -> str:
-        """Return a signed token for CLIENT that is valid for an hour. A claim that is None is left out."""
+        """Return a signed token for CLIENT that is valid for an hour. Claims whose value is None are omitted."""
         now_s = int(time.time())
         said = {"iss": self.url, "sub": "ann", "aud": CLIENT, "iat": now_s, "exp": now_s + 3_600, **claims}
         algorithm = {"RSA": "RS256", "EC": "ES256", "OKP": "EdDSA"}[self.keys[key].key_type]

@@ -40,12 +40,12 @@ IGNORED = frozenset(
         "MinimumSessionTokenSize",
     }
 )
-OPTIONAL = frozenset({"RoleArn", "RoleSessionName"})  # of STS: without a role it does as MinIO
+OPTIONAL = frozenset({"RoleArn", "RoleSessionName"})  # optional in STS: without a role, the server behaves like MinIO
 TYPES = {"timestamp": {"type": "string", "format": "date-time"}, "blob": {"type": "string", "format": "byte"}}
 
 
 class Schemas:
-    """The shapes that actions use, by their names in AWS's model."""
+    """Collects the shapes that the actions use, keyed by their names in AWS's model."""
 
     def __init__(self) -> None:
         self.named: dict[str, Any] = {}

@@ -1,4 +1,4 @@
-"""Every action is called with success, and its answer has the shape of AWS's model. `conftest._compare` holds that."""
+"""Calls every IAM action successfully. `conftest._compare` checks that each response matches AWS's model."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def _managed_policies(iam: Any, own: str, tags: list[dict[str, str]]) -> None:
 
 
 def _rights(iam: Any, kind: str, name: str, own: str) -> None:
-    """Managed and inline policies of a user, a group or a role."""
+    """Exercise the managed and inline policies of a user, a group or a role."""
     who = {f"{kind.title()}Name": name}
     getattr(iam, f"attach_{kind}_policy")(**who, PolicyArn=READONLY)
     getattr(iam, f"attach_{kind}_policy")(**who, PolicyArn=own)

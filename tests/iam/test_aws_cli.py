@@ -1,4 +1,4 @@
-"""`aws iam`, as people manage users with it."""
+"""Managing users with the `aws iam` command."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ pytestmark = pytest.mark.full
 
 
 def asked(aws: AwsCli, *arguments: str) -> Any:
-    """What `aws iam` prints, as JSON."""
+    """Run `aws iam` and return its parsed JSON output."""
     printed = aws.run("iam", *arguments, "--output", "json")
     return json.loads(printed) if printed.strip() else None
 
 
 def test_a_user_is_created_used_and_deleted(account: Account, name: str, tmp_path: Path) -> None:
     aws = AwsCli(account.server, tmp_path)
-    # As an editor on Windows saves it.
+    # Save the file as a Windows editor would, with a byte order mark and CRLF line endings.
     (tmp_path / "policy.json").write_text(policy("s3:*").replace(", ", ",\r\n"), encoding="utf-8-sig", newline="")
     assert asked(aws, "create-user", "--user-name", name, "--tags", "Key=team,Value=a")["User"]["UserName"] == name
     own = asked(aws, "create-policy", "--policy-name", name, "--policy-document", "file://policy.json")["Policy"]["Arn"]

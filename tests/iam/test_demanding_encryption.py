@@ -1,4 +1,4 @@
-"""Bucket policies that demand a certain master key."""
+"""Bucket policies that require a specific master key."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every action of IAM: it needs the permission of its name, and no input makes it fail."""
+"""Every IAM action requires the permission of the same name, and no input causes a server error."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ VALUES = {
 
 
 def form(action: str) -> dict[str, str]:
-    """What an action requires."""
+    """Return a form with the action's required parameters."""
     shape = MODEL.operation_model(action).input_shape
     required = () if shape is None else shape.required_members
     given = {name: value for name, value in VALUES.items() if name.partition(".")[0] in required}
@@ -57,7 +57,7 @@ def form(action: str) -> dict[str, str]:
 
 @pytest.fixture(scope="module")
 def account(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Account]:
-    """One of its own: these tests call everything with anything."""
+    """Run a separate server, because these tests call every action with arbitrary input."""
     with running(tmp_path_factory.mktemp("every")) as found:
         yield found
 

@@ -1,4 +1,4 @@
-"""Odd, wrong and large input."""
+"""Unusual, invalid and oversized input to the IAM API."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ def test_wrong_parameters_say_which(account: Account) -> None:
 
 @pytest.mark.full
 def test_long_listings_are_complete(start_server: StartServer) -> None:
-    """They pause for other requests (R-35), which tests/limits/test_iam_waits.py measures."""
+    """Long listings pause to let other requests run (R-35). tests/limits/test_iam_waits.py measures the pauses."""
     iam = with_users(start_server())
     pages = iam.get_paginator("list_users").paginate(PaginationConfig={"PageSize": 1000})
     assert [each["UserName"] for page in pages for each in page["Users"]] == [f"u{n:05d}" for n in range(USERS)]
@@ -122,7 +122,10 @@ def test_long_listings_are_complete(start_server: StartServer) -> None:
 
 
 def with_users(server: RunningServer) -> Any:
-    """Write users into the metadata, as requests for each would take minutes. Return the root user's client of IAM."""
+    """Write users directly to the metadata, and return the root user's IAM client.
+
+    Creating each user with a request would take minutes.
+    """
     environ = {name: value for name, value in server.environment().items() if name.startswith("BLEEPSTORE_AUTH")}
     store = build_store(load_config({"data_dir": str(server.data_dir)}, environ))
     store.metadata.open()

@@ -1,4 +1,4 @@
-"""A master key may be named arn:aws:kms:NAME, as at MinIO."""
+"""A master key can also be named arn:aws:kms:NAME, as in MinIO."""
 
 from __future__ import annotations
 

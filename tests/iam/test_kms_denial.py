@@ -1,4 +1,4 @@
-"""An explicit Deny of kms: actions holds for every way to read or write an SSE-KMS object. No Allow is needed."""
+"""An explicit Deny of kms: actions applies to every way of reading or writing an SSE-KMS object. No Allow is needed."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ UNPACK = {"snowball-auto-extract": "true"}
 
 @dataclass(frozen=True)
 class Scene:
-    """A user, and a bucket with the SSE-KMS object "sealed", the object "plain", and an SSE-KMS upload with one part."""
+    """A user and a bucket with an SSE-KMS object "sealed", an object "plain" and an SSE-KMS upload with one part."""
 
     account: Account
     user: User
@@ -48,7 +48,7 @@ def account(shared_server: StartServer) -> Account:
 
 @pytest.fixture(scope="module")
 def users(account: Account) -> dict[str, User]:
-    """By the action that is denied to them."""
+    """Return users keyed by the action that each is denied."""
     found = {action: account.user("AmazonS3FullAccess") for action in (DECRYPT, GENERATE, "kms:CreateKey")}
     for action, user in found.items():
         user.allow(account, action, effect="Deny")
@@ -140,7 +140,7 @@ def is_refused(way: Callable[[Scene], object], scene: Scene) -> bool:
 def test_each_way_is_refused_by_the_denials_that_concern_it(
     account: Account, users: dict[str, User], name: str
 ) -> None:
-    """Fails if `kms_access` lets everything pass, or a view does not ask it."""
+    """Fails if `s3/access/kms.py` allows everything, or if a view does not call it."""
     needed, way = WAYS[name]
     assert {action for action, user in users.items() if is_refused(way, scene_for(account, user))} == needed
 

@@ -79,7 +79,7 @@ def test_rights_on_a_path_are_rights_on_what_is_below_it(account: Account, name:
 
 
 def test_a_delegate_cannot_give_more_than_the_boundary_that_he_must_set(account: Account, name: str) -> None:
-    """The example of "Delegating responsibility to others using permissions boundaries", AWS IAM user guide."""
+    """This follows "Delegating responsibility to others using permissions boundaries" in the AWS IAM user guide."""
     limit = account.root.create_policy(PolicyName=name, PolicyDocument=policy("s3:*"))["Policy"]["Arn"]
     delegate = account.user()
     must_limit = {"StringEquals": {"iam:PermissionsBoundary": limit}}
@@ -165,7 +165,7 @@ def test_anonymous_callers_are_asked_to_sign(account: Account) -> None:
 
 
 def test_a_policy_cannot_take_the_place_of_a_built_in_one(account: Account) -> None:
-    """Its author would change what others may do, for whom he has no rights."""
+    """Otherwise the policy's author could change the permissions of users that they may not manage."""
     with pytest.raises(ClientError, match="comes with the server"):
         account.root.create_policy(PolicyName="readonly", PolicyDocument=policy("*"))
     readonly = "arn:aws:iam::aws:policy/readonly"

@@ -1,4 +1,4 @@
-"""The committed schema is that of the actions that there are."""
+"""Checks that the committed OpenAPI schemas match the implemented actions."""
 
 from __future__ import annotations
 

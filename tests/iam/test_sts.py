@@ -1,4 +1,4 @@
-"""Temporary credentials, as AWS's and MinIO's clients get and use them."""
+"""Obtaining and using temporary credentials with AWS and MinIO clients."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.support.servers import boto_client
 
 ACCOUNT = "000000000000"
 READ = policy("s3:GetObject", resource="arn:aws:s3:::*")
-NO_ROLE = "arn:xxx:xxx:xxx:xxxx"  # what MinIO's users give to libraries that insist on a role
+NO_ROLE = "arn:xxx:xxx:xxx:xxxx"  # the placeholder that MinIO users pass to libraries that require a role
 
 
 def trust(principal: str | dict[str, Any], action: str | list[str] = "sts:AssumeRole", **more: Any) -> str:
@@ -43,7 +43,7 @@ def keys_of(answer: dict[str, Any]) -> tuple[str, str, str]:
 
 
 def s3_with(account: Account, answer: dict[str, Any], **options: Any) -> Any:
-    """Return a client of S3 that has temporary credentials."""
+    """Return an S3 client that uses the temporary credentials from an STS response."""
     access_key, secret_key, token = keys_of(answer)
     client = boto_client(account.server.endpoint, access_key, secret_key, **options)
     client._request_signer._credentials.token = token
@@ -65,7 +65,10 @@ def bucket(root_s3: Any) -> str:
 
 @pytest.fixture
 def role(account: Account, name: str) -> Any:
-    """Make roles: `role(trust_policy, *actions)` returns the ARN of one that may do the actions of S3 everywhere."""
+    """Return a factory of roles.
+
+    `role(trust_policy, *actions)` returns the ARN of a new role that may perform these S3 actions on any resource.
+    """
     made = 0
 
     def make(text: str, *actions: str, **options: Any) -> str:
@@ -80,7 +83,7 @@ def role(account: Account, name: str) -> Any:
     return make
 
 
-# -- The caller's own rights -------------------------------------------------------------------------------------
+# -- The caller's own permissions --------------------------------------------------------------------------------
 
 
 def test_a_session_has_its_users_rights_in_all_that_applications_do(account: Account, bucket: str) -> None:
@@ -92,7 +95,7 @@ def test_a_session_has_its_users_rights_in_all_that_applications_do(account: Acc
     parts = {"Parts": [{"PartNumber": 1, "ETag": part["ETag"]}]}
     s3.complete_multipart_upload(Bucket=bucket, Key="b", UploadId=upload, MultipartUpload=parts)
     assert [each["Key"] for each in s3.list_objects_v2(Bucket=bucket)["Contents"]] == ["a", "b", "key"]
-    for _ in range(5):  # the same request again and again, which the server remembers
+    for _ in range(5):  # repeat the request, so that the server caches it
         assert s3.get_object(Bucket=bucket, Key="a")["Body"].read() == b"x" * 1024
 
 
@@ -200,7 +203,7 @@ def test_boto3_gets_credentials_for_an_arn_that_names_no_role(account: Account, 
     assert narrow.get_object(Bucket=own, Key="key")["Body"].read() == b"hers"
     assert code_of(narrow.delete_object, Bucket=own, Key="key") == "AccessDenied"
     assert code_of(narrow.get_object, Bucket=bucket, Key="key") == "AccessDenied"
-    # A user of the configuration has nothing to say about the account's users, whatever the session's policy allows.
+    # A user defined in the configuration cannot manage the account's users, whatever the session policy allows.
     keys = keys_of(alice.assume_role(RoleArn=NO_ROLE, RoleSessionName="alice", Policy=policy("*")))
     assert code_of(account.client(keys[0], keys[1], "iam", keys[2]).list_users) == "AccessDenied"
 
@@ -288,7 +291,8 @@ def test_session_policies_narrow_a_role_together(account: Account, bucket: str, 
     both = s3_with(account, client.assume_role(RoleArn=arn, RoleSessionName="job", Policy=READ, PolicyArns=managed))
     both.get_object(Bucket=bucket, Key="key")
     both.put_object(Bucket=bucket, Key="key")
-    assert code_of(both.delete_object, Bucket=bucket, Key="key") == "AccessDenied"  # beyond the role's own rights
+    # The role itself does not have this permission.
+    assert code_of(both.delete_object, Bucket=bucket, Key="key") == "AccessDenied"
     missing = [{"arn": "arn:aws:iam::aws:policy/absent"}]
     assert code_of(client.assume_role, RoleArn=arn, RoleSessionName="job", PolicyArns=missing) == "ValidationError"
     assert code_of(client.assume_role, RoleArn=arn, RoleSessionName="job", Policy="{}") == "MalformedPolicyDocument"
@@ -335,7 +339,7 @@ def test_tags_of_a_session_are_condition_keys_and_pass_on(account: Account, buck
 
 
 def test_earlier_sessions_are_ended_by_a_policy(account: Account, bucket: str, role: Any) -> None:
-    """As AWS's console revokes the sessions of a role."""
+    """This is how the AWS console revokes a role's sessions."""
     user = account.user()
     arn = role(trust(user_arn(user)), "s3:GetObject")
     s3 = s3_with(account, sts(account, user).assume_role(RoleArn=arn, RoleSessionName="job"))
@@ -360,7 +364,7 @@ def test_a_buckets_policy_knows_temporary_credentials(account: Account, bucket: 
         client.get_object(Bucket=bucket, Key="key")
 
 
-# -- The rest ----------------------------------------------------------------------------------------------------
+# -- Other cases -------------------------------------------------------------------------------------------------
 
 
 def test_keys_have_an_account_and_messages_no_code(account: Account) -> None:

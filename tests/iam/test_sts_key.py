@@ -1,4 +1,4 @@
-"""The key that encrypts users' secrets and session tokens, when the configuration changes that encrypts it."""
+"""Changing the configured secret that protects the identity key, which encrypts users' secrets and session tokens."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
 
 
 def refusal(server: RunningServer) -> str:
-    """Return what the server says when it does not start."""
+    """Return the error message of a server that refuses to start."""
     logged = len(server.log())
     server.start(wait=False)
     assert server.process is not None
@@ -104,7 +104,7 @@ def test_a_reload_takes_the_secrets_along(start: Start) -> None:
     for secret_key in (OTHER, "a-third-secret-key-0123456789"):
         server.configure(secret_key)
         server.reload()
-        for _ in range(10):  # in both workers
+        for _ in range(10):  # repeat to reach both workers
             user.s3.list_buckets()
         later = server.account.user("AmazonS3FullAccess")
         later.s3.list_buckets()
@@ -118,12 +118,15 @@ def test_a_reload_takes_the_secrets_along(start: Start) -> None:
 @pytest.mark.full
 @pytest.mark.needs_sqlite
 def test_a_reload_with_a_text_that_another_server_has_replaced_is_refused(start: Start) -> None:
-    """The running workers have the key; new ones could not open it. Fails if a reload does not try the text."""
+    """The running workers have the identity key, but new workers could not decrypt it.
+
+    Fails if a reload does not test the configured secret.
+    """
     server = start()
     user = server.account.user("AmazonS3FullAccess")
     metadata = SqliteStore.from_path(server.data_dir / "metadata.db")
     metadata.open()
-    IdentityKey(metadata, OTHER, SECRET_KEY).check()  # as the other server does at its start
+    IdentityKey(metadata, OTHER, SECRET_KEY).check()  # simulate another server starting with a new secret
     metadata.close()
     assert "configure that value on this server too" in server.refuse_reload()
     server.configure(OTHER)
@@ -133,7 +136,7 @@ def test_a_reload_with_a_text_that_another_server_has_replaced_is_refused(start:
 
 @pytest.mark.full
 def test_users_that_are_created_at_once_at_the_beginning_all_keep_their_keys(start: Start) -> None:
-    """The workers make the key when they first need it. One of them wins, and no secret is lost."""
+    """Workers create the identity key on first use. Only one of them may win that race, and no secret may be lost."""
     server = start()
     account = server.account
     clients = [account.client(ACCESS_KEY, SECRET_KEY) for _ in range(12)]

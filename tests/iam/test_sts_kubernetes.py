@@ -1,4 +1,4 @@
-"""Kubernetes' own issuer, which has a CA of its own and shows its documents only to callers with a token."""
+"""The Kubernetes token issuer, which has its own CA and serves its documents only to callers with a token."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.iam.test_sts_openid import refusal, role_for, secured, unsigned_clien
 from tests.server.certificates import LOOPBACK, self_signed
 from tests.support.waiting import NEVER_S
 
-CLUSTER = "kubernetes.default.svc.cluster.local"  # only a name in tokens: nobody connects to it
+CLUSTER = "kubernetes.default.svc.cluster.local"  # appears only in tokens; nothing connects to it
 POD_TOKEN = "token-of-the-pod"
 
 
@@ -32,7 +32,7 @@ def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def api(secured: Path) -> Iterator[OpenIdProvider]:  # noqa: F811
-    """The API server."""
+    """Run a stand-in for the Kubernetes API server."""
     with closing(OpenIdProvider(secured)) as provider:
         provider.bearer = POD_TOKEN
         yield provider
@@ -40,7 +40,7 @@ def api(secured: Path) -> Iterator[OpenIdProvider]:  # noqa: F811
 
 @pytest.fixture
 def elsewhere(secured: Path) -> Iterator[OpenIdProvider]:  # noqa: F811
-    """Another host, whose certificate is from the same CA."""
+    """Run a second host with a certificate from the same CA."""
     with closing(OpenIdProvider(secured)) as provider:
         yield provider
 
@@ -59,7 +59,7 @@ def key_ids(settings: OpenId) -> list[str]:
 def test_a_pod_assumes_a_role_with_its_service_accounts_token(
     start_server: StartServer, api: OpenIdProvider, elsewhere: OpenIdProvider, settings: OpenId
 ) -> None:
-    """As in docs/kubernetes.md: the issuer's name and its jwks_uri are both not the address that the server asks."""
+    """As in docs/kubernetes.md, the server fetches keys from an address that is neither the issuer nor its jwks_uri."""
     api.say(CONFIGURATION, {"issuer": f"https://{CLUSTER}", "jwks_uri": f"{elsewhere.url}/keys"})
     given = settings._replace(keys_url=f"{api.url}/keys")._asdict()
     server = start_server(environ={f"BLEEPSTORE_AUTH_OPENID_{name.upper()}": value for name, value in given.items()})
@@ -88,7 +88,7 @@ def test_the_token_is_read_again_for_each_request(api: OpenIdProvider, settings:
 def test_the_token_goes_to_no_host_that_the_configuration_does_not_name(
     api: OpenIdProvider, elsewhere: OpenIdProvider, settings: OpenId, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Not by a redirect, not by jwks_uri, and not to a stored provider."""
+    """The token must not leak through a redirect, through jwks_uri or to a stored provider."""
     api.answers["/keys"] = 302, f"{elsewhere.url}/keys".encode()
     with pytest.raises(Unreachable):
         key_ids(settings)

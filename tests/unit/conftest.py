@@ -13,7 +13,7 @@ from tests.contract.patience import lift_common_timeouts
 
 @pytest.fixture(scope="module", autouse=True)
 def long_deadlines() -> Iterator[None]:
-    """Let writes and health checks wait for long. A test of one of these deadlines shortens it again."""
+    """Lengthen the deadlines of writes and health checks. A test of one of these deadlines shortens it again."""
     with pytest.MonkeyPatch.context() as patch:
         lift_common_timeouts(patch)
         yield
@@ -21,7 +21,7 @@ def long_deadlines() -> Iterator[None]:
 
 @pytest.fixture
 def still_writer_clock(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
-    """Stop the SQLite writer's clock, so that a slow turn neither splits a group nor makes the writer unhealthy."""
+    """Stop the SQLite writer's clock, so that a slow transaction neither splits a group nor fails the health check."""
     clock = SimpleNamespace(monotonic=lambda: 0.0, perf_counter=lambda: 0.0)
     monkeypatch.setattr(writer, "time", clock)
     return clock

@@ -1,4 +1,4 @@
-"""Encrypted bodies of MinIO's admin API, against minio-py's own."""
+"""Encrypted bodies of MinIO's admin API, checked against the implementation in minio-py."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_what_either_side_encrypts_the_other_reads(length: int) -> None:
 
 
 def test_chacha20_is_read_too() -> None:
-    """Clients take it on machines without instructions for AES."""
+    """Clients use ChaCha20 on machines without AES instructions."""
     body = bytearray(minio_sealing.seal(b"text", SECRET))
     header = bytes(body[: HEADER_BYTES - 9]) + b"\1" + bytes(body[HEADER_BYTES - 8 : HEADER_BYTES])
     sealed = minio_sealing._seal(header, b"text", SECRET)
@@ -42,7 +42,7 @@ def test_chacha20_is_read_too() -> None:
 
 
 def test_a_changed_body_is_refused() -> None:
-    """One that was cut at the end of a piece as well: the last piece says that it is the last."""
+    """Truncation at a chunk boundary is detected too, because the last chunk is marked as final."""
     sealed = minio_sealing.seal(b"x" * (PIECE_BYTES + 1), SECRET)
     changed = [
         b"", sealed[:HEADER_BYTES], sealed[: HEADER_BYTES + PIECE_BYTES + TAG_BYTES], sealed[:-1], sealed + b"x",

@@ -1,4 +1,4 @@
-"""The description of MinIO's admin API lists the operations that there are, with their methods and actions."""
+"""The OpenAPI document of MinIO's admin API lists the implemented operations with their methods and actions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The credentials of AWS's published examples, and an authenticator that knows them at the examples' moment."""
+"""The credentials from AWS's published examples, and an authenticator whose clock is set to the examples' time."""
 
 from __future__ import annotations
 

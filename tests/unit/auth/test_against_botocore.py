@@ -1,4 +1,4 @@
-"""S-01: what botocore signs, header and presigned, is accepted; with odd characters everywhere."""
+"""S-01: requests and presigned URLs signed by botocore are accepted, with unusual characters in every position."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ ENDPOINT = "http://127.0.0.1:9000"
 
 
 def sign(method: str, url: str, headers: dict[str, str], body: bytes = b"") -> tuple[str, list[tuple[str, str]]]:
-    """The target and headers that botocore would send."""
+    """Return the target and headers that botocore would send."""
     request = AWSRequest(method=method, url=url, headers=headers, data=body)
     with patch.object(botocore_auth, "get_current_datetime", return_value=MOMENT):
         S3SigV4Auth(KEYS, "s3", REGION).add_auth(request)
@@ -42,7 +42,7 @@ def target_of(url: str) -> str:
 
 
 def sent(request: AWSRequest, url: str) -> list[tuple[str, str]]:
-    """As a server decodes them: one character a byte."""
+    """Return the headers as a server decodes them, with one character per byte."""
     headers = [("host", urlsplit(url).netloc)]
     for name, value in request.headers.items():
         text = value if isinstance(value, bytes) else value.encode()
@@ -89,7 +89,7 @@ pairs = st.lists(st.tuples(st.text(st.characters(codec="utf-8"), min_size=1, max
         not any(name.lower().startswith("x-amz-") or name in ("AWSAccessKeyId", "Signature") for name, _ in items)
     )
 )
-# botocore folds every kind of white space; on the wire only blanks and tabs are left of them.
+# botocore collapses every kind of white space, but only spaces and tabs remain white space on the wire.
 values = st.text(
     st.characters(min_codepoint=0x20, max_codepoint=0x24FF, exclude_categories=("Zs", "Zl", "Zp", "Cc", "Cs"))
     | st.just(" "),

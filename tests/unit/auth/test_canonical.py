@@ -1,4 +1,4 @@
-"""S-07: one spelling of everything that is signed, whatever spelling came."""
+"""S-07: each signed part of a request has one canonical form, however the client encoded it."""
 
 from __future__ import annotations
 

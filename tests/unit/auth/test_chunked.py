@@ -1,4 +1,4 @@
-"""R-09, R-10, S-04: the aws-chunked decoder takes what is whole and signed, however it is cut, and nothing else."""
+"""R-09, R-10, S-04: the aws-chunked decoder accepts only complete, correctly signed bodies, however they are split."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ def encode(
     sign_trailer: bool = False,
     like_minio_go: bool = False,
 ) -> bytes:
-    """With `like_minio_go` the trailers' lines end with LF, and an empty line follows the last one."""
+    """Encode a body as aws-chunked.
+
+    With `like_minio_go`, trailer lines end with LF and an empty line follows the last one.
+    """
     chain = signer()
     out = b""
     for chunk in (*chunks, b""):
@@ -299,7 +302,7 @@ def test_a_line_may_have_its_limit_and_not_a_byte_more() -> None:
 
 
 def tiny_chunks(count: int, feed_bytes: int) -> bytes:
-    """Decode so many chunks of one byte each."""
+    """Decode `count` chunks of one byte each."""
     encoded = b"1\r\na\r\n" * count
     plain = ChunkedDecoder(None, False, frozenset(), None)
     return b"".join(plain.feed(encoded[at : at + feed_bytes]) for at in range(0, len(encoded), feed_bytes))

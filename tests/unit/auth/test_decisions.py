@@ -1,6 +1,6 @@
-"""What users, roles, limits and buckets' policies decide together, compared with AWS's rules.
+"""Compares the combined effect of user, role, limiting and bucket policies with AWS's evaluation rules.
 
-Seen to fail: tests/mutants/test_decision_mutants.py.
+tests/mutants/test_decision_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""S-01: the generic Signature Version 4 test vectors, but for those that normalise dot segments: S3 does not.
+"""S-01: the generic Signature Version 4 test vectors.
 
-Each is a request of 2015-08-30T12:36:00Z to a service called "service"; x-amz-date is signed in all of them.
+Vectors that normalise dot segments are omitted, because S3 does not normalise them. Each vector is a request to a
+service called "service", dated 2015-08-30T12:36:00Z, in which x-amz-date is signed.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ UNRESERVED = "-._~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz
 FORM_SHA256 = "9095672bbd1f56dfc5b65f3e153adc8731a4a654192329106275f4c7b24d0b6e"
 FORM = [("content-length", "13"), ("x-amz-content-sha256", FORM_SHA256)]
 
-# name: (method, raw target, headers beside host and x-amz-date, signature)
+# name: (method, raw target, headers other than host and x-amz-date, signature)
 VECTORS: dict[str, tuple[str, str, list[tuple[str, str]], str]] = {
     "vanilla": ("GET", "/", [], "5fa00fa31553b73ebf1942676e86291e8372ff2a2260956d9b8aae1d763fbf31"),
     "post-vanilla": ("POST", "/", [], "5da7c1a2acd57cee7505fc6676e4e544621c30862966e37dddb68e92efbe5d6b"),

@@ -1,4 +1,4 @@
-"""S-01, S-02, S-22, S-23: what the Authorization header may not be, and what each mistake is called."""
+"""S-01, S-02, S-22, S-23: invalid Authorization headers, and the error code for each."""
 
 from __future__ import annotations
 
@@ -345,14 +345,17 @@ def test_a_wrong_secret_and_an_unknown_key_have_their_own_names() -> None:
 
 
 def test_an_unknown_key_takes_the_same_work_as_a_wrong_secret() -> None:
-    """S-22. Seen to fail: when only the error that is raised is built. tests/security/test_guessing.py times both."""
+    """S-22. Fails if the authenticator builds only the error that it raises.
+
+    tests/security/test_guessing.py measures the time of both cases.
+    """
     unknown = calls_to_refuse("AKIAUNKNOWN7EXAMPLES")
     assert "compare_digest" in unknown
     assert unknown == calls_to_refuse(CREDENTIAL.access_key)
 
 
 def calls_to_refuse(access_key: str) -> list[str]:
-    """The functions, also those in C, that are called to refuse a wrong secret once the caches are filled."""
+    """Return the Python and C functions that are called to reject a wrong secret once the caches are warm."""
     checker, calls = authenticator(), []
     headers = joined_headers(signed(credential=Credential(access_key, "wrong", OWNER, 1)))
 
@@ -361,7 +364,7 @@ def calls_to_refuse(access_key: str) -> list[str]:
             calls.append(frame.f_code.co_qualname if event == "call" else function.__name__)
 
     for profiler in (None, note):
-        gc.disable()  # finalizers of other tests' objects would be noted too
+        gc.disable()  # otherwise finalizers of other tests' objects would be recorded too
         sys.setprofile(profiler)
         try:
             with suppress(InvalidAccessKeyId, SignatureDoesNotMatch):
@@ -412,7 +415,7 @@ HOSTILE = [
 
 
 def signed_but_for(name: str, value: str) -> Headers:
-    """The headers of a signed request, with one of them replaced."""
+    """Return the headers of a signed request, with one header replaced."""
     replaced = {name, "x-amz-date"} if name == "date" else {name}
     return [pair for pair in signed(headers=[("x-amz-meta-a", "b")]) if pair[0] not in replaced] + [(name, value)]
 

@@ -1,4 +1,4 @@
-"""A request that comes again: what it signed is kept, whether it is true is asked anew."""
+"""For a repeated request, the parsed signature is cached but is verified again every time."""
 
 from __future__ import annotations
 

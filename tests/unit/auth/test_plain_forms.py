@@ -1,4 +1,4 @@
-"""The usual presigned query is read by one regular expression, and says the same as when it is read like any other."""
+"""The regular expression for typical presigned queries gives the same result as the general parser."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ parts = st.sampled_from(
     parts,
 )
 @example("host", "content-type%3Bhost")
-@example("KEY", "k" * 216)  # with the rest of the credential 256 characters
+@example("KEY", "k" * 216)  # makes the whole credential 256 characters long
 @example("KEY", "k" * 217)
 @example("3600", "604801")
 @example("20260401T120000Z", "20269901T120000Z")

@@ -1,4 +1,4 @@
-"""S-01, S-02, S-28: what a presigned URL may not be, and for how long it is good."""
+"""S-01, S-02, S-28: invalid presigned URLs, and how long a presigned URL is valid."""
 
 from __future__ import annotations
 
@@ -203,7 +203,8 @@ def test_the_payload_is_unsigned_unless_a_hash_is_given() -> None:
     assert authenticate("GET", presigned(), HOST_ONLY).payload == UNSIGNED
     in_query = presigned(query=[("X-Amz-Content-Sha256", "UNSIGNED-PAYLOAD")])
     assert authenticate("GET", in_query, HOST_ONLY).payload == UNSIGNED
-    # Where nothing says otherwise the header that came is the hash, so one that was not meant breaks the signature.
+    # If the query names no payload hash, the header is used as the hash. An unintended header therefore breaks the
+    # signature.
     unmeant = [*HOST_ONLY, ("x-amz-content-sha256", EMPTY_SHA256)]
     assert type(refusal(presigned(), unmeant)) is SignatureDoesNotMatch
     assert authenticate("GET", in_query, unmeant).payload == UNSIGNED

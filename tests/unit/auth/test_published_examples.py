@@ -1,4 +1,4 @@
-"""S-01: AWS's published S3 signing examples, to the last digit.
+"""S-01: reproduces AWS's published S3 signing examples exactly.
 
 Source: "Examples: Signature Calculations", "Chunked Upload", "Including Trailing Headers" and "Using Query Parameters",
 AWS S3 API reference.

@@ -1,4 +1,4 @@
-"""R-10, S-04, I10: what a request's headers promise of its body, and that the body is held to it."""
+"""R-10, S-04, I10: a request body must match the length and digests that its headers declare."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ DATA = b"some data"
 
 
 class BytesWire:
-    """A wire that holds `sent`, whatever length it declares, and gives at most `step` bytes at a time."""
+    """A body source that returns `sent`, at most `step` bytes at a time, regardless of its declared length."""
 
     def __init__(self, sent: bytes, length: int | None, *, is_chunked: bool = False, step: int = 1 << 20) -> None:
         self.length = length
@@ -299,7 +299,7 @@ def test_a_streaming_body_cut_anywhere_is_incomplete(mode: PayloadMode) -> None:
 
 
 def taken(body: RequestPayload, room_bytes: int) -> bytes:
-    """All of a body as threads take it in."""
+    """Read a whole body in the way that worker threads do."""
     room, pieces = memoryview(bytearray(room_bytes)), []
     while body.wait():
         while (count := body.read_into(room)) is not None:

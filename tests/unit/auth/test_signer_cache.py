@@ -1,4 +1,4 @@
-"""A request that is signed like earlier ones gets the verdict of the full examination."""
+"""The signer cache gives the same result as full verification for a request that is signed like earlier ones."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ def draft(method: str = "GET", target: str = "/bucket/key", **fields: Any) -> Dr
 def authenticator(*, examines_fully: bool) -> Authenticator:
     made = Authenticator({CREDENTIAL.access_key: CREDENTIAL}.get, REGION, (), lambda: NOW_S)
     if examines_fully:
-        made.tell_stages(lambda _stage, _seconds: None, 1)  # those that are timed are
+        made.tell_stages(lambda _stage, _seconds: None, 1)  # timed requests are always verified in full
     return made
 
 
 def verdict(by: Authenticator, request: Signed) -> object:
-    """The caller and the body's mode, or the error with all that it says."""
+    """Return the caller and the payload mode, or the error with its message and fields."""
     headers = joined_headers((name.lower(), value) for name, value in request.headers)
     try:
         found = by.authenticate(request.method, request.path, "&".join(request.query), headers)
@@ -76,7 +76,7 @@ PARTS = st.sampled_from(
     st.lists(st.tuples(st.integers(0, 6), PARTS), max_size=2),
 )
 def test_the_verdict_is_the_same(method: str, target: str, changes: list[tuple[int, str]]) -> None:
-    """Changes are made after signing, to the value of one header each."""
+    """Each change alters the value of one header after the request is signed."""
     request = sign(draft(method, target), KEYS, unsigned=["user-agent"])
     for number, value in changes:
         place = number % len(request.headers)
@@ -113,7 +113,7 @@ def test_so_it_is_for_what_clients_get_wrong(request_: Draft, unsigned: list[str
 
 
 def test_requests_after_the_first_are_not_examined_fully(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Otherwise the tests above would compare the full examination with itself."""
+    """Otherwise the tests above would compare full verification with itself."""
     known = authenticator(examines_fully=False)
     requests = [sign(draft(target=f"/bucket/{number}"), KEYS, unsigned=["user-agent"]) for number in range(3)]
     monkeypatch.setattr(Authenticator, "_verify", None)

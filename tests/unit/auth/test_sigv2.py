@@ -1,4 +1,4 @@
-"""Signature Version 2: AWS's published examples, what botocore signs, and what must not pass."""
+"""Signature Version 2: AWS's published examples, requests signed by botocore, and requests that must be rejected."""
 
 from __future__ import annotations
 
@@ -181,7 +181,7 @@ def test_what_is_refused(target: str, headers: Headers, error: type[S3Error]) ->
 
 
 def test_an_empty_value_is_signed_with_its_mark_or_without() -> None:
-    """SDKs do not agree on `?uploads=`."""
+    """SDKs disagree on whether `?uploads=` is signed with its equals sign."""
     import base64
     import hashlib
     import hmac

@@ -1,4 +1,4 @@
-"""`bleepstore completion`: a shell reads the script and completes the command line."""
+"""`bleepstore completion`: a real shell loads the script and completes command lines with it."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from bleepstore.cli import main
 from tests.support.waiting import PATIENCE_S
 
-# What bash does when somebody presses the tab key.
+# Simulates how bash handles the tab key.
 ASK = """
 source "$1"; shift
 COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); COMP_LINE="$*"; COMP_POINT=${#COMP_LINE}

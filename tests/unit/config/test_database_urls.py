@@ -1,4 +1,4 @@
-"""The password in a database's URL is never shown, even if it has characters that should have been percent-encoded."""
+"""The password in a database URL is never shown, even if it has characters that should have been percent-encoded."""
 
 from __future__ import annotations
 
