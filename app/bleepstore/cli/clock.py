@@ -1,4 +1,4 @@
-"""`bleepstore clock`."""
+"""`bleepstore clock`: compares the store's date with the wall clocks of the machines that use it."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ if TYPE_CHECKING:
 
 
 def show(config: Config, *, accepts: bool) -> int:
-    """Print the store's date and the wall clocks. Returns 1 if one of them is far from it, otherwise 0.
+    """Print the store's date and each machine's wall clock. Return 1 if any clock is far from that date, otherwise 0.
 
-    `accepts` first sets the date to this machine's clock.
+    If `accepts` is true, first set the store's date to this machine's clock.
     """
     with opened(config) as store:
         clock = StoreClock(store)

@@ -1,6 +1,7 @@
-"""The command line. Each command imports its modules when it runs, so `serve` does not load those of other commands.
+"""The argument parser and entry point of `bleepstore`.
 
-Exit codes: 0 done, 1 problems were found or the work failed, 2 wrong usage or configuration.
+Each command imports its modules when it runs, so that `serve` does not load the code of other commands. Exit codes: 0
+for success, 1 if the command failed or found problems, 2 for a usage or configuration error.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
     arguments = sys.argv[1:] if arguments is None else list(arguments)
     if arguments[:1] == ["minio"]:
-        arguments = arguments[1:]  # containers may be started with `minio server /data` whatever their entrypoint is
+        arguments = arguments[1:]  # a container may be given `minio server /data`, whatever its entrypoint is
     parser = _parser(with_admin=arguments[:1] == ["admin"])
     options, unknown = parser.parse_known_args(arguments)
     if unknown:
@@ -58,7 +59,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         overrides, uses_data = _overrides(options), "needs_no_data" not in options
         read = partial(load_with_places, overrides, path=options.config, defaults=defaults, reads_data=uses_data)
         if "certs_dir" in options and options.certs_dir is None and (warning := minio_data.certificate_warning()):
-            print(f"bleepstore: {warning}", file=sys.stderr)  # now, because only root can look into its home
+            print(f"bleepstore: {warning}", file=sys.stderr)  # before dropping privileges: only root can read /root
         if os.geteuid() == 0 and (run_as := os.environ.get("BLEEPSTORE_RUN_AS")):
             from bleepstore.cli.privileges import load_and_drop
 
@@ -74,7 +75,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except KeyboardInterrupt:
         return INTERRUPTED
     except BrokenPipeError:
-        # The reader of the output has closed it, as `head` does. Closing stderr hides Python's own message about that.
+        # The consumer closed the pipe, as `head` does. Closing stderr suppresses Python's own message about it.
         sys.stderr.close()
         return PROBLEMS
 
@@ -91,7 +92,8 @@ def serve(invocation: Invocation) -> int:
 
 def server(invocation: Invocation) -> int:
     with_folders, reread = minio_data.with_folders, invocation.reread
-    minio_data.check_minio_data(invocation.config.data_dir)  # before MinIO's buckets are listed as folders
+    # first, so that MinIO's buckets are not reported as skipped directories.
+    minio_data.check_minio_data(invocation.config.data_dir)
     for line in minio_data.passed_over(invocation.config):
         print(f"bleepstore: {line}", file=sys.stderr)
     return serve(replace(invocation, config=with_folders(invocation.config), reread=lambda: with_folders(reread())))
@@ -196,7 +198,7 @@ def config_show(invocation: Invocation) -> int:
 
 
 def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
-    """Return the parser of all commands. Those of `bleepstore admin` are so many that they slow down the others."""
+    """Build the parser for all commands. The many `admin` subcommands are optional because they slow down startup."""
     settings, of_servers = _settings_parser(), _settings_parser(SHORT_FLAGS)
     # A new setting could change the meaning of an abbreviated flag, hence allow_abbrev=False everywhere.
     parser = argparse.ArgumentParser("bleepstore", description="An S3-compatible object store.", allow_abbrev=False)
@@ -204,7 +206,7 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
     commands = parser.add_subparsers(metavar="COMMAND", required=True)
 
     def add(name: str, command: Command, text: str, to: _Commands = commands, prefix: str = "") -> _Parser:
-        # Every setting has a flag. A generated usage would list them all, and the error message would be hard to find.
+        # Write the usage line by hand. A generated one would list the flag of every setting and bury error messages.
         usage = f"bleepstore {prefix}{name} [OPTION …]"
         parent = of_servers if command in (serve, server) else settings
         made = to.add_parser(name, help=text, description=text, parents=[parent], usage=usage, allow_abbrev=False)
@@ -334,7 +336,7 @@ def _add_server(parser: _Parser) -> None:
 
 
 class _ExplainSettings(argparse.Action):
-    """`--help-settings`: explains all settings, which are too many for the help of each command."""
+    """The `--help-settings` action: prints the help for all settings, which are too many for each command's help."""
 
     def __call__(self, parser: _Parser, *_: object) -> None:
         print(_settings_parser(all_settings(), usage=argparse.SUPPRESS).format_help().strip())
@@ -380,16 +382,16 @@ def _overrides(options: argparse.Namespace) -> dict[str, str]:
         given = (
             minio.overrides(options.directories, options.address, options.console_address, options.certs_dir) | given
         )
-    # The server may get its credentials by flags that this command does not have. A command that needs no credentials
-    # must accept a configuration without them.
+    # The server may get its credentials from flags that were not passed to this command. A command that needs no
+    # credentials must therefore accept a configuration that has none.
     return given | ({"auth.enabled": "false"} if getattr(options, "is_anonymous", False) else {})
 
 
-# -- Parts of commands -------------------------------------------------------------------------------------------
+# -- Helpers -----------------------------------------------------------------------------------------------------
 
 
 def _look_for_minio_data(config: Config) -> None:
-    """Refuse a new store among MinIO's data, and warn of them beside an existing one. Raises: ConfigError."""
+    """Raise ConfigError if the data directory holds only MinIO's data. Warn if it also holds a BleepStore store."""
     minio_data.check_minio_data(config.data_dir)
     if warning := minio_data.minio_data_warning(config.data_dir):
         print(f"bleepstore: {warning}", file=sys.stderr)

@@ -1,6 +1,6 @@
-"""`bleepstore config check`: makes the checks of a server's start without starting one, and creates no data.
+"""`bleepstore config check`: runs the server's startup checks without starting a server or creating any data.
 
-It looks at the settings, at this machine's folders and addresses, and at the stored data.
+It checks the settings, this machine's directories and listen addresses, and the stored data.
 """
 
 from __future__ import annotations
@@ -33,7 +33,10 @@ if TYPE_CHECKING:
 
 
 def check(invocation: Invocation) -> int:
-    """Return 1 if this machine or the stored data would make `serve` refuse. Raises: ConfigError for the settings."""
+    """Return 1 if this machine or the stored data would stop `serve` from starting, otherwise 0.
+
+    Raises: ConfigError if the settings are invalid.
+    """
     config = invocation.config
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())
     create_app(config)
@@ -67,19 +70,22 @@ def _of_data(config: Config) -> Iterator[str]:
     path = config.metadata.path
     is_new = path and (not os.path.exists(path) or (os.path.isfile(path) and not os.path.getsize(path)))
     if path and not is_new and (owner := os.stat(path).st_uid) != os.geteuid() == 0:
-        # Files that root made beside the database would lock the server out.
+        # Opening the database as root could create files next to it that the server cannot access.
         _warn(f"the stored data were not checked: run this command as their owner, user {owner}")
         return
     try:
         if is_new or not _check_existing(config):
-            # The start would create empty metadata. Those in memory stand in for them.
+            # The server would create an empty metadata store, so run the checks against an empty in-memory one.
             _check_existing(replace(config, metadata=replace(config.metadata, engine="memory")))
     except (S3Error, OSError) as error:
         yield permission_errors.with_path(reason_of(error), error)
 
 
 def _check_existing(config: Config) -> bool:
-    """Check the store. Return False if its database server is fit but has no store yet. Raises: S3Error, OSError."""
+    """Check an existing store. Return False if the database server is healthy but holds no store yet.
+
+    Raises: S3Error, OSError.
+    """
     store = build_store(config)
     try:
         is_open = _open(store)
@@ -94,10 +100,10 @@ def _check_existing(config: Config) -> bool:
 
 
 def _open(store: Store) -> bool:
-    """Open the metadata. Return False with a warning if that fails for a reason that may be gone when the server starts.
+    """Open the metadata store. If that fails for a reason that need not stop the server, warn and return False.
 
-    The start converts old data and waits for a database server. An engine for one process may be in use by the running
-    server. Raises: S3Error.
+    At startup the server migrates old schemas and waits for a database server. A single-process engine may simply be
+    locked by the running server. Raises: S3Error for any other failure.
     """
     metadata = store.metadata
     try:
@@ -119,7 +125,7 @@ def _check_server(metadata: MetadataStore) -> None:
 
 
 def _check_store(config: Config, store: Store) -> None:
-    """Make the checks of server/recovery.py, without its writes. Raises: S3Error."""
+    """Run the startup checks of server/recovery.py without writing anything. Raises: S3Error."""
     metadata = store.metadata
     _check_server(metadata)
     require_finished(metadata)

@@ -22,12 +22,12 @@ def rendered(config: Config, places: Mapping[str, str]) -> str:
 
 
 def as_yaml(settings: Iterator[Shown]) -> str:
-    """Return settings as YAML, each with its source behind it."""
+    """Return settings as YAML, with the source of each in a trailing comment."""
     return "".join(f"{line}\n" for line in _lines(settings))
 
 
 def where(config: Config, places: Mapping[str, str]) -> str:
-    """Return a line for the metadata and for each back end: where its data are, and which source sets that."""
+    """Return one line for the metadata and one for each backend, with its location and the source of that setting."""
     said = origins(config, places)
     return "".join(f"{name}: {place} ({said[name]})\n" for name, place in places_of(config).items())
 

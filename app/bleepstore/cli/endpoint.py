@@ -1,15 +1,18 @@
-"""The URLs by which commands reach a server with this configuration from the same machine."""
+"""Builds the URL at which a command can reach the configured server on the same machine."""
 
 from __future__ import annotations
 
 from bleepstore.config import Config
 
-# Clients cannot connect to the wildcard addresses, so URLs name the loopback address.
+# Clients cannot connect to a wildcard address, so URLs use the loopback address instead.
 _EVERYWHERE = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # compared, not bound
 
 
 def endpoint(config: Config, host: str = "", port: int = 0) -> str:
-    """Return the URL of S3's port, or of another one of the same server. Without a host, it listens everywhere."""
+    """Return the server's S3 URL or, if `port` is given, the URL of another of its listeners.
+
+    A `port` without a `host` denotes a listener on all addresses.
+    """
     host = host or ("::" if port and ":" in config.server.host else "0.0.0.0" if port else config.server.host)  # noqa: S104
     host = _EVERYWHERE.get(host, host)
     host = f"[{host}]" if ":" in host and not host.startswith("[") else host

@@ -1,4 +1,4 @@
-"""`bleepstore export` and `bleepstore import`: metadata as JSON Lines, to change the engine."""
+"""`bleepstore export` and `bleepstore import`: move metadata between engines as a JSON Lines file."""
 
 from __future__ import annotations
 
@@ -65,13 +65,13 @@ def export(invocation: Invocation) -> int:
 
     options, config = invocation.options, invocation.config
     is_stream = export_target.is_stream(options.file)
-    path = os.path.realpath(options.file)  # a link stays, and /dev/stdout is one
+    path = os.path.realpath(options.file)  # keep a symbolic link, such as /dev/stdout, and replace its target
     folder = (config.data_dir or ".") if is_stream else os.path.dirname(path)
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
         try:
             export_target.require_replaceable(config, options.file)
-            require_finished(store.metadata)  # half a store must not become a file that is complete
+            require_finished(store.metadata)  # a partly imported store must not yield an export that looks complete
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix=".export-", dir=folder))
             display = stack.enter_context(Display())
             exporter = Exporter(
@@ -132,7 +132,7 @@ def import_(invocation: Invocation) -> int:
 
 
 def _blob_finder(config: Config) -> Callable[[BlobRef], bool]:
-    """Return a function that says whether the storage has a blob. Most imports never call it, and need no storage."""
+    """Return a function that checks whether a blob exists. It creates the backends lazily: most imports need none."""
     from bleepstore import registry
     from bleepstore.core.ownership.check import is_there
 
@@ -140,7 +140,8 @@ def _blob_finder(config: Config) -> Callable[[BlobRef], bool]:
 
     def has_blob(blob: BlobRef) -> bool:
         holder = storage().holder(blob)
-        return not holder.keeps_mark or is_there(holder, blob)  # without a mark, it cannot be read before `open`
+        # A backend without an ownership marker cannot be read before `open`, so assume that it has the blob.
+        return not holder.keeps_mark or is_there(holder, blob)
 
     return has_blob
 

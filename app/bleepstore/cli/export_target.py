@@ -1,4 +1,5 @@
-"""Where `bleepstore export` writes: to a stream, or to a file that it may replace."""
+"""Writes the output of `bleepstore export` to a stream or a file, and protects a store's files from being overwritten.
+"""
 
 from __future__ import annotations
 
@@ -13,17 +14,17 @@ from bleepstore.config.kinds import ConfigError
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-EXPORT_STARTS: Final = (b'{"kind":"metadata"', b"\x1f\x8b")  # plain, and compressed with gzip
+EXPORT_STARTS: Final = (b'{"kind":"metadata"', b"\x1f\x8b")  # the first bytes of a plain and a compressed export
 SQLITE_START: Final = b"SQLite format 3\0"
 
 
 def is_stream(path: str) -> bool:
-    """Return whether the path is the standard output, a pipe or a device. No file may take the place of these."""
+    """Return whether the path is standard output, a pipe or a device. These must not be replaced by a file."""
     return path == "-" or (os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path))
 
 
 def require_replaceable(config: Config, path: str) -> None:
-    """Refuse a target that may be a store's own file, as in `export metadata.db`. Raises: ConfigError, OSError."""
+    """Reject a target that may be one of a store's files, as in `export metadata.db`. Raises: ConfigError, OSError."""
     if os.path.isdir(path):
         raise ConfigError(f"{path} is a folder: name the file that the export should be written to")
     if is_stream(path) or not os.path.exists(path):
@@ -44,8 +45,8 @@ def write_stream(lines: Iterable[str], path: str) -> None:
 
 
 def write_file(lines: Iterable[str], scratch: str, path: str) -> None:
-    """Write the file completely before it gets its name. It holds small objects, so only its owner may read it."""
-    made = os.path.join(scratch, ".whole")  # no bucket has such a name
+    """Write the file atomically. Only its owner may read it, because it includes the contents of small objects."""
+    made = os.path.join(scratch, ".whole")  # cannot collide with a bucket name
     fd = os.open(made, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with open(fd, "w", encoding="utf-8", newline="\n") as file:
         file.writelines(lines)
@@ -55,7 +56,7 @@ def write_file(lines: Iterable[str], scratch: str, path: str) -> None:
 
 
 def _is_of_store(config: Config, path: str) -> bool:
-    """Return whether the path is among the metadata's files, such as `metadata.db-wal`, or in the objects' folder."""
+    """Return whether the path is a metadata file, such as `metadata.db-wal`, or is inside the objects directory."""
     target = os.path.realpath(path)
     if config.metadata.path and target.startswith(os.path.realpath(config.metadata.path)):
         return True

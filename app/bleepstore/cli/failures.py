@@ -1,4 +1,4 @@
-"""How commands say why they failed."""
+"""Prints the error message of a failed command."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bleepstore.util.file_modes import with_user_advice
 
 
 def tell(error: Exception, where: str = "") -> int:
-    """Print the reason for operators, who may learn more than clients, and return the exit code of a failure."""
+    """Print an error on standard error, with the details meant for operators, and return exit code 1."""
     if isinstance(error, OSError):
         reason = f"{error.filename or 'input or output'}: {error.strerror or error}"
     elif isinstance(error, DataLocked):

@@ -1,4 +1,4 @@
-"""`bleepstore healthcheck`: asks the configured server for its health, for containers that have no HTTP client."""
+"""`bleepstore healthcheck`: queries the server's health endpoint, for containers that have no HTTP client."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-TIMEOUT_S = 4.0  # less than what callers of health checks usually allow
+TIMEOUT_S = 4.0  # shorter than the usual timeout of a health check
 
-# A server that listens on all addresses is asked on the loopback address.
+# A server that listens on all addresses is queried on the loopback address.
 _EVERYWHERE = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # compared, not bound
 
 
 def healthcheck(config: Config, *, is_live: bool) -> int:
-    """Return 0 if the server is ready (with `is_live`: if it is running). Otherwise print the reason and return 1."""
+    """Return 0 if the server is ready or, with `is_live`, just running. Otherwise print the reason and return 1."""
     path, is_secure = "/healthz" if is_live else "/readyz", bool(config.server.tls.cert_file)
     try:
         status, text = _ask(config, path, is_secure=is_secure)
-        if "This port speaks HTTPS" in text:  # the server may have its certificate from a flag, such as --certs-dir
+        if "This port speaks HTTPS" in text:  # the server may have TLS enabled by a flag, such as --certs-dir
             status, text = _ask(config, path, is_secure=True)
     except (OSError, http.client.HTTPException) as error:
         print(f"unhealthy: no answer: {error}", file=sys.stderr)
@@ -48,7 +48,7 @@ def _connection(host: str, port: int, *, is_secure: bool) -> http.client.HTTPCon
         return http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)
     import ssl
 
-    # The certificate is not for the address that is used here, and the request contains nothing secret.
+    # Skip verification: the certificate does not cover this address, and the request contains no secrets.
     context = ssl.create_default_context()
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     return http.client.HTTPSConnection(host, port, timeout=TIMEOUT_S, context=context)

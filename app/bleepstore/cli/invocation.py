@@ -1,4 +1,4 @@
-"""The input and the exit codes of commands."""
+"""The argument that every command receives, and the exit codes that it returns."""
 
 from __future__ import annotations
 

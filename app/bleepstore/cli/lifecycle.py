@@ -1,4 +1,4 @@
-"""`bleepstore lifecycle preview`."""
+"""`bleepstore lifecycle preview`: shows the effect of lifecycle rules without applying them."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ if TYPE_CHECKING:
 
 
 def preview(invocation: Invocation) -> int:
-    """List what a bucket's rules, or those of a file, do with what is there, and when. Changes nothing."""
+    """Print the next lifecycle action for each version and upload in a bucket, and when it is due. Changes nothing.
+
+    Uses the rules in the --rules file if one is given, otherwise the bucket's own.
+    """
     options = invocation.options
     rules = None if options.rules is None else _read(options.rules)
     now, later = 0, 0
@@ -46,7 +49,7 @@ def preview(invocation: Invocation) -> int:
 
 
 def _read(path: str) -> Configuration:
-    """Raises: ConfigError."""
+    """Read and validate the lifecycle rules in a file. Raises: ConfigError."""
     try:
         rules = read_lifecycle_rules(read_bytes(path))
         check(rules)
@@ -58,7 +61,7 @@ def _read(path: str) -> Configuration:
 
 
 def _deeds(store: Store, bucket: str, rules: Configuration) -> Iterator[tuple[Verdict, str, bool]]:
-    """Return the next thing that happens to each version and unfinished upload, and whether a legal hold delays it."""
+    """Yield the next action for each version and incomplete upload, its target, and whether a legal hold delays it."""
     day_ms = store.limits.lifecycle_day_s * 1_000
     for version, verdicts, _ in lifecycle.judged_bucket(store.metadata, bucket, rules, day_ms):
         if verdicts:

@@ -1,7 +1,8 @@
-"""How a command that root starts in the container image gives up root's rights.
+"""Drops root privileges when a command starts as root in the container image.
 
-The image starts as root because engines create the folders of volumes for root. It sets BLEEPSTORE_RUN_AS, and every
-command becomes that user or the owner of the data before it opens the store. See specs/decisions/0048.
+The image starts as root because container engines create volume directories that root owns. The image sets
+BLEEPSTORE_RUN_AS. Before it opens the store, every command switches to that user or to the owner of the data. See
+specs/decisions/0048.
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ from bleepstore.config.paths import STORAGE_PATHS
 from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
 from bleepstore.util.file_modes import with_user_advice
 
-# A setpriv(1) that is set-user-ID to the image's user, and that only root can reach. See the Dockerfile.
+# A copy of setpriv(1) that is set-user-ID to the image's user and that only root can access. See the Dockerfile.
 SETPRIV: Final = "/opt/bleepstore/root-only/setpriv"
 
-_CLAIM: Final = re.compile(rb"[0-9a-f]{16} \d+ ")  # how the lock file begins once a server has started
+_CLAIM: Final = re.compile(rb"[0-9a-f]{16} \d+ ")  # matches the lock file once a server has started
 _PR_SET_DUMPABLE: Final = 4
 
 Loaded = tuple[Config, dict[str, str]]
@@ -42,9 +43,9 @@ class Account:
 def load_and_drop(
     run_as: str, load: Callable[[], Loaded], folder: str, arguments: Sequence[str], *, uses_data: bool
 ) -> Loaded:
-    """Load the configuration with root's rights, prepare the data `folder`, and drop the rights for good.
+    """Load the configuration as root, prepare the data directory `folder`, and drop privileges permanently.
 
-    `run_as` is UID:GID. If the process cannot change its user, it may be replaced by one that runs the command line
+    `run_as` is UID:GID. If the process cannot change its user, it may re-execute itself through SETPRIV with
     `arguments`. Raises: ConfigError.
     """
     wanted, folder = _parse(run_as), os.path.abspath(folder)
@@ -52,7 +53,7 @@ def load_and_drop(
         return load()
     try:
         account = _choose(wanted, folder)
-    except OSError:  # the capabilities were dropped, or root is the only user of a rootless engine
+    except OSError:  # the container has no capabilities, or a rootless engine maps only root
         _restart_as(wanted, folder, arguments, uses_data=uses_data)
         return load()
     if account.uid == 0:
@@ -64,7 +65,7 @@ def load_and_drop(
     except ConfigError as error:
         if os.strerror(EACCES) not in str(error):
             raise
-        _become(account)  # on NFS, root may be refused what the user may read
+        _become(account)  # on NFS, root may be denied a file that the user can read
         return load()
     store = os.path.abspath(config.data_dir or folder)  # the configuration may keep the data elsewhere
     if store != folder and os.path.exists(os.path.join(store, LOCK_NAME)):
@@ -88,16 +89,17 @@ def _parse(run_as: str) -> Account:
     found = re.fullmatch(r"(\d{1,10})(?::(\d{1,10}))?", run_as, re.ASCII)
     if found is None or any(int(number) >= 1 << 31 for number in found.groups("0")):
         raise ConfigError(f"BLEEPSTORE_RUN_AS: expected the numbers UID or UID:GID, not {run_as!r}")
-    # A group that the container was given counts, as by runAsGroup of Kubernetes.
+    # A non-root group assigned to the container, for example by Kubernetes' runAsGroup, takes precedence.
     return Account(int(found[1]), os.getgid() or int(found[2] or 0))
 
 
 def _choose(wanted: Account, folder: str) -> Account:
-    """Return who will use the folder, and make that the real user. Raises: OSError if the user cannot be changed.
+    """Choose the account that will use the data directory, and make it the real user of the process.
 
-    The effective user stays root. So files can still be opened, while `os.access` answers for the real user.
+    The effective user stays root, so files can still be opened while `os.access` checks the chosen account's
+    permissions. Raises: OSError if the user cannot be changed.
     """
-    # Other groups were given to the container, and stay.
+    # Drop only root's group. Any other supplementary groups were assigned to the container.
     os.setgroups([group for group in os.getgroups() if group != 0])
     path = _nearest(os.path.join(folder, LOCK_NAME))
     owner = _owner(path)
@@ -118,7 +120,10 @@ def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) 
 
 
 def _warn_of_closed_paths(config: Config, store: str) -> None:
-    """Name further volumes that the user may not write. The server starts without them, and checks `store` itself."""
+    """Warn about additional volumes that the user cannot write to.
+
+    The server starts without them. It checks the data directory, `store`, itself.
+    """
     is_refused = not os.access(_nearest(os.path.join(store, LOCK_NAME)), os.W_OK)
     further = (path for path in _written(config) if not (is_refused and _is_below(path, store)))
     for path in dict.fromkeys(map(_nearest, further)):
@@ -127,7 +132,7 @@ def _warn_of_closed_paths(config: Config, store: str) -> None:
 
 
 def _written(config: Config) -> list[str]:
-    """Return the full paths of the local back ends' data and of the audit file."""
+    """Return the absolute paths of the local backends' data and of the audit file."""
     storage = config.storage
     paths = [{"local": storage.local.root_dir, "sqlite": storage.sqlite.path}.get(storage.backend)]
     paths += [str(dict(each.values).get(STORAGE_PATHS.get(each.kind, ""), "")) for each in storage.backends]
@@ -144,14 +149,14 @@ def _become(account: Account) -> None:
 
     os.setresgid(account.gid, account.gid, account.gid)
     os.setresuid(account.uid, account.uid, account.uid)
-    # After a change of the user, the process's files in /proc stay root's. The metrics of the workers come from there.
+    # After a user change, the process's files in /proc belong to root unless it is dumpable. Worker metrics read them.
     ctypes.CDLL(None).prctl(_PR_SET_DUMPABLE, ctypes.c_ulong(1))
 
 
 def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_data: bool) -> None:
-    """Become the user through SETPRIV, which takes no capability. Return if the command has to stay root.
+    """Re-execute the command as `wanted` through SETPRIV, which needs no capabilities.
 
-    Raises: ConfigError if the data are another user's.
+    Returns only if the command must stay root. Raises: ConfigError if the data belongs to another user.
     """
     setpriv = [SETPRIV, f"--reuid={wanted.uid}", f"--regid={wanted.gid}", "--keep-groups"]
     if not _was_served_by_root(folder) and _succeeds([*setpriv, "true"]):
@@ -180,7 +185,7 @@ def _succeeds(command: Sequence[str]) -> bool:
 
 
 def _leave_root_behind() -> None:
-    """Give the user what an engine would have given with --user: a home that is not closed, and /dev/stdout."""
+    """Give the new user an accessible home directory and standard streams, as `docker run --user` would."""
     if os.environ.get("HOME") == "/root":
         os.environ["HOME"] = "/"
     for fd in (0, 1, 2):
@@ -190,9 +195,10 @@ def _leave_root_behind() -> None:
 
 
 def _prepare(folder: str, account: Account) -> None:
-    """Create the folder, or let the user write to it if it is root's. Nothing in it changes, and no link is followed.
+    """Create the data directory and, if root owns it, make it writable for the account.
 
-    If that fails, as on a read-only mount or on NFS, the server's own check names the cause.
+    The directory's contents do not change, and symbolic links are not followed. Errors, for example on a read-only
+    mount or NFS, are ignored because the server's own check reports them.
     """
     if os.path.realpath(folder) != folder:
         return
@@ -207,7 +213,7 @@ def _prepare(folder: str, account: Account) -> None:
                 os.fchown(fd, account.uid, -1)
                 _say(f"{folder} was root's, and now belongs to user {account.uid}")
             elif ~status.st_mode & stat.S_IRWXG:
-                # The owner stays: with a rootless engine, "root" is the person who has started it.
+                # Keep the owner: with a rootless engine, "root" is the host user who started the container.
                 os.fchmod(fd, stat.S_IMODE(status.st_mode) | stat.S_IRWXG)
                 _say(f"{folder} is root's, and may now be written by its group, {account.gid}")
         finally:
@@ -215,7 +221,10 @@ def _prepare(folder: str, account: Account) -> None:
 
 
 def _with_readable_certificate(config: Config) -> Config:
-    """Return the configuration with copies in memory of TLS files that the user may not read. Workers open them."""
+    """Copy the TLS files that the new user cannot read into memory, and return a configuration that uses the copies.
+
+    The copies stay open for the life of the process, because workers open them later.
+    """
     copies: dict[str, object] = {}
     for field in fields(config.server.tls):
         path = getattr(config.server.tls, field.name)
@@ -228,7 +237,10 @@ def _with_readable_certificate(config: Config) -> Config:
 
 
 def _was_served_by_root(folder: str) -> bool:
-    """Return whether a server has run there as root. The content counts too: the user could rename a file of root's."""
+    """Return whether a server has run as root in this directory, judging by its lock file.
+
+    Ownership alone is not proof, because the user could rename another root-owned file. The content is checked too.
+    """
     try:
         with open(os.open(os.path.join(folder, LOCK_NAME), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as lock:
             return os.fstat(lock.fileno()).st_uid == 0 and bool(_CLAIM.match(lock.read(CONTENT_MAX_BYTES) or b""))

@@ -17,7 +17,7 @@ BAR_CELLS: Final = 24
 
 
 class Display:
-    """Call it with a report as often as you like: it limits how often it prints."""
+    """A progress display. Call it with a report as often as you like; it rate-limits its own output."""
 
     def __init__(self) -> None:
         self._is_terminal = sys.stderr.isatty()
@@ -57,9 +57,9 @@ class Display:
 
 
 def share_of(report: BackupReport) -> float:
-    """Return the completed share of the current step, from 0 to 1.
+    """Return the completed fraction of the current step, from 0 to 1.
 
-    It can be too small, because the total counts a blob once for each object that shares it.
+    The result can be too low, because the total counts a shared blob once for each object that uses it.
     """
     if not report.blobs:
         return min(report.share, 1.0)

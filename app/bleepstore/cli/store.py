@@ -1,4 +1,4 @@
-"""Commands that open the data themselves, whether or not a server is running."""
+"""Commands that open the store directly, whether or not a server is running: fsck, sweep, move-bucket and mv."""
 
 from __future__ import annotations
 
@@ -48,10 +48,10 @@ class Progress:
 
 
 def fsck(config: Config, *, verify_bytes: bool, adopts: bool = False, renews_checksums: bool = False) -> int:
-    """Check the store. Returns 0 if everything is right, otherwise 1.
+    """Check the store. Return 0 if there are no problems, otherwise 1.
 
-    `renews_checksums` first accepts a database that another program has written. `adopts` then makes objects of
-    orphans.
+    Two optional steps run first. `renews_checksums` rewrites the page checksums of a database that another program has
+    written. `adopts` turns orphans into objects.
     """
     from bleepstore.core.maintenance.fsck import fsck as run
 
@@ -74,7 +74,7 @@ def fsck(config: Config, *, verify_bytes: bool, adopts: bool = False, renews_che
 
 
 def _renew_checksums(config: Config) -> bool:
-    """Give all pages of the database new checksums. Returns whether that succeeded. Raises: ConfigError."""
+    """Rewrite the checksums of all database pages, and return whether that succeeded. Raises: ConfigError."""
     import apsw
 
     from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
@@ -95,7 +95,7 @@ def _renew_checksums(config: Config) -> bool:
 
 
 def _adopt(config: Config, store: Store) -> bool:
-    """Make objects of orphans. Returns whether that succeeded."""
+    """Turn orphans into objects, and return whether that succeeded."""
     from bleepstore.bootstrap.factory import root
     from bleepstore.core.maintenance.lost_and_found import salvage
 
@@ -110,9 +110,9 @@ def _adopt(config: Config, store: Store) -> bool:
 
 
 def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
-    """Run the sweep once. Returns 0 if it is complete, 1 if an error prevented a part of it.
+    """Run the sweep once. Return 0 if it completed, or 1 if an error prevented part of it.
 
-    `confirms_orphans` first ends the suspension that many orphans have caused.
+    `confirms_orphans` first resumes deletes that were suspended because too many orphans were found.
     """
     from bleepstore.core.gc.quarantine import confirm
     from bleepstore.core.gc.sweep import Sweeper
@@ -132,9 +132,9 @@ def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
 
 
 def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> int:
-    """Move a bucket's blobs to another back end. Returns 0 if all of them are there.
+    """Move a bucket's blobs to another backend.
 
-    Returns 1 if some are not, because they are damaged or a back end is unavailable.
+    Return 0 if all were moved, or 1 if some were not because they are damaged or a backend is unavailable.
     """
     from bleepstore.core.maintenance.move_bucket import Mover
 
@@ -155,9 +155,9 @@ def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> i
 
 
 def move_prefix(config: Config, source: str, target: str, *, overwrites: bool) -> int:
-    """Rename everything below a prefix. Returns 0 if it is done, 1 if an object was kept or an error ended the work.
+    """Rename all objects under a prefix. Raises: ConfigError.
 
-    Raises: ConfigError.
+    Return 0 on success, or 1 if an object kept its old key or an error stopped the command.
     """
     from bleepstore.bootstrap.factory import root
     from bleepstore.core.objects.rename_prefix import PrefixRenamer
@@ -185,7 +185,7 @@ def move_prefix(config: Config, source: str, target: str, *, overwrites: bool) -
 
 
 def _location(text: str) -> tuple[str, str]:
-    """Return the bucket and the prefix that s3://BUCKET/PREFIX/ or BUCKET/PREFIX/ names. Raises: ConfigError."""
+    """Split s3://BUCKET/PREFIX/ or BUCKET/PREFIX/ into the bucket and the prefix. Raises: ConfigError."""
     bucket, slash, prefix = text.removeprefix("s3://").partition("/")
     if not bucket or not slash or (prefix and not prefix.endswith("/")):
         raise ConfigError(f"{text} is no prefix; write s3://BUCKET/PREFIX/, with a slash at the end")
@@ -193,7 +193,7 @@ def _location(text: str) -> tuple[str, str]:
 
 
 def _check_move(store: Store, backend: str) -> None:
-    """Refuse a back end that does not exist. Raises: ConfigError."""
+    """Check that the target backend exists. Raises: ConfigError."""
     if store.placement is None:
         raise ConfigError("storage.backends: there is no other back end to move a bucket to")
     members = store.storage.members()
@@ -203,9 +203,9 @@ def _check_move(store: Store, backend: str) -> None:
 
 @contextmanager
 def opened(config: Config) -> Iterator[Store]:
-    """Open an existing store. It never creates one, because the path may be mistyped.
+    """Open an existing store. Never create one, because the path may be mistyped.
 
-    Raises: ConfigError, also if the data cannot be opened.
+    Raises: ConfigError if there is no store or it cannot be opened.
     """
 
     if config.metadata.engine == "memory":
@@ -216,7 +216,7 @@ def opened(config: Config) -> Iterator[Store]:
     if path and not os.path.exists(path):
         setting = METADATA_PATHS[config.metadata.engine]
         raise ConfigError(f"{setting}: {path} does not exist; name the directory of the data with --data-dir")
-    logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # the commands print what matters themselves
+    logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     store = build_store(config)
     if isinstance(store.custody, Custodian):
         store.custody.only_look()
@@ -231,7 +231,7 @@ def opened(config: Config) -> Iterator[Store]:
             for engine in (store.metadata, store.storage):
                 engine.open()
                 opened.callback(engine.close)
-            store.metadata.note(STORE_NOTE)  # whose server may be away
+            store.metadata.note(STORE_NOTE)  # fails here if the database server is unavailable
             StoreClock(store).peek()
         except S3Error as error:
             raise ConfigError(reason_of(error)) from error
@@ -240,7 +240,7 @@ def opened(config: Config) -> Iterator[Store]:
 
 
 def _sentence(finding: Finding) -> str:
-    """Return the finding as one line, whatever characters a key contains."""
+    """Format a finding as one line, escaping any unprintable characters in its key."""
     where = finding.where if finding.where.isprintable() else ascii(finding.where)
     return " ".join(part for part in (finding.severity.name.lower(), finding.kind, where, finding.detail) if part)
 

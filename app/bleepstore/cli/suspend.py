@@ -1,4 +1,4 @@
-"""Handles Ctrl-Z in commands that run alongside a server: they stop only while the server does not wait for them."""
+"""Handles Ctrl-Z in commands that run alongside a server, so that a suspended command never blocks the server."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
 @contextmanager
 def stopping_aside(metadata: MetadataStore) -> Iterator[None]:
-    """Defer SIGTSTP while this process has the turn to write: if it stopped then, it would block the server's writes.
+    """Defer SIGTSTP while this process holds the write lock, because stopping then would block the server's writes.
 
-    Nothing changes outside of the main thread, or if SIGTSTP is ignored or already has a handler.
+    Does nothing outside the main thread, or if SIGTSTP is ignored or already has a handler.
     """
     is_main = threading.current_thread() is threading.main_thread()
     if not is_main or signal.getsignal(signal.SIGTSTP) is not signal.SIG_DFL:
@@ -41,17 +41,17 @@ def stopping_aside(metadata: MetadataStore) -> Iterator[None]:
 
 
 def _stop_when_told(reading: int, metadata: MetadataStore) -> None:
-    """Read the numbers of signals from the pipe until its other end is closed."""
+    """Stop the process, without the write lock, whenever SIGTSTP arrives on the pipe. Return when the pipe closes."""
     while numbers := os.read(reading, 1_024):
         if signal.SIGTSTP in numbers:
             with metadata.standing_aside():
-                # The signal goes to this thread. If another one received it, this one would run on for a moment and
-                # could leave the block before the process stops.
+                # Send the signal to this thread. If another thread received it, this one would keep running briefly and
+                # could leave the `with` block before the process stops.
                 signal.pthread_kill(threading.get_ident(), signal.SIGSTOP)
 
 
 def _nothing(*_: object) -> None:
-    """Do nothing. Python writes a signal to the pipe only if it has a handler."""
+    """Do nothing. Python writes a signal to the wakeup pipe only if the signal has a handler."""
 
 
 __all__ = ["stopping_aside"]

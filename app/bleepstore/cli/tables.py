@@ -1,4 +1,4 @@
-"""Answers of commands as tables for people."""
+"""Formats command output as human-readable tables."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 
 
 def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> str:
-    """Return a line for each row below the names of the columns. Numbers are aligned to the right."""
+    """Format rows as a table with a header line. Numbers are right-aligned."""
     cells = [[shown(row[column], column) for column in columns] for row in rows]
     titles = [column.removesuffix("_bytes").replace("_", " ").upper() for column in columns]
     widths = [max(map(len, column)) for column in zip(titles, *cells, strict=True)]
@@ -27,14 +27,14 @@ def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> str:
 
 
 def record(row: Mapping[str, Any]) -> str:
-    """Return a line for each field that has a value."""
+    """Format one record as "name  value" lines, omitting empty fields."""
     fields = {name: text for name, value in row.items() if (text := shown(value, name)) not in ("", "-")}
     width = max(map(len, fields), default=0)
     return "".join(f"{name.replace('_', ' '):<{width}}  {text}\n" for name, text in fields.items())
 
 
 def shown(value: object, name: str = "") -> str:
-    """Return a value as people read it. `name` is its field's name, which tells its unit."""
+    """Format a value for display. A number is shown as a size if its field `name` ends in "_bytes"."""
     if value is None:
         return "-"
     if isinstance(value, bool):
@@ -44,12 +44,12 @@ def shown(value: object, name: str = "") -> str:
     if isinstance(value, list):
         return ", ".join(map(str, value)) or "-"
     text = json.dumps(value, ensure_ascii=False) if isinstance(value, dict) else str(value)
-    # A terminal must not obey what somebody has written into a name or a description.
+    # Escape control characters, so that a name or description cannot inject terminal escape sequences.
     return text if text.isprintable() else text.encode("unicode_escape").decode()
 
 
 def size(count: int) -> str:
-    """Return a number of bytes with three digits or more: 999 B, 1.50 KiB, 12.3 GiB."""
+    """Format a byte count in binary units with three significant digits: 999 B, 1.50 KiB, 12.3 GiB."""
     value, unit = float(count), 0
     while value >= 1_000 and unit < len(_UNITS) - 1:
         value, unit = value / 1_024, unit + 1

@@ -1,4 +1,4 @@
-"""Checks for settings with hosts, addresses and credentials. They return an error message, or None for a valid text."""
+"""Validators for hosts, addresses and credentials. Each returns an error message, or None if the value is valid."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ _HOSTNAME = re.compile(rf"{_LABEL}(\.{_LABEL})*")
 
 
 def hostname(text: str) -> str | None:
-    """Accept a host name, an IP address or an empty text."""
+    """Accept a host name, an IP address or an empty string."""
     if not text or _is_address(text) or (_HOSTNAME.fullmatch(text) and len(text) <= 253):
         return None
     return f"expected a host name or an IP address, not {text!r}"
 
 
 def domains(text: str) -> str | None:
-    """Accept what `hostname` accepts, also several of them separated by commas."""
+    """Accept a comma-separated list of host names or IP addresses."""
     return next((complaint for name in text.split(",") if (complaint := hostname(name.strip(" .")))), None)
 
 
 def domains_in(text: str) -> tuple[str, ...]:
-    """Return the names in a text that `domains` accepts, in lower case and without dots around them."""
+    """Split a comma-separated list of domains into lower-case names without leading or trailing dots."""
     return tuple(name.strip(". ").lower() for name in text.split(",") if name.strip(". "))
 
 
@@ -40,7 +40,7 @@ def signing_host(text: str) -> str | None:
 
 
 def bind(text: str) -> str | None:
-    """Accept an address to listen on, HOST:PORT or :PORT, or an empty text."""
+    """Accept a listen address (HOST:PORT or :PORT) or an empty string."""
     try:
         return hostname(host_and_port(text)[0]) if text else None
     except ValueError as error:
@@ -61,14 +61,14 @@ def network(text: str) -> str | None:
 
 
 def printable(text: str) -> str | None:
-    """Accept what can be part of a credential scope or a header."""
+    """Accept a string that is safe to use in a credential scope or a header."""
     if text.isascii() and " " not in text and len(text) <= CREDENTIAL_CHARS_MAX:
         return None
     return f"expected at most {CREDENTIAL_CHARS_MAX} ASCII characters without blanks"
 
 
 def token(text: str) -> str | None:
-    """Accept what can follow "Bearer" in a header. Tokens that MinIO generates are about 200 characters long."""
+    """Accept a bearer token. The limit allows for MinIO's tokens, which are about 200 characters long."""
     if text.isascii() and " " not in text and len(text) <= TOKEN_CHARS_MAX:
         return None
     return f"expected at most {TOKEN_CHARS_MAX} ASCII characters without blanks"

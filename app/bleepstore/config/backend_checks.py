@@ -1,4 +1,4 @@
-"""Named back ends (`storage.backends`): the configuration of each one, and checks that they do not conflict."""
+"""Builds the configuration of each named backend (`storage.backends`) and checks that the backends do not conflict."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ _SECTIONS: Final = tuple(dict.fromkeys(each.path.partition(".")[0] for each in w
 
 
 def config_of(config: Config, backend: Backend) -> Config:
-    """Return the configuration from which a named back end is created: its entry replaces the section `storage`.
+    """Return the configuration for creating a named backend, with its entry in place of the `storage` section.
 
-    Settings in sections such as `local` and `aws` are not inherited from the main back end: what the entry omits has
-    its default. Otherwise two back ends could get the same place, and each would delete the other's blobs as orphans.
+    Sections such as `local` and `aws` are not inherited from the main backend; omitted settings get their defaults.
+    Otherwise two backends could share a storage location, and each would delete the other's blobs as orphans.
     """
     common = replace(config.storage, backend=backend.kind, backends=(), garbage_grace_s="auto")
     blank = Storage()
@@ -27,7 +27,7 @@ def config_of(config: Config, backend: Backend) -> Config:
 
 
 def check(config: Config, place: str) -> None:
-    """Refuse named back ends that conflict. `place` says where they are configured. Raises: ConfigError."""
+    """Reject conflicting named backends. `place` is the setting's source, for error messages. Raises: ConfigError."""
     backends = config.storage.backends
     defaults = [each.name for each in backends if each.is_default]
     if len(defaults) > 1:
@@ -62,7 +62,7 @@ def _check_classes(config: Config, place: str) -> None:
 
 
 def _check_paths(backend: Backend, place: str) -> None:
-    """Require a path for each local back end, because the default paths belong to the main one."""
+    """Require a path for each local backend, because the default paths belong to the main backend."""
     path, values = STORAGE_PATHS.get(backend.kind), dict(backend.values)
     if backend.kind == "memory" and not values.get("storage.memory.persistence"):
         return
@@ -85,7 +85,7 @@ def _check_places(config: Config, place: str) -> None:
 
 
 def _place_of(storage: Storage) -> tuple[object, ...] | None:
-    """Return what identifies the place of the blobs, or None if that is not known for this kind of back end."""
+    """Return a tuple that identifies the storage location, or None if this kind of backend has no known location."""
     kind = storage.backend
     if kind == "local":
         return kind, os.path.realpath(storage.local.root_dir)

@@ -1,4 +1,4 @@
-"""`storage.backends`: further back ends by name, each with its own settings and the buckets whose blobs it stores.
+"""Parses `storage.backends`: additional named backends, each with its own settings and the buckets that it stores.
 
 backends:
   cold:
@@ -17,36 +17,37 @@ from typing import Final
 from bleepstore.config.kinds import Flag, Setting, Text, TextList, from_json, shown, unknown
 
 BACKENDS_MAX: Final = 100
-PATTERNS_MAX: Final = 100  # for one back end
+PATTERNS_MAX: Final = 100  # per backend
 LOCATION_CHARS_MAX: Final = 63
-RESERVED: Final = "main"  # the name of the back end that `storage.backend` selects
+RESERVED: Final = "main"  # the name of the backend that `storage.backend` selects
 
 _NAME = re.compile(r"[a-z][a-z0-9-]{0,31}", re.ASCII)
 _LOCATION = re.compile(rf"[A-Za-z0-9_-]{{1,{LOCATION_CHARS_MAX}}}", re.ASCII)
 _OWN_KEYS: Final = ("backend", "buckets", "location", "default", "storage_class")
-_COMMON: Final = ("garbage_grace_s", "reserve_bytes")  # settings of `storage` itself that an entry may have too
+_COMMON: Final = ("garbage_grace_s", "reserve_bytes")  # top-level `storage` settings that an entry may override
 
 
 @dataclass(frozen=True, slots=True)
 class Backend:
-    """One entry of `storage.backends`. `values` are its settings by path ("storage.aws.bucket"), secrets included."""
+    """One entry of `storage.backends`. `values` holds its settings by path ("storage.aws.bucket"), including secrets.
+    """
 
     name: str
     kind: str
     buckets: tuple[str, ...] = ()
     location: str = ""
     is_default: bool = False
-    storage_class: str = ""  # a second name for it as a storage class
+    storage_class: str = ""  # a storage class that selects this backend, in addition to its name
     values: tuple[tuple[str, object], ...] = ()
 
     def __repr__(self) -> str:
-        """Omit `values`, which may be secret, because the text may end up in a log."""
+        """Omit `values`, which may contain secrets, because the result may be logged."""
         return f"Backend(name={self.name!r}, kind={self.kind!r}, buckets={self.buckets!r}, location={self.location!r})"
 
 
 @dataclass(frozen=True, slots=True)
 class Backends:
-    """Parses a YAML mapping of mappings, or the same as JSON text. Errors show no secrets.
+    """Parses `storage.backends` from a YAML mapping or a JSON string. Errors never show secrets.
 
     `settings` returns the settings that an entry may have (see `settings_of_entries`).
     """
@@ -66,7 +67,7 @@ class Backends:
 
 
 def settings_of_entries(storage: Iterable[Setting]) -> dict[str, Setting]:
-    """Return those settings of `storage` that an entry may have too, by path below `storage`."""
+    """Return the `storage` settings that a named backend may set, keyed by their path below `storage`."""
     return {each.path: each for each in storage if "." in each.path or each.path in _COMMON}
 
 

@@ -1,4 +1,4 @@
-"""`server.default_buckets`: buckets that are created at each start if they are missing.
+"""Parses `server.default_buckets`, the buckets that the server creates at startup if they are missing.
 
 Example: "photos,logs:versioned,site:download".
 """
@@ -12,8 +12,8 @@ from bleepstore.domain.names import broken_bucket_rule
 
 DEFAULT_BUCKETS_MAX = 1_000
 VERSIONED, LOCKED, PRIVATE = "versioned", "locked", "none"
-_SYNONYMS = {"private": PRIVATE}  # `mc anonymous set` takes both
-# Options that give everybody access, by a bucket policy.
+_SYNONYMS = {"private": PRIVATE}  # `mc anonymous set` accepts both
+# Options that grant anonymous access through a bucket policy.
 PUBLIC = ("public", "download", "upload")
 
 
@@ -22,10 +22,10 @@ class DefaultBucket:
     name: str
     is_versioned: bool = False
     access: str = ""  # one of PUBLIC, or "" if only the owner has access
-    is_locked: bool = False  # with object lock, which includes versioning
+    is_locked: bool = False  # Object Lock, which implies versioning
 
     def __str__(self) -> str:
-        """Return the bucket as it is written in a configuration."""
+        """Return the bucket in configuration syntax, such as "logs:versioned"."""
         return ":".join(
             filter(
                 None, (self.name, VERSIONED if self.is_versioned else "", LOCKED if self.is_locked else "", self.access)
@@ -35,7 +35,7 @@ class DefaultBucket:
 
 @dataclass(frozen=True, slots=True)
 class DefaultBuckets:
-    """Parses names separated by commas, or a YAML list of them. A name may have options: NAME:versioned:download."""
+    """Parses a comma-separated string or YAML list of bucket names with optional flags: NAME:versioned:download."""
 
     def parse(self, value: object) -> tuple[DefaultBucket, ...]:
         texts = TextList().parse(value)

@@ -1,4 +1,4 @@
-"""Checks of a whole configuration, beyond those of each setting's kind: users, credentials, addresses and TLS files."""
+"""Validates the configuration as a whole, after each setting is parsed: users, credentials, addresses and TLS files."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from bleepstore.domain.names import canonical_id
 from bleepstore.util.text_files import read_bytes
 
 ROOT_NAME = "root"
-MASK = "********"  # what `config show` prints instead of a secret
+MASK = "********"  # printed by `config show` in place of a secret
 
 
 def check(config: Config, given: Mapping[str, Given], default_secret: str) -> None:
-    """Refuse a configuration that cannot work or is unsafe. Raises: ConfigError."""
+    """Reject a configuration that cannot work or is unsafe. Raises: ConfigError."""
     data = {each.path: each.default for each in walk(config) if each.path in METADATA_PATHS.values()}
     for path, value in (("server.host", config.server.host), *data.items()):
         if not value:
@@ -43,7 +43,7 @@ def check(config: Config, given: Mapping[str, Given], default_secret: str) -> No
 
 
 def _check_masks(config: Config, given: Mapping[str, Given]) -> None:
-    """Refuse masked secrets, which appear if the output of `config show` is used as a configuration."""
+    """Reject masked secrets, which appear if the output of `config show` is used as a configuration file."""
     secrets = [(_place(given, each.path), each.default) for each in walk(config) if each.is_secret]
     secrets += [(f"the secret key of {user.name}", user.secret_key) for user in config.auth.users]
     secrets += [
@@ -120,7 +120,7 @@ def _check_tls(config: Config, given: Mapping[str, Given]) -> None:
 
 
 def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
-    """Refuse two listeners with the same port, unless each has an address of its own."""
+    """Reject two listeners on the same port, unless they bind to different specific addresses."""
     server = config.server
     taken = [("S3's (server.port)", server.host, server.port)]
     binds = {
@@ -141,7 +141,7 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
 
 
 def _check_domains(config: Config, given: Mapping[str, Given]) -> None:
-    """Refuse a domain of S3 that is, or lies below, one of websites: S3 would not be answered there."""
+    """Reject an S3 domain that equals a website domain or is a subdomain of one: its requests would go to websites."""
     for website in domains_in(config.server.website_domain):
         for name in domains_in(config.server.domain):
             if f".{name}".endswith(f".{website}"):

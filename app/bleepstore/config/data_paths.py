@@ -1,8 +1,9 @@
-"""Finds the folder for relative data paths in a configuration file, and for default data paths that it does not set.
+"""Chooses the base directory for a configuration file's relative data paths and for the default data paths.
 
-All of them use the same folder, so that metadata and blobs stay together. Normally it is the file's folder. Earlier
-versions used the current folder: if data exist there and not beside the file, they are still used, and a warning says
-what to write into the file. If both folders have data, the start is refused. See specs/decisions/0041.
+All data paths share one base, so that metadata and blobs stay together. It is normally the file's directory. Earlier
+versions used the working directory. If data exists there and not next to the file, it is still used, and a warning
+shows the lines to add to the file. If both directories have data, the server refuses to start. See
+specs/decisions/0041.
 """
 
 from __future__ import annotations
@@ -32,9 +33,9 @@ BACKENDS = "storage.backends"
 def with_data(
     config: Config, given: Mapping[str, Given], folders: Folders | None, data_dir: str, *, reads_data: bool
 ) -> Config:
-    """Return `config` with full data paths, except for those that a variable or flag sets. `data_dir` may be empty.
+    """Return `config` with absolute data paths, except for paths set by a variable or flag. `data_dir` may be empty.
 
-    Raises: ConfigError, if several folders have data and `reads_data` is true.
+    Raises: ConfigError if several directories have data and `reads_data` is true.
     """
     if folders is None:
         return config
@@ -59,7 +60,7 @@ def of_defaults(config: Config, given: Mapping[str, Given], folders: Folders | N
 
 
 def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]) -> Iterator[DataPath]:
-    """Yield the data paths in `ours` and `backends` that the configured engines and back ends use."""
+    """Yield the data paths in `ours` and `backends` that the configured engine and backends actually use."""
     storage = config.storage
     names = [METADATA_PATHS.get(config.metadata.engine, "")]
     if storage.backend != "memory" or storage.memory.persistence:
@@ -72,9 +73,9 @@ def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]
 
 
 def _folder(paths: list[DataPath], folders: Folders, data_dir: str, *, reads_data: bool) -> str:
-    """Return the folder that has data. Raises: ConfigError, if there are several and `reads_data` is true.
+    """Return the directory that has data. Raises: ConfigError if several do and `reads_data` is true.
 
-    If none has data, return the file's folder, or the data directory if the file's folder is read-only.
+    If none has data, return the configuration file's directory, or the data directory if the former is read-only.
     """
     at_home = {os.path.realpath(each.below(folders.home).path) for each in paths}
     filled = [folders.home] if any(each.below(folders.home).has_data() for each in paths) else []
@@ -86,13 +87,12 @@ def _folder(paths: list[DataPath], folders: Folders, data_dir: str, *, reads_dat
         raise ConfigError(_several(filled, paths, folders))
     if filled:
         return filled[0]
-    # In containers, the file is often mounted read-only or in a folder that belongs to root, and the data directory is
-    # set to a volume.
+    # In containers, the file's directory is often read-only or owned by root, and the data directory is a volume.
     return os.path.abspath(data_dir) if data_dir and not os.access(folders.home, os.W_OK) else folders.home
 
 
 def _several(filled: list[str], paths: list[DataPath], folders: Folders) -> str:
-    """Return the error message, with the lines to copy into the file for each folder."""
+    """Return the error message for data found in several directories, with the configuration lines that select each."""
     lines = [f"{folders.file}: there are data in {len(filled)} folders, and the file does not say which are meant"]
     for folder in filled:
         why = "where relative paths lead" if folder == folders.home else "where earlier versions looked"

@@ -1,4 +1,4 @@
-"""The configuration as people may see it: each setting with its value and its source, and without secrets."""
+"""Prepares the configuration for display: each setting with its value and source, and with secrets masked."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bleepstore.config.users import User
 
 
 class Shown(NamedTuple):
-    """`value` can be written as JSON. `source` is where the value came from; empty: it is the default."""
+    """One setting for display. `value` is JSON-serialisable. `source` is where it was set, or empty for a default."""
 
     path: str
     value: object
@@ -24,8 +24,8 @@ class Shown(NamedTuple):
 
 
 def shown(config: Config, sources: Mapping[str, str]) -> Iterator[Shown]:
-    """Yield all settings in the order of declaration, with full paths and masked secrets."""
-    # For a configuration, `walk` returns the configured values as the settings' defaults.
+    """Yield all settings in declaration order, with absolute paths and masked secrets."""
+    # When `walk` is given a loaded configuration, each setting's `default` is its configured value.
     for setting in walk(absolute(config)):
         value = _value(setting.default, is_secret=setting.is_secret)
         yield Shown(setting.path, value, sources.get(setting.path, ""))
@@ -35,7 +35,7 @@ def _value(value: object, *, is_secret: bool) -> object:
     if isinstance(value, tuple):
         backends = {item.name: _backend(item) for item in value if isinstance(item, Backend)}
         return backends or [_item(item) for item in value]
-    # The default secret is public. With it, the output is a valid configuration file.
+    # The default secret is public. Leaving it unmasked keeps the output usable as a configuration file.
     return MASK if is_secret and value and value != DEFAULT_SECRET_KEY else value
 
 

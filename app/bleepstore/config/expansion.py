@@ -1,4 +1,8 @@
-"""Expands the variables in a configuration file's settings, so that stores made with the literal text still open."""
+"""Expands ${NAME} in the settings of a configuration file.
+
+Earlier versions took ${NAME} literally. So that their stores still open, a data path that exists under its literal name
+is not expanded, and the literal identity keys are kept as fallbacks.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +16,16 @@ from bleepstore.config.paths import DATA_PATHS, Folders
 from bleepstore.config.sources import FILE, SECRET_FILES
 from bleepstore.config.variables import Variables
 
-_DATA_KEYS: Final = frozenset(name.rpartition(".")[2] for name in DATA_PATHS)  # named back ends have them too
+_DATA_KEYS: Final = frozenset(name.rpartition(".")[2] for name in DATA_PATHS)  # also match the keys of named backends
 _IDENTITY_KEYS: Final = ("auth.identity_key", "auth.secret_key", "auth.former_identity_key")
 
 
 class Expanded(NamedTuple):
-    """`kept_paths` exist under their literal names. `identity_keys` are the literal texts of `_IDENTITY_KEYS`."""
+    """The settings after expansion.
+
+    `kept_paths` are data paths that were not expanded because they exist under their literal names. `identity_keys` are
+    the values of `_IDENTITY_KEYS` before expansion.
+    """
 
     given: dict[str, Given]
     kept_paths: tuple[str, ...]
@@ -25,7 +33,7 @@ class Expanded(NamedTuple):
 
 
 def expand(given: Mapping[str, Given], environ: Mapping[str, str], folders: Folders | None, data_dir: str) -> Expanded:
-    """Expand the settings that the file gives and that no other source overrides. Raises: ConfigError."""
+    """Expand the settings that come from the file and that no other source overrides. Raises: ConfigError."""
     bases = [".", data_dir, *((folders.home, *folders.others) if folders else ())]
     kept: list[str] = []
 
@@ -55,6 +63,6 @@ def expand(given: Mapping[str, Given], environ: Mapping[str, str], folders: Fold
 
 
 def _is_overridden_by_file(name: str, given: Mapping[str, Given]) -> bool:
-    """Return whether a variable or flag names a file with this secret."""
+    """Return whether a variable or flag overrides this secret by setting its `_file` counterpart."""
     rival = given.get(f"{name}_file")
     return f"{name}_file" in SECRET_FILES and rival is not None and rival.rank > FILE and bool(rival.value)

@@ -1,4 +1,4 @@
-"""Reads a file of settings, which is YAML or TOML. Each parser is imported only for a file that needs it."""
+"""Reads a YAML or TOML configuration file. Each parser is imported only when a file needs it."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ _TOML_START = re.compile(r"\s*+(?:#.*+\s*+)*+(?:\[\[?[\w. ]+\]|[\w.]+ *=)")  # a
 
 
 def read_document(path: str) -> object:
-    """Return the document in a file or pipe. Raises: ConfigError.
+    """Parse a configuration file or pipe. Raises: ConfigError.
 
-    If the name does not say which format it has, its first line does: no YAML mapping begins as TOML does.
+    If the extension does not identify the format, the first line does: no YAML mapping starts like a TOML document.
     """
     try:
         text = with_newlines(decoded(read_bytes(path)))
@@ -34,7 +34,7 @@ def _parse_toml(path: str, text: str) -> object:
         return tomllib.loads(text)
     except RecursionError:
         raise ConfigError(f"{path}: is nested too deeply") from None
-    except ValueError as error:  # tomllib's messages quote names of settings, but no values
+    except ValueError as error:  # tomllib's messages quote setting names but never values
         problem = str(error).replace("at end of document", f"at {position(text, len(text.rstrip()))}")
         advice = "texts go in quotes, and those with a backslash in single quotes"
         raise ConfigError(f"{path}: is not valid TOML: {problem}; {advice}") from None

@@ -1,4 +1,4 @@
-"""Finds the full paths of keys, certificates and logs that a configuration names. For data, `data_paths.py` does that."""
+"""Resolves the paths of keys, certificates and logs in a configuration. `data_paths.py` resolves the data paths."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from bleepstore.util.text_files import read_bytes
 def with_files(
     settings: Mapping[str, Setting], given: Mapping[str, Given], folders: Folders | None
 ) -> dict[str, Given]:
-    """Return `given` with full paths for the keys, certificates and logs that the configuration file names."""
+    """Return `given` with absolute paths for the keys, certificates and logs that the configuration file names."""
     led = dict(given)
     if folders is None:
         return led
@@ -36,29 +36,29 @@ def _led(path: str, folders: Folders) -> str:
     try:
         return folders.lead_to(as_meant(path))
     except ValueError:
-        return path  # the setting is parsed later, and that reports the error
+        return path  # the error is reported later, when the setting is parsed
 
 
 def _user(entry: object, folders: Folders) -> object:
-    """Return an entry of auth.users with the full path of its key file. Invalid entries are refused by the parser."""
+    """Return an `auth.users` entry with an absolute `secret_key_file`. Invalid entries are left for the parser."""
     if isinstance(entry, dict) and isinstance(path := entry.get("secret_key_file"), str):
         return entry | {"secret_key_file": _led(path, folders)}
     return entry
 
 
 def read_pipes(config: Config) -> None:
-    """Read the pipes that stand for tokens, credentials and certificates, so that every worker inherits their content."""
+    """Read and cache any token, credential or certificate file that is a pipe, so that workers inherit its content."""
     values = [(each.path, each.default) for each in walk(config)]
     values += [each for backend in config.storage.backends for each in backend.values]
     for name, path in values:
         if name.endswith("_file") and name != "observability.audit_file" and path:
-            with suppress(OSError):  # whoever needs the file reports that
+            with suppress(OSError):  # the code that needs the file reports the error
                 if stat.S_ISFIFO(os.stat(str(path)).st_mode):
                     read_bytes(str(path))
 
 
 def absolute(config: Config) -> Config:
-    """Return the configuration with all paths made absolute, to show it to people."""
+    """Return the configuration with all paths made absolute, for display."""
     paths = {each.path: each.default for each in walk(config) if isinstance(each.kind, FilePath)}
     values: dict[str, object] = {name: os.path.abspath(str(path)) for name, path in paths.items() if path}
     backends = tuple(replace(each, values=tuple(_absolute(each.values))) for each in config.storage.backends)

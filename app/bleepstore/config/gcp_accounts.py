@@ -1,4 +1,4 @@
-"""Google's service accounts, for the engines that work with its services."""
+"""Loads Google service account credentials, for the Firestore engine and the GCP backend."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from bleepstore.util.text_files import read_text
 
 
 def credentials_in(path: str, scope: str, setting: str) -> service_account.Credentials:
-    """Read an account's JSON file, which `setting` names. Raises: ConfigError."""
+    """Load credentials from a service account's JSON file. `setting` is used in error messages. Raises: ConfigError."""
     try:
         account = json.loads(read_text(path))
         if not isinstance(account, dict):

@@ -1,4 +1,4 @@
-"""`encryption.keys`: the master keys that encrypt objects."""
+"""Parses `encryption.keys`, the master keys that encrypt objects."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ class MasterKey:
     key: bytes
 
     def __repr__(self) -> str:
-        """Omit the key, because the text may end up in a log."""
+        """Omit the key, because the result may be logged."""
         return f"MasterKey({self.name!r})"
 
 
 @dataclass(frozen=True, slots=True)
 class MasterKeyRing:
-    """Parses NAME:KEY, separated by commas or line ends, or a YAML list of them. Errors show no values.
+    """Parses NAME:KEY entries, separated by commas or newlines or given as a YAML list. Errors never show values.
 
-    A comment runs from # to the end of its line. A whole key that follows a comma in it still counts, because objects
-    may be encrypted with it: in "#old:KEY,new:KEY", only the first key is left out.
+    A comment runs from # to the end of the line. However, a valid key after a comma in a comment is still loaded,
+    because objects may be encrypted with it. In "#old:KEY,new:KEY", only the first key is ignored.
     """
 
     def parse(self, value: object) -> tuple[MasterKey, ...]:
@@ -56,7 +56,7 @@ class MasterKeyRing:
 
 
 def _entries(text: str) -> Iterator[tuple[str, MasterKey | None]]:
-    """Yield the place of each entry, and its key if it is valid."""
+    """Yield the line and column of each entry, with its key, or with None if the entry is invalid."""
     for number, line in enumerate(text.split("\n"), start=1):
         for entry in _ENTRY.finditer(line):
             written = entry[0].partition("#")[0]

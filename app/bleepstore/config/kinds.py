@@ -1,8 +1,7 @@
-"""How settings are written: their kinds and their names, and suggestions for names that are wrong.
+"""The machinery for declaring and parsing settings: value types (kinds), names, and suggestions for mistyped names.
 
-`bleepstore.config` defines the settings; this module does not know them. A `Kind` accepts a value from a YAML file as
-well as the text of an environment variable or flag, and returns one typed value. Importing this module imports no
-parser of YAML or TOML.
+The settings themselves are defined in `model.py`. A `Kind` parses a value from a configuration file, or the string from
+an environment variable or flag, into a typed value. This module imports no YAML or TOML parser.
 """
 
 from __future__ import annotations
@@ -29,18 +28,19 @@ _UNITS |= {f"{letter}b": 1000**power for power, letter in enumerate("kmgt", 1)}
 
 
 class ConfigError(Exception):
-    """The configuration cannot be used. The message says where, and what to write instead. It holds no secret."""
+    """The configuration is invalid. The message names the setting's source and the fix, and never contains a secret."""
 
 
 class Kind(Protocol[Parsed_co]):
-    """One kind of value. `parse` raises ValueError with a message that follows the setting's place."""
+    """The type of a setting's value. `parse` raises ValueError, and the caller prefixes the setting's source."""
 
     def parse(self, value: object) -> Parsed_co: ...
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """`path` is dotted: "server.tls.cert_file". A secret's value is never shown, not even in an error."""
+    """The definition of one setting. `path` is dotted: "server.tls.cert_file". Secrets are never shown, even in errors.
+    """
 
     path: str
     kind: Kind[Any]
@@ -59,7 +59,7 @@ class Setting:
 
 @dataclass(frozen=True, slots=True)
 class Given:
-    """A value as it was written. A source that takes precedence has a higher `rank`; `place` is for messages."""
+    """A setting's unparsed value. `place` names its source for messages. The source with the highest `rank` wins."""
 
     value: object
     place: str
@@ -73,7 +73,7 @@ def setting(default: T, kind: Kind[T], help: str, *, is_secret: bool = False) ->
 
 
 def walk(section: object, prefix: str = "") -> Iterator[Setting]:
-    """Yield all settings of a section and its subsections, in the order of declaration. Its values are the defaults."""
+    """Yield all settings of a section and its subsections in declaration order, with its values as their defaults."""
     for each in dataclasses.fields(section):  # type: ignore[arg-type]  # an instance of a dataclass that we made
         value = getattr(section, each.name)
         if dataclasses.is_dataclass(value):
@@ -84,7 +84,7 @@ def walk(section: object, prefix: str = "") -> Iterator[Setting]:
 
 
 def fill(section: T, values: Mapping[str, object], prefix: str = "") -> T:
-    """Return a copy of a section with the settings in `values`, which are by path."""
+    """Return a copy of a section with `values` applied. `values` is keyed by dotted path."""
     changes: dict[str, object] = {}
     for each in dataclasses.fields(section):  # type: ignore[arg-type]
         current = getattr(section, each.name)
@@ -104,19 +104,20 @@ def unknown(place: str, name: str, known: Iterable[str]) -> ConfigError:
 
 
 def without_value(name: str) -> str:
-    """Return an unknown name for a message. It may be a mistyped "name: value", whose value may be a secret."""
+    """Shorten an unknown name for an error message. It may be a mistyped "name: value" whose value is a secret."""
     return re.sub(r"([:=\s]).+", r"\1…", name)
 
 
 def nearest(name: str, known: Sequence[str]) -> str | None:
-    """Return the known name that a mistyped one probably stands for, or None if none is similar."""
-    moved = [each for each in known if each.partition(".")[2] == name.partition(".")[2] != ""]  # in another section
+    """Return the known name that is closest to a mistyped one, or None if none is similar."""
+    # Same name, other section.
+    moved = [each for each in known if each.partition(".")[2] == name.partition(".")[2] != ""]
     near = _nearest(name, moved or known, 0.6) or _by_last_word(name, known)
     return near[0] if near else None
 
 
 def from_json(text: str, example: str) -> object:
-    """Return what a variable or flag gives as JSON. Raises: ValueError, which shows `example` and nothing of the text."""
+    """Parse the JSON in a variable or flag. Raises: ValueError, which shows `example` and never quotes the input."""
     try:
         return json.loads(text)
     except json.JSONDecodeError as error:
@@ -130,7 +131,7 @@ def from_json(text: str, example: str) -> object:
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """Text without control characters. `check` returns a complaint about a text, or None to accept it."""
+    """A string without control characters. `check` returns an error message for an invalid string, otherwise None."""
 
     check: Callable[[str], str | None] | None = None
     is_secret: bool = False
@@ -172,7 +173,7 @@ class Flag:
 
 @dataclass(frozen=True, slots=True)
 class FlagOr:
-    """true, false, or one word for a third choice."""
+    """A boolean, or `word` as a third choice."""
 
     word: str
 
@@ -199,7 +200,7 @@ class Integer:
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """A number of bytes: 65536, "64KiB", "5 GB". Fractions are refused, because they hide rounding."""
+    """A number of bytes: 65536, "64KiB", "5 GB". Fractions are rejected, because they would be rounded silently."""
 
     minimum: int
     maximum: int
@@ -234,7 +235,7 @@ class AutoOr:
 
 
 def host_and_port(text: str) -> tuple[str, int]:
-    """Return host and port of "host:port", "[::1]:port" or ":port", whose host is empty. Raises: ValueError."""
+    """Split "host:port", "[::1]:port" or ":port" into host (possibly empty) and port. Raises: ValueError."""
     host, colon, port = text.rpartition(":")
     if not colon or not port.isascii() or not port.isdigit() or not 0 < int(port[:6]) <= 65_535:
         raise ValueError(f"expected HOST:PORT or :PORT, not {text!r}")
@@ -250,7 +251,7 @@ def chosen(value: int | Auto, automatic: T) -> int | T:
 
 @dataclass(frozen=True, slots=True)
 class TextList:
-    """A YAML list, or texts separated by commas. Surrounding blanks and empty texts are dropped."""
+    """A YAML list or a comma-separated string. Surrounding whitespace and empty items are dropped."""
 
     item: Text = Text()
 
@@ -263,7 +264,7 @@ class TextList:
 
 
 def shown(value: object) -> str:
-    """Return the end of a complaint, which quotes the value that was written, shortened if it is long."""
+    """Return the ", not VALUE" suffix of an error message. A long value is truncated."""
     text = "nothing" if value is None else repr(value)
     return f", not {text if len(text) <= 60 else text[:57] + '...'}"
 
@@ -272,7 +273,7 @@ def _whole(value: object) -> int | None:
     if isinstance(value, bool):
         return None
     if isinstance(value, int):
-        # YAML reads 010 as 8 and 12:30 as 750, which nobody means, so such texts are parsed again. 0x10 is meant so.
+        # YAML reads 010 as 8 and 12:30 as 750, which is never intended, so parse the original text. Hex is accepted.
         return (
             int(value) if not isinstance(value, TypedNumber) or value.text[:2].lower() == "0x" else _whole(value.text)
         )
@@ -282,14 +283,14 @@ def _whole(value: object) -> int | None:
 
 
 def _by_last_word(name: str, names: Sequence[str]) -> list[str]:
-    """Return the setting with the most similar last word, if any: it may have been written in the wrong section."""
+    """Return the setting whose last component is most similar, if any. This finds settings in the wrong section."""
     last = name.rpartition(".")[2]
     by_last = {known.rpartition(".")[2]: known for known in names}
     return [by_last[near] for near in _nearest(last, by_last, 0.75)]
 
 
 def _nearest(name: str, known: Iterable[str], cutoff: float) -> list[str]:
-    """Return the most similar name, if any. Imports difflib only here: most configurations have no mistakes."""
+    """Return the most similar name, if any. difflib is imported lazily, because most configurations have no typos."""
     import difflib
 
     return difflib.get_close_matches(name, list(known), n=1, cutoff=cutoff)

@@ -26,11 +26,11 @@ def load_config(
     *,
     current: str | None = None,
 ) -> Config:
-    """Return the checked configuration.
+    """Load, validate and return the configuration. Raises: ConfigError.
 
-    `overrides` are flags by setting ("server.port"), and "data_dir". `environ` is os.environ unless given. If `path` is
-    None, BLEEPSTORE_CONFIG in `environ` names the configuration file. `current` is the folder in which the server will
-    run, if that is not the current one. Raises: ConfigError.
+    `overrides` holds the flags, keyed by setting path ("server.port") or "data_dir". `environ` defaults to os.environ.
+    `path` is the configuration file and defaults to BLEEPSTORE_CONFIG in `environ`. `current` is the server's working
+    directory, if it differs from that of this process.
     """
     return load_with_places(overrides, environ, path, current=current)[0]
 
@@ -44,11 +44,10 @@ def load_with_places(
     reads_data: bool = True,
     current: str | None = None,
 ) -> tuple[Config, dict[str, str]]:
-    """Do what `load_config` does, and also return the source of each setting, by path.
+    """Load the configuration as `load_config` does, and also return the source of each setting, keyed by path.
 
-    Settings with their default value have no source there, except for data paths. `defaults` are for commands whose
-    defaults differ from the usual ones. With `reads_data=False`, it is no error if several folders have data and the
-    configuration does not say which one is meant.
+    Settings left at their defaults have no source, except for data paths. `defaults` holds command-specific defaults.
+    With `reads_data=False`, finding data in several candidate directories is not an error.
     """
     environ = minio.with_env_file(os.environ if environ is None else environ)
     file, directory = config_file(path, environ), data_dir(overrides or {}, environ)
@@ -57,7 +56,7 @@ def load_with_places(
     expanded = expand(written, environ, folders, directory)
     given = with_files(all_settings(), expanded.given, folders)
     if "storage.orphan_grace_s" in given and "storage.orphan_keep_s" not in given:
-        # By itself, an explicit grace is the whole time for which an orphan stays.
+        # If only orphan_grace_s is set, orphans are deleted as soon as it ends, without quarantine.
         given = {**given, "storage.orphan_keep_s": replace(given["storage.orphan_grace_s"], value="0")}
     config = fill(Config(), resolve(all_settings(), given))
     if config.auth.users_file:
@@ -73,7 +72,7 @@ def load_with_places(
 
 
 def _with_listed_users(config: Config, given: dict[str, Given], environ: Mapping[str, str]) -> Config:
-    """Add the users of `auth.users_file` to `auth.users`, and that source to `given`. Raises: ConfigError."""
+    """Append the users in `auth.users_file` to `auth.users`, and record the source in `given`. Raises: ConfigError."""
     entry = given["auth.users_file"]
     try:
         users = read_users(config.auth.users_file, config.auth.users, environ)

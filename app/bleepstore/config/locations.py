@@ -1,4 +1,4 @@
-"""Describes where a configuration keeps metadata and blobs, for the log and the command line and without secrets."""
+"""Describes where the metadata and blobs are stored, without secrets, for logs and command output."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ _METADATA_SERVICES: Final = {
 
 
 def places(config: Config) -> dict[str, str]:
-    """Return the places of "metadata", "storage" and, for each named back end, "storage.NAME".
+    """Return the locations of "metadata", "storage" and each named backend ("storage.NAME").
 
-    A place is a full path, or a bucket with the prefix of its blobs' names.
+    A location is an absolute path, or a bucket and the prefix of its blobs.
     """
     found = {"metadata": _metadata(config.metadata), "storage": _place(config.storage)}
     for backend in config.storage.backends:
@@ -36,9 +36,9 @@ def places(config: Config) -> dict[str, str]:
 
 
 def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
-    """Return which source sets each place, by the same names as `places`.
+    """Return the source that sets each location, with the same keys as `places`.
 
-    Examples are "b.yaml: storage.local.root_dir", "--data-dir" and "default". `given` has the source of each setting.
+    Examples: "b.yaml: storage.local.root_dir", "--data-dir", "default". `given` maps each setting to its source.
     """
     storage = config.storage
     settings = {
@@ -92,7 +92,7 @@ def _place(storage: Storage) -> str:
 
 
 def _database(url: str) -> str:
-    """As `_service`, for URLs whose password may contain / ? or #, which `urlsplit` takes for the end of the host."""
+    """Describe a database URL without its secrets. `urlsplit` would misparse a password that contains /, ? or #."""
     scheme, _, rest = url.partition("://")
     address = re.split(r"\?\w+=", rest)[0].rpartition("@")[2]
     return f" at {scheme}://{address}" if address and not address.startswith("/") else ""

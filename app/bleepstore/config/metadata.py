@@ -1,4 +1,4 @@
-"""The settings of each metadata engine besides SQLite."""
+"""The settings of the metadata engines other than SQLite."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Accepts MinIO's environment variables and its command line `server DIR --address …`.
+"""Translates MinIO's environment variables and its command line (`server DIR --address …`) into settings.
 
-MinIO's variables take precedence over the configuration file, and our variables take precedence over MinIO's. Variables
-that have no meaning here are ignored, as MinIO ignores those that it does not know. The server's log names them.
-Source: "Settings", MinIO documentation.
+MinIO's variables override the configuration file, and BLEEPSTORE_ variables override MinIO's. Unsupported variables are
+ignored, just as MinIO ignores unknown ones, and the server logs their names. Source: "Settings", MinIO documentation.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from bleepstore.util.text_files import read_text
 if TYPE_CHECKING:
     from bleepstore.config.model import Config
 
-# In MinIO's order of precedence: the first one that is set counts.
+# In MinIO's order of precedence: the first variable that is set wins.
 VARIABLES = {
     "MINIO_ROOT_USER": "auth.access_key",
     "MINIO_ROOT_USER_FILE": "auth.access_key_file",
@@ -45,19 +44,20 @@ VARIABLES = {
     "MINIO_REGION_NAME": "server.region",
 }
 ENV_FILE = "MINIO_CONFIG_ENV_FILE"
-SECRETS_DIR = "/run/secrets"  # where a secret's file is looked for if it is given without a folder
+SECRETS_DIR = "/run/secrets"  # the base directory of relative secret file names
 DEFAULT_PORT = "9000"
 
 _SEVERAL = re.compile(r"\{\d+\.\.\.\d+\}|^https?://")
 _ASSIGNMENT = re.compile(r"(?:export\s+)?([\w.-]+)\s*=\s*(.*)")
-_BETWEEN_BUCKETS = re.compile(r"[;\s]+")  # Bitnami's image takes these as well as commas
+_BETWEEN_BUCKETS = re.compile(r"[;\s]+")  # Bitnami's image accepts these separators as well as commas
 
 
 def with_env_file(environ: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the environment with MinIO's variables from the file in MINIO_CONFIG_ENV_FILE, which take precedence.
+    r"""Return the environment, overridden by the MINIO_ variables in the file that MINIO_CONFIG_ENV_FILE names.
 
-    A missing file is no error, because MinIO's image names one that is usually not there. Values are literal but for
-    the quotes around them, as at MinIO: shlex and dotenv would change passwords with "\\" or " #". Raises: ConfigError.
+    A missing file is not an error, because MinIO's image names one that usually does not exist. As in MinIO, values are
+    literal except for surrounding quotes; shlex and dotenv would alter passwords that contain "\\" or " #". Raises:
+    ConfigError.
     """
     path = environ.get(ENV_FILE, "")
     if not os.path.exists(path):
@@ -79,17 +79,17 @@ def with_env_file(environ: Mapping[str, str]) -> Mapping[str, str]:
 
 
 def check_env_file_remains(in_force: Config, wanted: Config) -> None:
-    """Refuse a reload that would drop the file's variables, such as the root user's keys. Raises: ConfigError."""
+    """Reject a reload if MINIO_CONFIG_ENV_FILE has vanished, as it may hold the root keys. Raises: ConfigError."""
     if ENV_FILE in wanted.ignored_variables and ENV_FILE not in in_force.ignored_variables:
         raise ConfigError(f"{ENV_FILE}: the file is gone, or the server's user may not enter its folder")
 
 
 def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
-    """Return the values that MinIO's variables set: (value, variable) by setting. Empty variables are ignored."""
+    """Map each setting that a MinIO variable sets to (value, variable name). Empty variables are ignored."""
     given: dict[str, tuple[str, str]] = {}
     for variable, path in VARIABLES.items():
         value = environ.get(variable, "")
-        # A key can be given directly or in a file. The first variable that is set counts.
+        # A key can be given directly or in a file. The first variable that is set wins.
         is_said = path in given or f"{path}_file" in given or path.removesuffix("_file") in given
         if path == "server.default_buckets":
             value = _BETWEEN_BUCKETS.sub(",", value)
@@ -102,7 +102,7 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
 
 
 def _address(place: str, text: str) -> dict[str, str]:
-    """Return the settings for "host:port", or only that of the port if there is no host. Raises: ConfigError."""
+    """Convert "host:port" to `server.host` and `server.port`. An empty host is omitted. Raises: ConfigError."""
     host, colon, port = text.rpartition(":")
     if not colon or not port.isdecimal():
         raise ConfigError(f"{place}: expected HOST:PORT or :PORT, not {text!r}")
@@ -112,9 +112,9 @@ def _address(place: str, text: str) -> dict[str, str]:
 def overrides(
     directories: list[str], address: str | None, console_address: str | None, certs_dir: str | None
 ) -> dict[str, str]:
-    """Return the flags for the command line `server DIRECTORY --address … --certs-dir …`. Raises: ConfigError.
+    """Convert the arguments of `server DIRECTORY --address … --certs-dir …` to settings. Raises: ConfigError.
 
-    If no directory is given, it is read from MINIO_VOLUMES.
+    The directory defaults to MINIO_VOLUMES.
     """
     directories = directories or with_env_file(os.environ).get("MINIO_VOLUMES", "").split()
     if len(directories) != 1 or _SEVERAL.search(directories[0]):
@@ -131,8 +131,8 @@ def overrides(
     return flags
 
 
-# Defaults of `server` that `serve` does not have: listen on all addresses, accept signatures for any region and of
-# both versions, and allow pages of any origin.
+# Defaults in which `server` differs from `serve`: listen on all addresses, accept Signature Version 2 and any region,
+# and allow cross-origin requests from any origin.
 DEFAULTS = {
     "server.host": "0.0.0.0",  # noqa: S104
     "server.region": "",
@@ -142,9 +142,10 @@ DEFAULTS = {
 
 
 def completed(config: Config, given: Mapping[str, Given], environ: Mapping[str, str]) -> Config:
-    """Return a loaded configuration with the names of ignored variables, and without a default that is unsafe for it.
+    """Record the ignored MinIO variables in the configuration, and drop the default CORS origin "*" if it is unsafe.
 
-    If requests need no secret of the operator's, "*" would give the store to every page that a browser nearby opens.
+    It is unsafe if authentication is off or the secret key is the default. Any web page opened in a browser that can
+    reach the server would then have full access to the store.
     """
     origins = given.get("server.cors_origins")
     if origins is not None and not origins.rank and not (config.auth.enabled and "auth.secret_key" in given):

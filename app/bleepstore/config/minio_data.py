@@ -1,4 +1,4 @@
-"""What people who come from MinIO have in the data directory: its data, and folders that are meant as buckets."""
+"""Checks the data directory for MinIO's data, and for subdirectories that a MinIO user expects to become buckets."""
 
 from __future__ import annotations
 
@@ -17,21 +17,21 @@ if TYPE_CHECKING:
     from bleepstore.config.model import Config
 
 MINIO_FOLDER: Final = ".minio.sys"
-NAMED_MAX: Final = 20  # folders that the log names
+NAMED_MAX: Final = 20  # the most directories that warnings list by name
 
-_STORE_FILES: Final = (".lock", "metadata.db")  # a store that has been used has the first, and a copy of one the second
-_NOT_MEANT: Final = ("access_logs", "lost+found")  # the server's, and the file system's
+_STORE_FILES: Final = (".lock", "metadata.db")  # a used store has the lock file; a copy has at least the database
+_NOT_MEANT: Final = ("access_logs", "lost+found")  # created by the server and by the file system
 _PLACEHOLDERS: Final = frozenset({".DS_Store", ".empty", ".gitignore", ".gitkeep", ".keep"})
 
 
 def has_only_minio_data(directory: str) -> bool:
-    """Return whether the directory has MinIO's data and no store of ours."""
+    """Return whether the directory contains MinIO's data but no BleepStore store."""
     has_store = any(os.path.isfile(os.path.join(directory, name)) for name in _STORE_FILES)
     return not has_store and os.path.isdir(os.path.join(directory, MINIO_FOLDER))
 
 
 def check_minio_data(directory: str | None) -> None:
-    """Refuse to begin an empty store where MinIO's objects are expected. Raises: ConfigError."""
+    """Refuse to create an empty store in a directory that holds MinIO's data. Raises: ConfigError."""
     if directory is not None and has_only_minio_data(directory):
         raise ConfigError(
             f"{_minio_data(directory)} Nothing there was changed. Give BleepStore an empty folder or a new volume. To bring "
@@ -40,7 +40,7 @@ def check_minio_data(directory: str | None) -> None:
 
 
 def minio_data_warning(directory: str | None) -> str | None:
-    """Return the warning for a store that lies beside MinIO's data, or None."""
+    """Return a warning if the directory contains MinIO's data, otherwise None."""
     if directory is None or not os.path.isdir(os.path.join(directory, MINIO_FOLDER)):
         return None
     return (
@@ -54,7 +54,7 @@ def _minio_data(directory: str) -> str:
 
 
 def certificate_warning() -> str | None:
-    """Return the warning for a certificate in the folder that MinIO reads without being told, or None."""
+    """Return a warning if MinIO's default certificate directory has a certificate, which BleepStore does not load."""
     folder = os.path.expanduser("~/.minio/certs")
     if not os.path.exists(os.path.join(folder, "public.crt")):
         return None
@@ -62,16 +62,16 @@ def certificate_warning() -> str | None:
 
 
 def with_folders(config: Config) -> Config:
-    """Return the configuration with a default bucket for each empty folder in the data directory.
+    """Return the configuration with a default bucket for each empty subdirectory of the data directory.
 
-    Compose files run `mkdir -p /data/photos && minio server /data`, and MinIO treats such a folder as a bucket.
+    Compose files run `mkdir -p /data/photos && minio server /data`, because MinIO treats such a directory as a bucket.
     """
     found = tuple(DefaultBucket(entry.name) for entry in _folders(config) if _obstacle(entry, config) is None)
     return replace(config, server=replace(config.server, default_buckets=config.server.default_buckets + found))
 
 
 def passed_over(config: Config) -> list[str]:
-    """Return a warning for each folder that `with_folders` does not make a bucket of, with the reason."""
+    """Return a warning, with the reason, for each directory that `with_folders` does not turn into a bucket."""
     lines = [
         f"no bucket is made of the folder {entry.path}: {obstacle}"
         for entry in _folders(config)
@@ -82,7 +82,7 @@ def passed_over(config: Config) -> list[str]:
 
 
 def _folders(config: Config) -> list[os.DirEntry[str]]:
-    """Return the folders in the data directory that may be meant as buckets and are no default buckets, by name."""
+    """Return the subdirectories that may be intended as buckets, sorted by name. Default buckets are excluded."""
     if config.data_dir is None:
         return []
     known = {*_NOT_MEANT, *(bucket.name for bucket in config.server.default_buckets)}
@@ -90,12 +90,12 @@ def _folders(config: Config) -> list[os.DirEntry[str]]:
         with os.scandir(os.path.abspath(config.data_dir)) as entries:
             found = [each for each in entries if os.path.isdir(each) and not each.name.startswith(".")]
     except OSError:
-        return []  # the server creates the directory, or says why it cannot use it
+        return []  # the server later creates the directory or reports why it cannot be used
     return sorted((each for each in found if each.name not in known), key=lambda each: each.name)
 
 
 def _obstacle(entry: os.DirEntry[str], config: Config) -> str | None:
-    """Return why a folder cannot become a bucket, or None if it can. The text is empty for the server's own folders."""
+    """Return why a directory cannot become a bucket, or None if it can. Return "" for the server's own directories."""
     if any(f"{path}/".startswith(f"{entry.path}/") or entry.path == f"{path}.writers" for path in _in_use(config)):
         return ""
     if entry.is_symlink():
@@ -114,7 +114,7 @@ def _obstacle(entry: os.DirEntry[str], config: Config) -> str | None:
 
 
 def _in_use(config: Config) -> Iterator[str]:
-    """Yield the full paths at which the configured engine and back ends keep data."""
+    """Yield the absolute paths at which the configured engine and backends keep data."""
     storage = config.storage
     paths = [config.metadata.path, storage.local.root_dir, storage.sqlite.path]
     paths += [str(value) for backend in storage.backends for name, value in backend.values if name in DATA_PATHS]

@@ -1,7 +1,7 @@
-"""All settings, each with its kind, its default and its help.
+"""Defines all settings, each with its type, default and help text.
 
-Each can be set in the configuration file (`server: {port: 9000}`), by an environment variable
-(`BLEEPSTORE_SERVER_PORT`) or by a flag (`--server.port`).
+A setting can be given in the configuration file (`server: {port: 9000}`), as an environment variable
+(`BLEEPSTORE_SERVER_PORT`) or as a flag (`--server.port`).
 """
 
 from __future__ import annotations
@@ -47,9 +47,9 @@ from bleepstore.config.users import User, Users
 DEFAULT_SECRET_KEY = "bleepstore-secret"
 WORKERS_MAX = 64
 PORT_MAX = 65_535
-ADMIN_PORT_DISTANCE = 2  # from the port of S3, if server.admin_bind is auto
+ADMIN_PORT_DISTANCE = 2  # added to the S3 port if server.admin_bind is auto
 OBJECT_SIZE_MAX_BYTES = 53_687_091_200_000  # 10,000 parts of 5 GiB
-INLINE_MAX_BYTES = 131_072  # above this a file is cheaper than a row
+INLINE_MAX_BYTES = 131_072  # above this size, a file is cheaper than a database row
 SECONDS_MAX = 3_600
 GRACE_MAX_S = 30 * 86_400
 SIZE_MAX_BYTES = 1 << 50
@@ -151,7 +151,7 @@ class Server:
 
 @dataclass(frozen=True, slots=True)
 class Auth:
-    """Loading replaces each secret with the content of its file, if one is set, and adds `users_file` to `users`."""
+    """Authentication settings. The loader reads each secret from its file, if set, and adds `users_file` to `users`."""
 
     enabled: bool = setting(True, Flag(), "check signatures; false: everybody may do everything")
     allow_v2: bool | str = setting(
@@ -206,7 +206,7 @@ class Auth:
         is_secret=True,
     )
     former_identity_key_file: str = setting("", FilePath(), "file that holds it instead")
-    # Not a setting. The keys above as the configuration file has them, before ${NAME} was replaced.
+    # Not a setting. The identity and secret keys as written in the configuration file, before ${NAME} was expanded.
     literal_identity_keys: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
 
@@ -239,13 +239,13 @@ class Metadata:
 
     @property
     def path(self) -> str:
-        """The file or folder with the metadata; empty if the engine keeps them elsewhere."""
+        """The metadata file or directory, or "" if the engine does not use local files."""
         paths = {"sqlite": self.sqlite.path, "rocksdb": self.rocksdb.path, "local": self.local.root_dir}
         return paths.get(self.engine, "").rstrip("/")
 
 
 def entry_settings() -> dict[str, Setting]:
-    """Return the settings that an entry of `storage.backends` may have, by path below `storage`."""
+    """Return the settings that an entry of `storage.backends` may have, keyed by their path below `storage`."""
     return settings_of_entries(walk(Storage()))
 
 
@@ -299,7 +299,7 @@ class Storage:
 
 @dataclass(frozen=True, slots=True)
 class Encryption:
-    """Loading replaces `keys` with the contents of the file that is set for them."""
+    """Encryption settings. The loader reads `keys` from `keys_file` if that is set."""
 
     keys: tuple[MasterKey, ...] = setting(
         (), MasterKeyRing(), "master keys, NAME:BASE64 each; the first one encrypts, the others decrypt", is_secret=True
@@ -370,21 +370,21 @@ class Config:
     encryption: Encryption = Encryption()
     lifecycle: Lifecycle = Lifecycle()
     observability: Observability = Observability()
-    # Not a setting. Data that relative paths in the configuration file refer to, but that are not in the file's folder.
-    # The server logs a warning about them when it starts.
+    # Not a setting. Relative data paths that were resolved against a directory other than the configuration file's. The
+    # server logs a warning about them at startup.
     elsewhere: tuple[DataPath, ...] = field(default=(), compare=False)
-    # Not a setting. Data paths in which ${NAME} was not replaced, because they exist as they are written.
+    # Not a setting. Data paths in which ${NAME} was not expanded, because they exist under their literal names.
     literal_paths: tuple[str, ...] = field(default=(), compare=False)
-    # Not a setting either: the source of each setting that was given, by path, for those who ask a running server.
+    # Not a setting. The source of each setting that was given, keyed by path. The administration API reports it.
     sources: Mapping[str, str] = field(default_factory=dict, compare=False)
-    # Nor is this: the names of MinIO's variables that are set and have no effect. The server logs them when it starts.
+    # Not a setting. The MinIO variables that are set but have no effect. The server logs their names at startup.
     ignored_variables: tuple[str, ...] = field(default=(), compare=False)
 
     @property
     def admin_address(self) -> str:
-        """The address of the administration API, as `server.admin_bind` has it, or empty if it has none.
+        """The listen address of the administration API, in the format of `server.admin_bind`, or "" if there is none.
 
-        "auto" depends on the port of S3, so commands find the right one of several servers on a machine.
+        "auto" is derived from the S3 port, so that commands find the right server when a machine runs several.
         """
         server = self.server
         if server.admin_bind != AUTO:
@@ -396,10 +396,10 @@ class Config:
 
     @property
     def data_dir(self) -> str | None:
-        """The directory with the lock of the processes that use these data; None if no data are kept in local files.
+        """The directory that holds the store's lock file, or None if no data is kept in local files.
 
-        It is the directory that contains the metadata. If they are kept elsewhere, it is the one that contains the
-        objects' folder or file.
+        This is the directory that contains the metadata. If the metadata is not in local files, it is the directory
+        that contains the objects directory or file.
         """
         storage = self.storage
         files = {"local": storage.local.root_dir.rstrip("/"), "sqlite": storage.sqlite.path}
@@ -410,5 +410,5 @@ class Config:
 
 
 def all_settings() -> dict[str, Setting]:
-    """Return all settings by path, in the order in which they are declared."""
+    """Return all settings, keyed by path, in declaration order."""
     return {each.path: each for each in walk(Config())}

@@ -1,4 +1,4 @@
-"""Checks for mistakes that are refused for new stores only. Existing stores with such a mistake keep working."""
+"""Rejects certain configuration mistakes for new stores only, so that existing stores with them keep working."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ def check_new(config: Config, given: Mapping[str, Given]) -> None:
 
 
 def decomposed(config: Config) -> list[User]:
-    """Return the users whose id comes from a name with separate accents.
+    """Return the users whose ID is derived from a name that is not in Unicode NFC, such as one with combining accents.
 
-    The same name in its usual form gives another id.
+    The NFC form of the same name would yield a different ID.
     """
     return [
         user
@@ -46,13 +46,13 @@ def decomposed(config: Config) -> list[User]:
 
 
 def composed(name: str) -> str:
-    import unicodedata  # imported here: it takes a megabyte, and most servers never need it
+    import unicodedata  # imported lazily: it uses 1 MB, and most servers never need it
 
     return unicodedata.normalize("NFC", name)
 
 
 def _check_quotes(given: Mapping[str, Given]) -> None:
-    """Refuse credentials in quotes, because clients may use them with or without the quotes. Raises: ConfigError."""
+    """Reject quoted credentials, because clients might use them with or without the quotes. Raises: ConfigError."""
     for path in SHARED_CREDENTIALS:
         entry = given.get(path)
         if entry and entry.place.startswith("BLEEPSTORE_") and unquoted(text := str(entry.value or "")) != text:
@@ -63,9 +63,9 @@ def _check_quotes(given: Mapping[str, Given]) -> None:
 
 
 def _check_endpoint(place: str, config: Config) -> None:
-    """Refuse a URL that ends with the bucket. Raises: ConfigError.
+    """Reject an endpoint URL that ends with the bucket name. Raises: ConfigError.
 
-    Blobs could be written and read, but not listed, so the sweep would fail.
+    With such a URL, blobs could be written and read but not listed, so the sweep would fail.
     """
     aws = config.storage.aws
     path = urlsplit(aws.endpoint_url).path.strip("/")

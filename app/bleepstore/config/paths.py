@@ -1,8 +1,8 @@
-"""Resolves relative paths in a configuration file. They are relative to the file's folder, not to the current one.
+"""Resolves relative paths in a configuration file against the file's directory.
 
-Paths in variables and flags are relative to the current folder. Earlier versions also used it for paths in the file, so
-files that exist there and not beside the configuration file are still found. `bleepstore.config.data_paths` does the same for
-data, but decides for all data paths together. See specs/decisions/0041.
+Paths in variables and flags are relative to the working directory. Earlier versions resolved paths in the file that way
+too, so the working directory is still searched as a fallback. Data paths are resolved in `data_paths.py`, which chooses
+one base directory for all of them. See specs/decisions/0041.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import Final, Self
 
 from bleepstore.config.kinds import Text
 
-# The setting that says where each local engine or back end keeps its data.
+# The setting that holds the data path of each local engine or backend.
 METADATA_PATHS: Final = {
     "sqlite": "metadata.sqlite.path",
     "rocksdb": "metadata.rocksdb.path",
@@ -28,12 +28,12 @@ STORAGE_PATHS: Final = {
 }
 DATA_PATHS: Final = frozenset({*METADATA_PATHS.values(), *STORAGE_PATHS.values()})
 
-_UNREPLACED: Final = ("~", "$")  # a shell would have replaced what begins with these
+_UNREPLACED: Final = ("~", "$")  # prefixes that a shell would have expanded
 
 
 @dataclass(frozen=True, slots=True)
 class FilePath(Text):
-    """The path of a file or folder, cleaned by `as_meant`."""
+    """A setting that is the path of a file or directory. It is normalised by `clean_path`."""
 
     def parse(self, value: object) -> str:
         return as_meant(Text.parse(self, value))
@@ -41,14 +41,14 @@ class FilePath(Text):
 
 @dataclass(frozen=True, slots=True)
 class Folders:
-    """The folders in which the relative paths of a configuration file are looked up.
+    """The directories against which the relative paths in a configuration file are resolved.
 
-    `home` is normally the file's folder, according to the path that was given. Links are not followed, because
-    Kubernetes mounts files as links into a folder whose name changes. Some files have no lasting folder: a pipe has
-    none, and that of a single file mounted into a container is lost with the container. For them, `home` is the data
-    directory if there is one, otherwise the current folder.
+    `home` is normally the directory in the file's path as given. Symbolic links are not followed, because Kubernetes
+    mounts files as links into a directory whose name changes. A pipe has no directory, and the directory of a single
+    file mounted into a container is lost with the container. In those two cases, `home` is the data directory if one is
+    set, otherwise the working directory.
 
-    `others` are further folders to search: the one of the file that a link leads to, and the current one.
+    `others` are the fallbacks: the directory of the link's target, and the working directory.
     """
 
     file: str
@@ -57,28 +57,28 @@ class Folders:
 
     @classmethod
     def of(cls, file: str, data_dir: str = "", current: str | None = None) -> Self | None:
-        """Return the folders for `file`, or None if it is empty or does not exist.
+        """Return the search directories for `file`, or None if `file` is "" or does not exist.
 
-        `current` replaces the current folder.
+        `current` overrides the working directory.
         """
         try:
             if not file:
                 return None
             is_regular = stat.S_ISREG(os.stat(file).st_mode)
         except OSError:
-            return None  # the file is read later, and that reports the error
+            return None  # the error is reported later, when the file is read
         folders = [os.path.dirname(path) for path in (os.path.abspath(file), os.path.realpath(file)) if is_regular]
         try:
             folders.append(current or os.getcwd())
         except OSError:
-            folders += [] if folders else ["/"]  # the current folder was deleted
+            folders += [] if folders else ["/"]  # the working directory was deleted
         if not is_regular or _is_mounted(file):
             folders.insert(0, os.path.abspath(data_dir) if data_dir else folders[-1])
         home, *others = dict.fromkeys(folders)
         return cls(file, home, tuple(others))
 
     def lead_to(self, path: str) -> str:
-        """Return the full path of a file that should exist, such as a key or a certificate."""
+        """Return the absolute path of a file such as a key or certificate, from the first directory that has it."""
         if not is_relative(path):
             return path
         paths = [joined(folder, path) for folder in (self.home, *self.others)]
@@ -98,16 +98,16 @@ def _is_mounted(file: str) -> bool:
 
 
 def as_meant(path: str) -> str:
-    """Return a path without the quotes and blanks around it, and with "~" replaced by the home folder.
+    """Strip surrounding quotes and whitespace from a path, and expand "~". Raises: ValueError.
 
-    A shell would have done so, but none reads configuration files, `docker --env-file` or lists in Compose files. If a
-    file has exactly the given name, that file is meant. Raises: ValueError.
+    No shell does this for configuration files, `docker --env-file` or lists in Compose files. If a file exists under
+    the literal name, that name is kept.
     """
     meant = os.path.expanduser(unquoted(path.strip()).strip())
     if meant == path and not meant.startswith(_UNREPLACED):
         return path
     if os.path.lexists(path):
-        return f"./{path}" if path.startswith(_UNREPLACED) else path  # "./", so that reading it again changes nothing
+        return f"./{path}" if path.startswith(_UNREPLACED) else path  # "./" makes a second call a no-op
     if meant.startswith(_UNREPLACED):
         raise ValueError(f"nothing replaces {meant.split('/')[0]} here; write the full path")
     return meant
@@ -118,7 +118,7 @@ def unquoted(text: str) -> str:
 
 
 def joined(folder: str, path: str) -> str:
-    """Join like os.path.join, but without "./" in the result. ".." stays: it leads elsewhere if it follows a link."""
+    """Join like os.path.join, but drop "." components. Keep "..", which cannot be collapsed after a symbolic link."""
     return os.path.join(folder, *(part for part in path.split("/") if part != ".")) if is_relative(path) else path
 
 
@@ -128,9 +128,9 @@ def is_relative(path: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class DataPath:
-    """Where an engine or back end keeps its data, and the setting that says so.
+    """The data path of an engine or backend, and the setting that defines it.
 
-    `setting` is for example "storage.local.root_dir", or "storage.backends.cold.local.root_dir" for a named back end.
+    `setting` is, for example, "storage.local.root_dir", or "storage.backends.cold.local.root_dir" for a named backend.
     """
 
     setting: str
@@ -149,7 +149,7 @@ class DataPath:
         return replace(self, path=joined(folder, self.path))
 
     def has_data(self) -> bool:
-        """Return whether a server has stored data there."""
+        """Return whether a server has stored data at this path."""
         if self.setting in (METADATA_PATHS["rocksdb"], METADATA_PATHS["local"]):
             return os.path.isdir(self.path) and bool(os.listdir(self.path))
         if self.setting.endswith("root_dir"):

@@ -17,7 +17,7 @@ from bleepstore.util.text_files import read_secret, read_text
 
 DEFAULT, FILE, MINIO, ENVIRONMENT, FLAG = range(5)
 
-# The settings that --data-dir and BLEEPSTORE_DATA_DIR provide, unless they are set themselves.
+# --data-dir and BLEEPSTORE_DATA_DIR supply these settings, unless they are set explicitly.
 DATA_DIR = "data_dir"
 _IN_DATA_DIR = {
     "metadata.sqlite.path": "metadata.db",
@@ -28,9 +28,9 @@ _IN_DATA_DIR = {
     "storage.memory.snapshot_path": "memory.snapshot",
 }
 
-SHARED_CREDENTIALS = ("auth.access_key", "auth.secret_key", "observability.metrics_token")  # clients use them as well
+SHARED_CREDENTIALS = ("auth.access_key", "auth.secret_key", "observability.metrics_token")  # also used by clients
 
-# Settings that name a file with the value of another setting: the one without "_file".
+# Each of these settings names a file that holds the value of the same setting without "_file".
 SECRET_FILES = frozenset(
     {
         "auth.access_key_file",
@@ -43,7 +43,7 @@ SECRET_FILES = frozenset(
     }
 )
 
-# Variables with our prefix that are not settings.
+# BLEEPSTORE_ variables that are not settings.
 OTHER_VARIABLES = frozenset(
     {
         "BLEEPSTORE_ADMIN_ENDPOINT",
@@ -55,7 +55,7 @@ OTHER_VARIABLES = frozenset(
 )
 TEST_VARIABLES = "BLEEPSTORE_TEST_"
 
-# Kubernetes and container links set such variables in other containers, to describe a service called "bleepstore…".
+# Kubernetes and container links inject these variables to describe a service whose name starts with "bleepstore".
 _SERVICE_VARIABLE = re.compile(
     r"BLEEPSTORE\w*_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)"
 )
@@ -69,9 +69,9 @@ def gather(
     file: str,
     defaults: Mapping[str, str],
 ) -> dict[str, Given]:
-    """Return the values that were given, by setting. The source with the highest precedence counts.
+    """Collect the unparsed value of each setting that was given, from the source with the highest precedence.
 
-    `file` is empty if there is none. `defaults` are those of the command. Raises: ConfigError.
+    `file` is empty if there is no configuration file. `defaults` holds command-specific defaults. Raises: ConfigError.
     """
     given = {name: Given(value, "the command's default", DEFAULT) for name, value in defaults.items()}
     given |= _from_file(settings, file) if file else {}
@@ -86,9 +86,9 @@ def gather(
 
 
 def resolve(settings: Mapping[str, Setting], given: dict[str, Given]) -> dict[str, object]:
-    """Return typed values by setting. Raises: ConfigError.
+    """Parse the given values and return them, keyed by setting. Raises: ConfigError.
 
-    The contents of a secret's file become the value of the setting that the file is for. `given` is updated with that
+    A setting such as `auth.secret_key_file` supplies the value of `auth.secret_key`, and `given` is updated with that
     source.
     """
     values = {name: _parse(settings[name], entry) for name, entry in given.items()}
@@ -114,7 +114,7 @@ def _parse(setting: Setting, entry: Given) -> object:
 def _secret_from_file(setting: Setting, entry: Given, path: str) -> object:
     try:
         secret = read_secret(path)
-        # Errors in a list of keys name the line, so its empty lines must stay.
+        # Errors in a key file report line numbers, so its empty lines must be kept.
         return setting.kind.parse(read_text(path) if isinstance(setting.kind, MasterKeyRing) else secret)
     except ValueError as error:
         raise ConfigError(f"{entry.place}: {error}") from None
@@ -141,7 +141,7 @@ def _leaves(
     for key, value in node.items():
         name = f"{prefix}{key}"
         if name in settings:
-            if type(value) is int and isinstance(settings[name].kind, Text):  # TOML does not tell how it was typed
+            if type(value) is int and isinstance(settings[name].kind, Text):  # TOML loses a number's original text
                 raise ConfigError(f"{path}: {name}: expected text; put it in quotes")
             yield name, value
         elif name not in sections:
@@ -162,7 +162,10 @@ def _split(settings: Mapping[str, Setting]) -> list[list[str]]:
 def _from_environment(
     settings: Mapping[str, Setting], environ: Mapping[str, str], referred: set[str]
 ) -> dict[str, Given]:
-    """`referred` are the variables that the file uses. They may have our prefix without being settings."""
+    """Return the settings given as BLEEPSTORE_ variables.
+
+    An unknown variable is an error unless it is in `referred`, the variables that the configuration file expands.
+    """
     by_variable = {setting.variable: setting for setting in settings.values()}
     given = {}
     for variable, value in environ.items():
@@ -178,9 +181,9 @@ def _from_environment(
 
 
 def _without_quotes(setting: Setting, value: str) -> str:
-    """Return the value without the quotes that `docker --env-file` and lists in Compose files pass on.
+    """Strip the quotes that `docker --env-file` and lists in Compose files leave around a value.
 
-    Credentials and prefixes may really contain quotes, so they stay unchanged. Paths are cleaned when they are parsed.
+    Credentials and prefixes are unchanged, because their quotes may be intentional. Paths are cleaned when parsed.
     """
     if setting.path in SHARED_CREDENTIALS or setting.path.endswith(".prefix") or isinstance(setting.kind, FilePath):
         return value
@@ -203,12 +206,12 @@ def _from_flags(settings: Mapping[str, Setting], overrides: Mapping[str, str]) -
 
 
 def data_dir(overrides: Mapping[str, str], environ: Mapping[str, str]) -> str:
-    """Return the data directory, or an empty text if none is given. Raises: ConfigError."""
+    """Return the data directory, or "" if none is given. Raises: ConfigError."""
     return _path("--data-dir", overrides.get(DATA_DIR), "BLEEPSTORE_DATA_DIR", environ)
 
 
 def config_file(path: str | None, environ: Mapping[str, str]) -> str:
-    """Return the path of the configuration file, or an empty text if none is given. Raises: ConfigError."""
+    """Return the path of the configuration file, or "" if none is given. Raises: ConfigError."""
     return _path("--config", path, "BLEEPSTORE_CONFIG", environ)
 
 

@@ -1,4 +1,4 @@
-"""Where records of access logs wait for their delivery."""
+"""Chooses the directory in which access log records are spooled until they are delivered."""
 
 from __future__ import annotations
 
@@ -10,23 +10,23 @@ from typing import Final
 
 from bleepstore.config.model import Config
 
-# They may change while records wait.
+# Secrets are left out of the directory's name, because they may change while records are spooled.
 _SECRETS: Final = re.compile(r"(?<=//)[^/@]*@|(?<=password=)[^&\s]*|(?<=AccountKey=)[^;]*")
 
 
 def waiting_dir(config: Config) -> str | None:
-    """Return the directory for records that wait, or None if nothing of the server is to outlive it.
+    """Return the directory for spooled access log records, or None if the server keeps nothing on disk.
 
-    Servers without data in local files have no lock on their data directory, so those of several stores may use the same.
-    Each store has a folder of its own there, named after the settings that say where its metadata are.
+    A server without local data files does not lock its data directory, so several stores may share that directory. Each
+    then gets its own subdirectory, named after a hash of its metadata engine's settings.
     """
     engine = config.metadata.engine
     if config.data_dir is not None or engine == "memory":
         return config.data_dir
-    settings = getattr(config.metadata, engine, None)  # a plug-in has none here
+    settings = getattr(config.metadata, engine, None)  # a plug-in engine has no settings section
     chosen = [] if settings is None else [(each.name, getattr(settings, each.name)) for each in fields(settings)]
     text = _SECRETS.sub("", repr([(name, value) for name, value in chosen if value and name != "password"]))
-    home = os.path.dirname(config.metadata.sqlite.path) or "."  # as --data-dir says
+    home = os.path.dirname(config.metadata.sqlite.path) or "."  # follows --data-dir
     return os.path.join(home, f"{engine}-{sha256(text.encode()).hexdigest()[:12]}")
 
 

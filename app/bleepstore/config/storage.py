@@ -1,4 +1,4 @@
-"""The settings of each storage back end: where it keeps its blobs, and the credentials it uses."""
+"""The settings of each storage backend: where it keeps its blobs, and the credentials it uses."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _PREFIX = re.compile(r"[A-Za-z0-9!_.*'()/-]{0,512}", re.ASCII)
 
 
 def endpoint(text: str) -> str | None:
-    """Return an error message, unless the text is empty or the URL of a service."""
+    """Return an error message, unless the string is empty or a valid http(s) endpoint URL."""
     parts = urlsplit(text)
     if not text or (parts.scheme in ("http", "https") and parts.hostname and not parts.query and not parts.fragment):
         return None
@@ -24,7 +24,7 @@ def endpoint(text: str) -> str | None:
 
 
 def prefix(text: str) -> str | None:
-    """Return an error message, unless all services accept the text at the beginning of a name."""
+    """Return an error message, unless the string is a key prefix that every cloud service accepts."""
     if _PREFIX.fullmatch(text) and not text.startswith("/") and "//" not in text and "../" not in text:
         return None
     return "expected letters, digits and any of !_.*'()-/, without a slash at the front or two in a row"
@@ -57,7 +57,10 @@ class SqliteObjects:
 
 @dataclass(frozen=True, slots=True)
 class Aws:
-    """If no keys are set, boto3 looks for them in the environment, a profile, a web identity and the instance role."""
+    """Settings of the `aws` backend.
+
+    If no keys are set, boto3 tries the environment, a profile, a web identity and the instance role.
+    """
 
     bucket: str = setting("", Text(), "bucket that holds the objects' bytes")
     prefix: str = setting("", Text(prefix), "prefix of the names of our objects")

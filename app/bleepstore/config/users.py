@@ -1,4 +1,4 @@
-"""`auth.users` and `auth.users_file`: all users except root."""
+"""Parses `auth.users` and `auth.users_file`, which configure users other than root."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bleepstore.util.text_files import TypedNumber, read_secret, read_text
 USERS_MAX = 10_000
 
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
-_COMMENT = re.compile(r"(^|\s)#.*")  # a # within a secret begins none
+_COMMENT = re.compile(r"(^|\s)#.*")  # a # inside a secret does not start a comment
 _QUOTED = re.compile(r"""(["']).*\1""")
 _USER_ID = re.compile(r"[0-9a-f]{64}")
 _USER_KEYS = ("name", "id", "access_key", "secret_key", "secret_key_file")
@@ -24,7 +24,7 @@ _USER_KEYS = ("name", "id", "access_key", "secret_key", "secret_key_file")
 
 @dataclass(frozen=True, slots=True)
 class User:
-    """`id` is the canonical user id: 64 hexadecimal digits."""
+    """A user defined in the configuration. `id` is the canonical user ID: 64 hexadecimal digits."""
 
     name: str
     id: str
@@ -32,13 +32,13 @@ class User:
     secret_key: str
 
     def __repr__(self) -> str:
-        """Omit the secret key, because the text may end up in a log."""
+        """Omit the secret key, because the result may be logged."""
         return f"User(name={self.name!r}, id={self.id!r}, access_key={self.access_key!r})"
 
 
 @dataclass(frozen=True, slots=True)
 class Users:
-    """Parses a YAML list of mappings, or the same as JSON text. Errors show no values, because they may be secrets."""
+    """Parses `auth.users` from a YAML list or a JSON string. Errors never show values, because they may be secrets."""
 
     def parse(self, value: object) -> tuple[User, ...]:
         entries = _from_json(value) if isinstance(value, str) else value
@@ -50,7 +50,7 @@ class Users:
 
 
 def read_users(path: str, others: tuple[User, ...], environ: Mapping[str, str]) -> tuple[User, ...]:
-    """Return `others` and the users in a file of KEY:SECRET lines. A user's name is the access key. Raises: ValueError."""
+    """Return `others` plus the users in a file of KEY:SECRET lines, named by their access keys. Raises: ValueError."""
     users, variables = list(others), Variables(environ)
     for number, written in enumerate(read_text(path).split("\n"), start=1):
         line = _COMMENT.sub("", written).rstrip()
@@ -100,7 +100,7 @@ def _user(place: str, entry: object) -> User:
 
 
 def _user_text(place: str, value: object) -> str:
-    """Return text as it was written. Numbers are accepted from YAML files only, where their original text is known."""
+    """Return a user's field as it was written. Numbers are accepted only from YAML, which keeps their original text."""
     value = str(value) if isinstance(value, TypedNumber) else value
     if not isinstance(value, str):
         raise ValueError(f"{place}: expected text; put it in quotes")

@@ -1,6 +1,6 @@
-"""Replaces ${NAME} in the values of a file with the environment's variable of that name. `$${` stands for `${`.
+"""Expands ${NAME} in configuration values from the environment. `$${` is the escape for a literal `${`.
 
-Only upper-case names count. What a variable contains is not searched again. See specs/decisions/0047.
+Only upper-case names are expanded, and expansion is not recursive. See specs/decisions/0047.
 """
 
 from __future__ import annotations
@@ -9,27 +9,28 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
-_DEPTH_MAX: Final = 4  # of lists and mappings in one value; no setting has more, and YAML's aliases can form a circle
+# Maximum nesting of lists and mappings in a value. No setting is deeper, and YAML aliases can form cycles.
+_DEPTH_MAX: Final = 4
 
-# The last group finds a shell's forms, such as ${NAME:-default}. As text, they would be secrets that anybody can guess.
+# The last group catches shell syntax such as ${NAME:-default}. Taken literally, it would be a guessable secret.
 _REFERENCE = re.compile(r"\$\$\{|\$\{([A-Z_][A-Z0-9_]*)(\}|[-:?+=][^}]*\})")
 
 
 class Variables:
-    """Expands values, and notes in `used` the names of the variables that it has put in."""
+    """Expands ${NAME} in values, and records the names of the substituted variables in `used`."""
 
     def __init__(self, environ: Mapping[str, str]) -> None:
         self._environ = environ
         self.used: list[str] = []
 
     def expand_text(self, text: str) -> str:
-        """Raises: ValueError."""
+        """Expand one string. Raises: ValueError for an unset variable or unsupported syntax."""
         return _REFERENCE.sub(self._replacement, text)
 
     def expand(self, value: object, key: str = "", keeps: Callable[[str, str], bool] = lambda *_: False) -> object:
-        """Return the value of `key` with all texts in it expanded, except for the keys of mappings.
+        """Return the value of `key` with all of its strings expanded, except for mapping keys. Raises: ValueError.
 
-        `keeps` is asked with a text's key and the text whether it stays as it is. Raises: ValueError.
+        A string is left unchanged if `keeps(key, string)` returns true.
         """
         return _mapped(value, key, lambda key, text: text if keeps(key, text) else self.expand_text(text))
 
@@ -46,19 +47,19 @@ class Variables:
 
 
 def names_in(value: object) -> set[str]:
-    """Return the names of the variables that the texts in a value refer to."""
+    """Return the names of the variables that the strings in a value refer to."""
     names: set[str] = set()
     _mapped(value, "", lambda _, text: names.update(name for name, _ in _REFERENCE.findall(text) if name))
     return names
 
 
 def escaped(text: str) -> str:
-    """Return what a file must say to mean this text."""
+    """Escape "${", so that a configuration file reproduces the string literally."""
     return text.replace("${", "$${")
 
 
 def _mapped(value: object, key: str, change: Callable[[str, str], object], depth: int = 0) -> object:
-    """Return a copy of a value, with `change(key, text)` in place of each text that has something to expand."""
+    """Return a copy of a value in which each string that needs expansion is replaced by `change(key, text)`."""
     if isinstance(value, str) and _REFERENCE.search(value):
         return change(key, value)
     if isinstance(value, list) and depth < _DEPTH_MAX:

@@ -1,4 +1,4 @@
-"""Parses YAML. Whole numbers keep their original text, and duplicate keys are refused."""
+"""Parses YAML. Integers keep their original text, and duplicate keys are rejected."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ _QUOTED = re.compile(r""" ?['"].*['"]""", re.DOTALL)
 
 
 def parse_yaml(path: str, text: str) -> object:
-    """Return the document in the text of a file. Raises: ConfigError, which never quotes a value."""
+    """Parse the text of the YAML file at `path`. Raises: ConfigError, which never quotes a value."""
     import yaml
 
     if _is_deep(text):
         raise ConfigError(f"{path}: is nested too deeply")
     try:
         try:
-            # The C parser takes a tenth of the time, which matters with thousands of users.
+            # The C parser is ten times as fast, which matters with thousands of users.
             return _load(path, text, getattr(yaml, "CSafeLoader", yaml.SafeLoader))
         except yaml.YAMLError:
-            return _load(path, text, yaml.SafeLoader)  # accepts some texts that the C parser refuses, such as "{port:}"
+            return _load(path, text, yaml.SafeLoader)  # accepts some input that the C parser rejects, such as "{port:}"
     except RecursionError:
         raise ConfigError(f"{path}: is nested too deeply") from None
     except yaml.YAMLError as error:
@@ -34,7 +34,7 @@ def parse_yaml(path: str, text: str) -> object:
 
 
 def _problem(error: Any, text: str) -> str:
-    """Return the place and kind of a syntax error. PyYAML's own message shows the line, which may hold a secret."""
+    """Describe a syntax error and its position. PyYAML's own message quotes the line, which may contain a secret."""
     if not hasattr(error, "problem_mark"):
         return f"{position(text, error.position)}: {error.reason}"
     problem = f"{_place(error.problem_mark)}: {_without_values(error.problem)}"
@@ -48,13 +48,13 @@ def _place(mark: Any) -> str:
 
 
 def _without_values(message: str) -> str:
-    """Return one of PyYAML's messages without what it quotes from the text. What it expected may stay."""
+    """Remove quoted input from a PyYAML message. A quoted token that the parser expected is kept."""
     said = message.partition(", but ")[0]
     return said if "expected" in said.split()[:4] and not said.startswith("found") else _QUOTED.sub("", said)
 
 
 def _load(path: str, text: str, base: Any) -> object:
-    """`base` is one of PyYAML's safe loaders."""
+    """Parse the text with a stricter subclass of `base`, which is one of PyYAML's safe loaders."""
     import yaml
 
     def refusal(problem: str, node: Any) -> Exception:
@@ -93,7 +93,7 @@ def _load(path: str, text: str, base: Any) -> object:
 def _is_deep(text: str) -> bool:
     """Return whether more than DEPTH_MAX brackets are open at once.
 
-    Brackets in quotes are counted as well, because no real configuration has so many unclosed ones.
+    Brackets inside quotes are counted too, which is harmless: no real configuration has that many unclosed ones.
     """
     depth = 0
     for bracket in _BRACKET.finditer(text):

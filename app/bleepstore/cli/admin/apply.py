@@ -1,4 +1,4 @@
-"""`bleepstore admin apply FILE`: makes the policies, users and access keys in a file those of the server.
+"""`bleepstore admin apply FILE`: creates or updates the policies, users and access keys that a file declares.
 
     policies:
       - {name: photos, document: {Version: "2012-10-17", Statement: […]}}
@@ -7,8 +7,8 @@
     keys:
       - {access_key: ann-key, user: ann, secret_key_file: ann.secret}
 
-Paths are relative to the folder of the file. ${NAME} is replaced as in a configuration, but not in policy documents.
-Applying a file again changes only what differs. What is not in the file stays as it is, so nobody is removed.
+Paths are relative to the file's directory. ${NAME} is expanded as in a configuration file, except in policy documents.
+Applying a file again changes only the differences. Users, keys and policies that the file omits are never removed.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from bleepstore.config.kinds import nearest, without_value
 from bleepstore.config.variables import Variables
 from bleepstore.util.text_files import read_secret
 
-PAUSE_S: Final = 1.0  # between two attempts to reach a server that does not answer yet
+PAUSE_S: Final = 1.0  # between attempts to reach a server that is not responding yet
 WAIT_MAX_S: Final = 3_600
 ENTRIES_MAX: Final = 10_000  # of each kind
 
@@ -36,13 +36,13 @@ _NAMES: Final = {
     "users": ("name", "policies"),
     "keys": ("access_key", "user", "secret_key", "secret_key_file", "policy"),
 }
-_DOCUMENTS: Final = ("document", "policy")  # ${…} in them is a variable of the policy language
+_DOCUMENTS: Final = ("document", "policy")  # not expanded: ${…} in these fields is a policy variable
 
 Entry = Mapping[str, Any]
 
 
 class Done(NamedTuple):
-    """What was changed, for the person who reads the output."""
+    """One change that was applied, as a row of the command's output."""
 
     kind: str
     name: str
@@ -65,7 +65,7 @@ def _apply(client: AdminClient, options: Options) -> None:
         for work, kind in ((_apply_policy, "policies"), (_apply_user, "users"), (_apply_key, "keys")):
             for entry in wanted[kind]:
                 done += (each._asdict() for each in work(client, entry))
-    finally:  # if the server refuses something, say what was done before
+    finally:  # if a request fails, still print the changes that were already applied
         print_rows(done, Done._fields, options)
 
 
@@ -91,7 +91,7 @@ def _apply_policy(client: AdminClient, entry: Entry) -> Iterator[Done]:
 
 
 def _apply_user(client: AdminClient, entry: Entry) -> Iterator[Done]:
-    """Give a user exactly the policies of the entry. His groups and whether he is enabled stay as they are."""
+    """Create or update a user with exactly the entry's policies. Their groups and enabled state do not change."""
     name, policies = entry["name"], [str(each) for each in entry.get("policies") or ()]
     before = _find(client, "users", name)
     if before is None:
@@ -109,7 +109,7 @@ def _apply_user(client: AdminClient, entry: Entry) -> Iterator[Done]:
 
 
 def _apply_key(client: AdminClient, entry: Entry) -> Iterator[Done]:
-    """Give a user an access key. The server does not tell the secret of one that exists, so it is always set."""
+    """Create or update an access key. The secret is always set, because the server never returns it for comparison."""
     name, user = entry["access_key"], entry["user"]
     changes = {"secret_key": entry["secret_key"], "policy": entry.get("policy")}
     before = _find(client, "credentials", name)
@@ -124,7 +124,7 @@ def _apply_key(client: AdminClient, entry: Entry) -> Iterator[Done]:
 
 
 def _other_limits(key: Entry, entry: Entry) -> str:
-    """Return a remark on the limits of an access key that the file does not name, or an empty text."""
+    """Return a remark about an inherited policy or an expiry date of the key, or "" if it has neither."""
     inherits = key.get("inherited_policies") or (key["policy"] and not entry.get("policy"))
     policy = "; inherits the policy of the key that applies the file" if inherits else ""
     return f"{policy}; expires {key['expires']}" if key["expires"] else policy
@@ -144,7 +144,7 @@ def _find(client: AdminClient, *path: str) -> dict[str, Any] | None:
 
 
 def read(path: str) -> dict[str, list[dict[str, Any]]]:
-    """Return the entries of each kind. Secrets are read from their files. Raises: ConfigError."""
+    """Return the file's policies, users and keys, with each `secret_key_file` read. Raises: ConfigError."""
     document = read_document(path) or {}
     if not isinstance(document, dict):
         raise ConfigError(f"{path}: expected {', '.join(_NAMES)}, each a list")
@@ -213,7 +213,7 @@ def _check_names(place: str, given: Mapping[Any, Any], known: Mapping[str, Any] 
 
 
 def _plain(value: Any) -> Any:
-    """Return a value as JSON has it. YAML reads the version of a policy, 2012-10-17, as a date."""
+    """Convert a value to JSON types. This is needed because YAML parses the policy version 2012-10-17 as a date."""
     return json.loads(json.dumps(value, default=str))
 
 

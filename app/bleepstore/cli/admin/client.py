@@ -1,4 +1,4 @@
-"""Sends requests to the administration API of a server, on this machine or another one."""
+"""An HTTP client for the administration API of a local or remote server."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ Query = Mapping[str, str | None]  # parameters that are None or empty are not se
 
 
 class Refused(Exception):
-    """The server has refused a request, or cannot be reached. The text is for the person at the command line.
+    """The server rejected a request or could not be reached. The message is meant for the command-line user.
 
-    `status` is that of the answer, 0 if there is none.
+    `status` is the HTTP status of the response, or 0 if there was no response.
     """
 
     def __init__(self, text: str, status: int = 0) -> None:
@@ -43,14 +43,15 @@ class Refused(Exception):
 
 
 class AdminClient:
-    """`url` is the API's address, empty for the server of this configuration. The configuration has the credentials.
+    """A client for the administration API at `url`. If `url` is empty, the address comes from the configuration.
 
-    Its token is used if there is one, else the root user's keys sign. `cert_file` has the server's certificate if no
-    authority that this machine knows has signed it. Raises: ConfigError if there is no address.
+    Requests carry `auth.admin_token` if it is set, and are otherwise signed with the root user's keys. `cert_file` is
+    the server's certificate, needed if no trusted CA has signed it. Raises: ConfigError if the address is unknown.
     """
 
     def __init__(self, config: Config, url: str = "", cert_file: str = "") -> None:
-        # The image sets "auto", which follows from S3's port. The server may have that or TLS from its file.
+        # The container image sets "auto", which derives the address from the S3 port. That address is wrong if the
+        # server gets its port or TLS settings from a configuration file that this command was not given.
         self._hint = f". {_NAME_THE_FILE}" if not url and config.server.admin_bind in ("", AUTO) else ""
         cert_file = cert_file or ("" if url else config.server.tls.cert_file)
         url = url or endpoint(config, *host_and_port(config.admin_address or _automatic_address(config)))
@@ -66,15 +67,15 @@ class AdminClient:
         self._connection.close()
 
     def ask(self, method: str, *path: str, body: object = None, query: Query | None = None) -> Any:
-        """Return what the server answers, or None. `path` are the parts of the path below /admin. Raises: Refused.
+        """Send a request and return the parsed JSON response, or None if it is empty. Raises: AdminError.
 
-        `body` is sent as JSON, or as it is if it is bytes.
+        `path` is the path segments below /admin. `body` is encoded as JSON unless it is bytes.
         """
         text = self.text(method, *path, body=body, query=query)
         return json.loads(text) if text else None
 
     def text(self, method: str, *path: str, body: object = None, query: Query | None = None, accept: str = "") -> str:
-        """Do as `ask`, and return the answer as text. Raises: Refused."""
+        """Send a request as `request` does, but return the response body as text. Raises: AdminError."""
         sent = b"" if body is None else body if isinstance(body, bytes) else json.dumps(body).encode()
         parameters = urlencode({name: value for name, value in (query or {}).items() if value}, quote_via=quote)
         target = "/admin/" + "/".join(quote(part, safe="") for part in path) + (f"?{parameters}" if parameters else "")
@@ -86,14 +87,14 @@ class AdminClient:
             answer = self._connection.getresponse()
             text = answer.read(ANSWER_MAX_BYTES).decode(errors="replace")
         except (OSError, http.client.HTTPException) as error:
-            self._connection.close()  # otherwise it would not take another request
+            self._connection.close()  # reset the connection, so that it accepts another request
             raise Refused(f"no answer from {self._url}: {error or type(error).__name__}{self._hint}") from None
         if answer.status >= 300:
             raise Refused(self._reason(answer.status, text), answer.status)
         return text
 
     def all(self, name: str, **query: str | None) -> Iterator[dict[str, Any]]:
-        """Yield all entries of a listing, page by page. Raises: Refused."""
+        """Yield all entries of a paginated listing. Raises: AdminError."""
         after: str | None = None
         while True:
             page = self.ask("GET", *name.split("/"), query={**query, "after": after})
@@ -128,9 +129,10 @@ class AdminClient:
 
 
 def _automatic_address(config: Config) -> str:
-    """Return the address that `server.admin_bind: auto` gives, as `make run` sets it, if something listens there.
+    """Return the address that `server.admin_bind: auto` would use, if a process listens there. Raises: ConfigError.
 
-    Another program may have that port. So a token, which it could use, is never sent there. Raises: ConfigError.
+    `make run` starts the server with that setting. The port may belong to another program, which could reuse a bearer
+    token, so the address is never guessed when a token is configured.
     """
     address = fill(config, {"server.admin_bind": AUTO}).admin_address
     if address and not config.auth.admin_token:
@@ -143,18 +145,18 @@ def _automatic_address(config: Config) -> str:
 
 
 def _connection(url: str, cert_file: str) -> http.client.HTTPConnection:
-    """Return a connection, which is not opened yet. `cert_file`: the server has this certificate."""
+    """Return an unopened connection. If `cert_file` is given, the server is verified against that certificate."""
     parts = urlsplit(url)
     host = parts.hostname or ""
     if parts.scheme == "http":
         return http.client.HTTPConnection(host, parts.port, timeout=TIMEOUT_S)
     context = ssl.create_default_context()
     if cert_file:
-        # The certificate may be for other names, such as public ones, but nobody else has its private key.
+        # Skip the host name check. The certificate may cover only public names, and only the server has its key.
         try:
             with plain_path(cert_file) as path:
                 context = ssl.create_default_context(cafile=path)
-        except OSError as error:  # SSLError is one
+        except OSError as error:  # includes SSLError
             raise ConfigError(f"cannot use the certificate in {cert_file}: {error.strerror or error}") from None
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         context.check_hostname = False

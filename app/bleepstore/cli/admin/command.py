@@ -22,7 +22,7 @@ _BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes",
 
 
 def add_commands(commands: argparse.ArgumentParser, add: Callable[..., argparse.ArgumentParser]) -> None:
-    """Add everything below `bleepstore admin`, whose parser is `commands`, by the function that adds all commands."""
+    """Add the subcommands of `bleepstore admin` to its parser, `commands`. `add` creates the parser of one command."""
     to = commands.add_subparsers(metavar="COMMAND", required=True)
 
     def group(name: str = "", text: str = "") -> Add:
@@ -69,7 +69,7 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _run(work: Work, invocation: Invocation) -> int:
-    """Do some work with a server. Return 1 if it refuses or does not answer."""
+    """Connect to the server and run `action`. Return 1 if the server rejects a request or does not respond."""
     options = invocation.options
     client = AdminClient(
         invocation.config, options.endpoint or os.environ.get(ENDPOINT_VARIABLE, ""), options.cert_file

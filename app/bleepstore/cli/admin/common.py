@@ -1,4 +1,4 @@
-"""What the commands of `bleepstore admin` have in common: how they are added, and how they print answers."""
+"""Helpers shared by the `bleepstore admin` commands, for defining subcommands and printing responses."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from bleepstore.config.kinds import Size
 from bleepstore.config.model import SIZE_MAX_BYTES
 
 Options = argparse.Namespace
-Work = Callable[[AdminClient, Options], None]  # raises Refused
+Work = Callable[[AdminClient, Options], None]  # raises AdminError
 
 
-_NO_LIMIT: Final = -1  # an option that says "none"
+_NO_LIMIT: Final = -1  # the parsed value of "none"
 
 
 class Add(Protocol):
-    """Adds a command to a group. `arguments` is how its usage shows them."""
+    """A function that adds a command to a group. `arguments` is the positional part of the command's usage line."""
 
     def __call__(self, name: str, work: Work, text: str, arguments: str = "") -> argparse.ArgumentParser: ...
 
@@ -49,7 +49,7 @@ def add_quota(add: Add, kind: str, what: str, argument: str = "NAME") -> None:
 
 
 def _quota(kind: str, client: AdminClient, options: Options) -> None:
-    """Show the limits, or set those that are given. The other one stays."""
+    """Print the quota, after setting any limits given as options. A limit that is not given keeps its value."""
     found = client.ask("GET", kind, options.name, "quota")
     given = {name: value for name in ("max_bytes", "max_objects") if (value := getattr(options, name)) is not None}
     if given:
@@ -60,7 +60,7 @@ def _quota(kind: str, client: AdminClient, options: Options) -> None:
 
 
 def _size(text: str) -> int:
-    """Raises: ArgumentTypeError."""
+    """Parse a size such as "10GiB", or "none". Raises: ArgumentTypeError."""
     try:
         return _NO_LIMIT if text == "none" else Size(0, SIZE_MAX_BYTES).parse(text)
     except ValueError as error:
@@ -68,7 +68,7 @@ def _size(text: str) -> int:
 
 
 def _count(text: str) -> int:
-    """Raises: ArgumentTypeError."""
+    """Parse a whole number, or "none". Raises: ArgumentTypeError."""
     if text != "none" and not (text.isascii() and text.isdigit()):
         raise argparse.ArgumentTypeError(f"expected a whole number or none, not {text}")
     return _NO_LIMIT if text == "none" else int(text)

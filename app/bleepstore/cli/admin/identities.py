@@ -1,4 +1,4 @@
-"""`bleepstore admin users`, `keys`, `groups` and `policies`."""
+"""The `users`, `keys`, `groups` and `policies` subcommands of `bleepstore admin`."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def _show_user(client: AdminClient, options: Options) -> None:
     try:
         keys = list(client.all("credentials", user=options.name))
     except Refused as error:
-        if error.status != 403:  # the caller may read users, but not list keys
+        if error.status != 403:  # 403: the caller may read users but not list their keys
             raise
         return
     if keys:
@@ -125,7 +125,7 @@ def _change_key(client: AdminClient, options: Options) -> None:
 
 
 def _key_fields(options: Options) -> dict[str, Any]:
-    """Return what the options say about a key. Only `expires` may be null, which means that it never expires."""
+    """Return the access key fields that the options set. Only `expires` can be None, which means "never expires"."""
     found: dict[str, Any] = {}
     if options.expires is not None:
         found["expires"] = options.expires or None
@@ -188,7 +188,7 @@ def _list_policies(client: AdminClient, options: Options) -> None:
     found = list(client.all("policies"))
     print_rows(found, ("name", "source", "description"), options)
     for each in found:
-        if each.get("replaces_built_in"):  # older servers do not tell
+        if each.get("replaces_built_in"):  # older servers omit this field
             print(f"bleepstore: {replacement_warning(each['name'])}", file=sys.stderr)
 
 

@@ -1,4 +1,4 @@
-"""What people give to `bleepstore admin`: times, files, and secrets that must not be on the command line."""
+"""Reads input for `bleepstore admin`: expiry times, policy files, and secrets, which must stay off the command line."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 
 
 def expiry(text: str) -> str:
-    """Return a date for "90d", "2030-12-31" (the end of that day, UTC) or a date with its time; NEVER for "never".
+    """Parse an expiry time into an ISO 8601 timestamp, or into NEVER for "never". Raises: ArgumentTypeError.
 
-    Raises: ArgumentTypeError.
+    Accepts a duration ("90d"), a timestamp, or a date ("2030-12-31"), which means the end of that day in UTC.
     """
     if text == "never":
         return NEVER
@@ -56,10 +56,7 @@ def policy_of(path: str) -> Any:
 
 
 def secret_from_stdin() -> str:
-    """Return the first line of standard input that is not empty. A terminal does not show what is typed.
-
-    Raises: ConfigError.
-    """
+    """Return the first non-empty line of standard input, without echo on a terminal. Raises: ConfigError."""
     if sys.stdin.isatty():
         from getpass import getpass
 
@@ -72,7 +69,10 @@ def secret_from_stdin() -> str:
 
 
 def _first_line() -> str:
-    """Does not wait for the end of the input, which a person at `docker exec -i` never sends. Raises: ConfigError."""
+    """Read the first non-blank line without waiting for EOF, which `docker exec -i` may never send.
+
+    Raises: ConfigError.
+    """
     stream, left = text_stream(sys.stdin.buffer), SECRET_MAX_BYTES
     try:
         while (line := stream.readline(left)).isspace():

@@ -1,4 +1,4 @@
-"""`bleepstore backup` and `bleepstore restore`."""
+"""The `bleepstore backup` and `bleepstore restore` commands."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
 NICE = 10  # gives priority to a server on this machine
-MARK = "restore.json"  # a file beside the metadata while a restore is under way
+MARK = "restore.json"  # exists next to the metadata while a restore is in progress
 
 
 def add_commands(add: Add) -> None:
@@ -64,12 +64,12 @@ def _add_place(parser: argparse.ArgumentParser) -> None:
         help="leave out the objects' bytes; they must be safe elsewhere",
     )
     parser.add_argument("--scratch", metavar="DIR", help="directory for a temporary copy of the metadata")
-    # Neither command checks signatures, and where a backup is restored there may be no configured keys yet.
+    # Neither command checks signatures, and the machine that restores a backup may have no keys configured yet.
     parser.set_defaults(is_anonymous=True)
 
 
 def backup(invocation: Invocation) -> int:
-    """Return 0 if a complete snapshot was made, 1 if that failed or damaged objects were left out.
+    """Run `bleepstore backup`. Return 0 for a complete snapshot, or 1 if it failed or skipped damaged objects.
 
     With --list, return 0 if there are snapshots and 1 if there are none.
     """
@@ -80,12 +80,12 @@ def backup(invocation: Invocation) -> int:
 
 
 def restore(invocation: Invocation) -> int:
-    """Return 0 if the restored store (with --verify: the backup) is complete, otherwise 1."""
+    """Run `bleepstore restore`. Return 0 if the restored store (with --verify, the backup) is complete, otherwise 1."""
     options, config = invocation.options, invocation.config
     return _reporting(lambda: _verify(options, config) if options.verify else _restore(options, config))
 
 
-# -- What they do ------------------------------------------------------------------------------------------------
+# -- Backing up, listing, verifying and restoring ----------------------------------------------------------------
 
 
 def _back_up(options: argparse.Namespace, config: Config) -> int:
@@ -119,7 +119,7 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
         finally:
             display.end()
             _show(run.report.problems)
-            with suppress(TargetError):  # an earlier error matters more, and other runs soon ignore what this one left
+            with suppress(TargetError):  # do not mask an earlier error; a leftover lock expires soon
                 run.presence.leave()
     return 1 if manifest.damaged else 0
 
@@ -193,7 +193,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
         try:
             run.run(has_objects=not options.metadata_only, skips_damaged=options.skips_damaged)
             if not options.metadata_only:
-                run_recovery(config)  # as when a server starts: records the new places in the metadata
+                run_recovery(config)  # records the new storage locations in the metadata, as at server startup
         finally:
             display.end()
             _show(run.report.problems)
@@ -201,7 +201,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     return 1 if run.report.problems else 0
 
 
-# -- Parts -------------------------------------------------------------------------------------------------------
+# -- Helpers -----------------------------------------------------------------------------------------------------
 
 
 def _reporting(work: Callable[[], int]) -> int:
@@ -218,7 +218,7 @@ def _reporting(work: Callable[[], int]) -> int:
 
 
 def _require_no_metadata(config: Config) -> None:
-    """Refuse to restore over existing metadata, before hours of copying end with that error. Raises: BackupError."""
+    """Fail early if metadata already exists, rather than after hours of copying. Raises: BackupError."""
     from bleepstore.core.backup.repository import BackupError
 
     path = config.metadata.path

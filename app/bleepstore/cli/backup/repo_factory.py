@@ -1,4 +1,4 @@
-"""The place where backups are kept, and the directory for a backup's temporary files."""
+"""Opens and locks a backup repository, and provides the directory for a backup's temporary files."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ SCRATCH: Final = "backup.tmp"
 
 @contextmanager
 def opened_target(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Target]:
-    """Open a folder or bucket of backups. `makes`: create a missing folder. Raises: ConfigError, TargetError."""
+    """Open the backup repository at `place`, which is a directory or an s3:// URL.
+
+    If `makes` is true, a missing directory is created. Raises: ConfigError, RepositoryError.
+    """
     scheme, separator, rest = place.partition("://")
     target: Target
     if separator and scheme != "s3":
@@ -50,12 +53,15 @@ def opened_target(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Tar
 
 @contextmanager
 def seen(target: Target) -> Iterator[Callable[[], object]]:
-    """Keep other backups from removing the snapshot that is read. Yield a function that has to be called often."""
+    """Lock the repository so that no backup prunes the snapshot being read.
+
+    Yields a function that renews the lock. The caller must call it often.
+    """
     presence = Presence(target, f"{time.time_ns() // 1_000_000:x}-{secrets.token_hex(8)}")
     try:
         presence.enter(lambda: None)
     except TargetError:
-        yield lambda: None  # with read access only, no such notice can be left
+        yield lambda: None  # the repository is read-only, so continue without a lock
         return
     try:
         yield presence.renew
@@ -66,9 +72,9 @@ def seen(target: Target) -> Iterator[Callable[[], object]]:
 
 @contextmanager
 def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
-    """Yield the path of a temporary directory for this process. Remove those of killed backups.
+    """Yield a temporary directory for this process, after removing any that killed backups left behind.
 
-    Raises: BackupError if fewer than `needed_bytes` and the usual reserve are free.
+    Raises: BackupError if the free space is less than `needed_bytes` plus the default reserve.
     """
     place = os.path.join(parent, SCRATCH)
     file_modes.make_directories(place)
@@ -91,7 +97,7 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
 
 
 def refuse_own(place: str, config: Config) -> None:
-    """Refuse a place where the store itself keeps data. Raises: ConfigError."""
+    """Reject a backup repository that is the store's own data or objects directory. Raises: ConfigError."""
     own = {config.data_dir, config.storage.local.root_dir if config.storage.backend == "local" else None} - {None}
     if any(os.path.realpath(place) == os.path.realpath(str(each)) for each in own):
         raise ConfigError(

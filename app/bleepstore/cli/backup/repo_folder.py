@@ -1,7 +1,7 @@
-"""Backups in a folder.
+"""A backup repository in a local directory.
 
-All names are looked up relative to a descriptor of the folder, which is opened once. So a disk that is unmounted
-meanwhile causes an error, and not a new backup below the empty mount point. Files are written below running/ and
+The directory is opened once, and all names are resolved relative to that descriptor. If the disk is unmounted during a
+backup, the backup therefore fails instead of writing into the empty mount point. Files are written under running/ and
 renamed when they are complete.
 """
 
@@ -25,17 +25,20 @@ _OWN_FOLDERS: Final = ("metadata", "objects", "running", "snapshots")
 
 class FolderTarget(Target):
     def __init__(self, path: str, *, makes: bool) -> None:
-        """`makes`: create the folder if it is missing, but not its parents. Raises: TargetError."""
+        """Open the directory. If `makes` is true, create it if necessary, but not its parents.
+
+        Raises: RepositoryError.
+        """
         self.place = path
-        self._known: set[str] = set()  # folders that exist
-        self._unsettled: set[str] = set()  # folders whose entries may not be durable
+        self._known: set[str] = set()  # directories known to exist
+        self._unsettled: set[str] = set()  # directories that still need an fsync
         with self._explained(path):
             if makes and not os.path.isdir(path):
                 file_modes.make_directory(path)
             self._mode = file_modes.file_mode(path)
             self._folder_mode = file_modes.directory_mode(path)
             status = os.stat(path)
-            # Files that root creates are given to the folder's owner, who may run the next backup.
+            # When running as root, give new files to the directory's owner, who may run the next backup.
             self._owner = (status.st_uid, status.st_gid) if os.geteuid() == 0 else None
             self._root = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
 
@@ -108,7 +111,7 @@ class FolderTarget(Target):
         folder = os.path.dirname(name)
         self._unsettled.add(folder)
         if folder != "running":
-            with suppress(OSError):  # the folder is not empty
+            with suppress(OSError):  # the directory is not empty
                 os.rmdir(folder, dir_fd=self._root)
                 self._known.discard(folder)
                 self._unsettled.discard(folder)
@@ -145,7 +148,7 @@ class FolderTarget(Target):
 
     def _give(self, made: int | str) -> None:
         if self._owner is not None:
-            with suppress(OSError):  # the file system has no owners
+            with suppress(OSError):  # the file system does not support ownership
                 os.chown(made, *self._owner, dir_fd=None if isinstance(made, int) else self._root)
 
     @contextmanager

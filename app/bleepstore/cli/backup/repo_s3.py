@@ -1,4 +1,4 @@
-"""Backups in a bucket of any S3-compatible service. They use the client of the storage back end `aws`."""
+"""A backup repository in a bucket of any S3-compatible service. It reuses the client of the `aws` storage backend."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ ABANDONED_AFTER_S: Final = 86_400
 
 class BucketTarget(Target):
     def __init__(self, bucket: str, prefix: str, endpoint_url: str, region: str = "") -> None:
-        """boto3 looks for the credentials in its usual places. Raises: ConfigError."""
+        """Create the client, with credentials from boto3's default chain. Raises: ConfigError."""
         self.place = f"s3://{bucket}/{prefix}".rstrip("/")
         self._prefix = f"{prefix.rstrip('/')}/" if prefix else ""
         self._bucket = bucket
         settings = Aws(bucket=bucket, endpoint_url=endpoint_url, region=region, use_path_style=bool(endpoint_url))
         self._upstream = S3Upstream(settings)
         self._calls = _Calls("backup", self._upstream.classify)
-        # Each writer can fill one part while `flights_max` others are being sent. So writers never wait for each other,
-        # however slow the service is.
+        # Allow each writer one part to fill plus `flights_max` parts in flight. Writers then never wait for each
+        # other's memory, however slow the service is.
         self._memory = PartMemory((1 + S3Upstream.flights_max) * AT_ONCE * CAPACITY_BYTES)
 
     def put(self, name: str, pieces: Iterable[bytes], size_bytes: int) -> None:
@@ -88,7 +88,7 @@ class BucketTarget(Target):
         """Do nothing: a file is durable as soon as the service has confirmed it."""
 
     def clean_up(self) -> None:
-        """Abort uploads in parts that killed backups have left."""
+        """Abort the multipart uploads that killed backups left behind."""
         client, where = self._upstream.client, {"Bucket": self._bucket, "Prefix": self._prefix}
 
         def is_ours(key: str) -> bool:
@@ -113,11 +113,11 @@ class BucketTarget(Target):
 
 
 class _Passing(ServiceUnavailable):
-    """The service does not answer at the moment, but may do so later."""
+    """The service is unavailable or throttling requests. A retry may succeed."""
 
 
 class _Calls(Calls):
-    """Reports errors in the service's own words, because only the operator reads them."""
+    """Calls to the service that fail with the service's own error message. Only the operator sees these errors."""
 
     def refuse(self, op: str, trouble: Trouble, attempts: int) -> NoReturn:
         if trouble.kind is Kind.MISSING:
