@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 from bleepstore.cli.failures import tell
 from bleepstore.cli.invocation import OK
 from bleepstore.cli.store import opened
+from bleepstore.cli.tables import short_date
 from bleepstore.core.clock.store_clock import DIFFERENCE_MAX_MS, StoreClock
-from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 
 if TYPE_CHECKING:
@@ -26,16 +26,12 @@ def show(config: Config, *, accepts: bool) -> int:
             state = clock.accept() if accepts else clock.peek()
         except S3Error as error:
             return tell(error)
-    print(f"{_date(state.date_ms)}  the store")
+    print(f"{short_date(state.date_ms)}  the store")
     walls_ms = [each.wall_at(state.steady_ms) for each in reversed(state.machines)]
     for number, wall_ms in enumerate(walls_ms):
         name = "another machine" if number else "this machine"
-        print(f"{_date(wall_ms)}  {name} ({round((wall_ms - state.date_ms) / 1_000):+} s)")
+        print(f"{short_date(wall_ms)}  {name} ({round((wall_ms - state.date_ms) / 1_000):+} s)")
     if all(abs(wall_ms - state.date_ms) <= DIFFERENCE_MAX_MS for wall_ms in walls_ms):
         return OK
     print("Correct the wrong clock. If all are right, run: bleepstore clock --accept")
     return 1
-
-
-def _date(moment_ms: int) -> str:
-    return f"{iso_date(moment_ms)[:-5]}Z"

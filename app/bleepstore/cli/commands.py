@@ -10,7 +10,6 @@ import argparse
 import os
 import sys
 from collections.abc import Collection, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, TypeAlias
 
@@ -91,12 +90,14 @@ def serve(invocation: Invocation) -> int:
 
 
 def server(invocation: Invocation) -> int:
+    from bleepstore.server.run import serve as run
+
     with_folders, reread = minio_data.with_folders, invocation.reread
     # first, so that MinIO's buckets are not reported as skipped directories.
-    minio_data.check_minio_data(invocation.config.data_dir)
+    _look_for_minio_data(invocation.config)
     for line in minio_data.passed_over(invocation.config):
         print(f"bleepstore: {line}", file=sys.stderr)
-    return serve(replace(invocation, config=with_folders(invocation.config), reread=lambda: with_folders(reread())))
+    return run(with_folders(invocation.config), lambda: with_folders(reread()))
 
 
 def fsck(invocation: Invocation) -> int:

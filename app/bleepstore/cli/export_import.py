@@ -10,7 +10,6 @@ from contextlib import ExitStack
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
-from bleepstore.cli import export_target
 from bleepstore.cli.progress import Display
 from bleepstore.config.kinds import ConfigError
 
@@ -57,6 +56,7 @@ def add_commands(add: Add) -> None:
 
 
 def export(invocation: Invocation) -> int:
+    from bleepstore.cli import export_target
     from bleepstore.cli.failures import tell
     from bleepstore.cli.store import opened
     from bleepstore.core.export.exporter import Exporter

@@ -1,5 +1,4 @@
-"""Writes the output of `bleepstore export` to a stream or a file, and protects a store's files from being overwritten.
-"""
+"""Writes the output of `bleepstore export` to a stream or a file, and protects a store's files from being overwritten."""
 
 from __future__ import annotations
 
@@ -10,11 +9,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.config.kinds import ConfigError
+from bleepstore.core.export.file_reader import GZIP_MAGIC
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-EXPORT_STARTS: Final = (b'{"kind":"metadata"', b"\x1f\x8b")  # the first bytes of a plain and a compressed export
+EXPORT_STARTS: Final = (b'{"kind":"metadata"', GZIP_MAGIC)  # the first bytes of a plain and a compressed export
 SQLITE_START: Final = b"SQLite format 3\0"
 
 

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import sys
 
+from bleepstore.domain.errors import S3Error
+from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.server.locks import DataLocked
+from bleepstore.storage.base import PlaceUnavailable
 from bleepstore.util.file_modes import with_user_advice
 
 
@@ -21,4 +24,7 @@ def tell(error: Exception, where: str = "") -> int:
 
 
 def reason_of(error: Exception) -> str:
-    return str(getattr(error, "advice", "") or getattr(error, "message", "") or error)
+    """Return the error's advice for operators if it has any, otherwise its message."""
+    if isinstance(error, MetadataUnavailable | PlaceUnavailable) and error.advice:
+        return error.advice
+    return error.message if isinstance(error, S3Error) else str(error)

@@ -10,11 +10,11 @@ from bleepstore.bootstrap.factory import read_lifecycle_rules
 from bleepstore.cli.failures import tell
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.cli.store import opened
+from bleepstore.cli.tables import short_date
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core import iterate
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.domain.config.lifecycle import Action, Verdict, abortion, check
-from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.object_lock import Lock
 from bleepstore.util.text_files import read_bytes
@@ -39,7 +39,7 @@ def preview(invocation: Invocation) -> int:
             for verdict, name, is_held in _deeds(store, options.bucket, rules):
                 shown = name if name.isprintable() else ascii(name)
                 why = f"rule {verdict.rule_id}" + (", after its legal hold" if is_held else "")
-                print(f"{iso_date(verdict.due_ms)[:-5]}Z  {_said(verdict)}  {shown}  ({why})")
+                print(f"{short_date(verdict.due_ms)}  {_said(verdict)}  {shown}  ({why})")
                 is_due = verdict.due_ms <= store.date_ms() and not is_held
                 now, later = now + is_due, later + (not is_due)
         except S3Error as error:

@@ -6,6 +6,8 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from bleepstore.domain.dates import iso_date
+
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 
 
@@ -48,6 +50,11 @@ def shown(value: object, name: str = "") -> str:
     return text if text.isprintable() else text.encode("unicode_escape").decode()
 
 
+def short_date(moment_ms: int) -> str:
+    """Format a timestamp as ISO 8601 without fractional seconds: 2026-02-22T12:00:00Z."""
+    return f"{iso_date(moment_ms)[:-5]}Z"
+
+
 def size(count: int) -> str:
     """Format a byte count in binary units with three significant digits: 999 B, 1.50 KiB, 12.3 GiB."""
     value, unit = float(count), 0
@@ -56,4 +63,4 @@ def size(count: int) -> str:
     return f"{count} B" if not unit else f"{value:.{max(0, 3 - len(str(int(value))))}f} {_UNITS[unit]}"
 
 
-__all__ = ["record", "shown", "size", "table"]
+__all__ = ["record", "short_date", "shown", "size", "table"]
