@@ -1,29 +1,36 @@
-# Every setting with its default. All are optional: `bleepstore serve` needs no file.
-# Each can also be given as a variable (server.port is BLEEPSTORE_SERVER_PORT) or a flag (--server.port 9001);
-# a flag overrides a variable, and a variable overrides this file. Use it with: bleepstore serve --config bleepstore.yaml
-# Relative paths are relative to the folder of this file; in flags and variables, to the current folder.
-# ${NAME} in a value is replaced with that environment variable; $${ stands for the text ${.
+# Every setting with its default value. All are optional: `bleepstore serve` needs no configuration file.
+# To use this file, run: bleepstore serve --config bleepstore.yaml
+#
+# Each setting can also be given as an environment variable (server.port is BLEEPSTORE_SERVER_PORT) or as a flag
+# (--server.port 9001). A flag overrides a variable, and a variable overrides this file.
+#
+# Relative paths in this file start from its directory. In flags and variables, they start from the working directory.
+# ${NAME} in a value is replaced with that environment variable. Write $${ for a literal ${.
 
 server:
-  host: 127.0.0.1          # the default secret key below is refused on any address but loopback
+  host: 127.0.0.1          # the default secret key is accepted only on a loopback address
   port: 9000
-  region: us-east-1        # signatures must name it; "" accepts any
-  domain: ""               # s3.example.com: bucket.s3.example.com is the bucket
-  trusted_proxies: []      # proxies whose X-Forwarded-For and -Proto are believed: [10.0.0.0/8]
-  signing_hosts: []        # further host[:port] that clients may sign for, such as minio:9000
-  cors_origins: []         # pages that may use buckets without CORS rules: [https://app.example.com]
-  workers: auto            # processes; auto: one per usable core, up to 8
+  region: us-east-1        # region that requests must be signed for; "" accepts any
+  domain: ""               # for virtual-hosted-style requests: with s3.example.com, use BUCKET.s3.example.com
+  trusted_proxies: []      # proxies whose X-Forwarded-For and X-Forwarded-Proto are trusted: [10.0.0.0/8]
+  signing_hosts: []        # additional host[:port] values that clients may sign for: [minio:9000]
+  cors_origins: []         # origins allowed to access buckets that have no CORS rules: [https://app.example.com]
+  workers: auto            # worker processes; auto: one per available CPU core, up to 8
   log_level: info          # debug, info, warning, error
   log_format: text         # text, json
-  trust_clock: false       # true: locks and lifecycle rules follow this machine's clock, even if it jumps (docs/clocks.md)
+  trust_clock: false       # true: object locks and lifecycle rules follow this machine's clock, even if it jumps
+                           # (docs/clocks.md)
   shutdown_timeout_s: 30
   max_object_size_bytes: 53687091200000
-  default_buckets: []      # created at the start if missing: [photos, "logs:versioned", "site:download"]
-  console_bind: ""         # ":9001": a separate listener for the API's description and the health
-  admin_bind: ""           # "127.0.0.1:9002": a separate listener for the administration API, which bleepstore admin uses; auto: there, if the port is free
-  website_domain: ""       # web.example.com: bucket.web.example.com is the bucket's website, on the port of S3 too
-  website_bind: ""         # ":8080": a separate listener for websites; there www.example.com is the bucket of that name
-  short_way: true          # operations on objects and listings without Flask; false is slower and answers the same
+  default_buckets: []      # created at startup if missing: [photos, "logs:versioned", "site:download"]
+  console_bind: ""         # separate listener for the API reference and health checks, such as ":9001"
+  admin_bind: ""           # listener for the administration API, which `bleepstore admin` uses, such as
+                           # "127.0.0.1:9002"; auto: 127.0.0.1 on port + 2, if that port is free
+  website_domain: ""       # with web.example.com, BUCKET.web.example.com serves the bucket's website on the S3 port
+  website_bind: ""         # separate listener for websites, such as ":8080"; on it, the host www.example.com selects
+                           # the bucket of that name
+  short_way: true          # serve object and listing requests on the fast path, which bypasses Flask; false is slower
+                           # and gives the same responses
   tls:
     cert_file: ""
     key_file: ""
@@ -33,146 +40,160 @@ server:
     body_min_bytes_per_s: 1024
     keepalive_s: 65
     worker_connections: 1000
-    user_requests_per_s: 0         # requests above these limits get SlowDown; 0: any number
+    user_requests_per_s: 0         # requests over these rate limits get SlowDown; 0: no limit
     address_requests_per_s: 0
-    address_failures_per_min: 100  # wrong signatures and unknown keys from an address; valid requests go on
+    address_failures_per_min: 100  # wrong signatures and unknown keys per address; valid requests still succeed
 
 auth:
   enabled: true
-  allow_v2: presigned      # Signature Version 2 in presigned URLs and forms; true: everywhere, false: nowhere
+  allow_v2: presigned      # accept Signature Version 2: true, false, or presigned (in presigned URLs and forms only)
   access_key: bleepstore
-  access_key_file: ""      # a file that holds it instead
+  access_key_file: ""      # file to read access_key from
   secret_key: bleepstore-secret
   secret_key_file: ""
-  admin_token: ""          # lets its bearer use the administration API; without one, administrators sign their requests
+  admin_token: ""          # bearer token for the administration API; empty: only signed requests are accepted
   admin_token_file: ""
-  openid_config_url: ""    # of an identity provider, such as https://sso.example.com/realms/main/.well-known/openid-configuration
-  openid_client_id: ""     # the audience that its tokens must name
-  openid_claim_name: policy # the claim that names a user's policies
-  openid_keys_url: ""      # where its public keys are; empty: the jwks_uri of its configuration
-  openid_ca_file: ""       # the authorities that sign its certificate; empty: the system's
-  openid_token_file: ""    # a bearer token that it asks for, as Kubernetes does
-  identity_key: ""         # encrypts the secret keys of users whom the store keeps; empty: secret_key does
+  openid_config_url: ""    # an identity provider's OpenID configuration, such as
+                           # https://sso.example.com/realms/main/.well-known/openid-configuration
+  openid_client_id: ""     # audience that OpenID tokens must have
+  openid_claim_name: policy # OpenID token claim that lists the user's policies
+  openid_keys_url: ""      # URL of the OpenID provider's public keys; empty: the jwks_uri in its configuration
+  openid_ca_file: ""       # PEM file of CA certificates for verifying the OpenID provider; empty: the system's CAs
+  openid_token_file: ""    # file with a bearer token to send to the OpenID provider, as Kubernetes requires; the token
+                           # may be rotated
+  identity_key: ""         # passphrase that encrypts the secret keys of users kept in the metadata;
+                           # empty: use secret_key
   identity_key_file: ""
-  former_identity_key: ""  # what encrypted them until now, for the first start after a change
+  former_identity_key: ""  # previous identity_key or secret_key; set it for the first start after changing that key
   former_identity_key_file: ""
   users: []
   # users:
   #   - name: ann
   #     access_key: ann-key
   #     secret_key_file: /run/secrets/ann     # or secret_key
-  #     id: ""                                # canonical user id; made from the name unless given
-  users_file: ""           # further users, ACCESS_KEY:SECRET_KEY on each line
+  #     id: ""                                # canonical user ID; derived from the name by default
+  users_file: ""           # file of additional users, one ACCESS_KEY:SECRET_KEY per line
 
 metadata:
-  engine: sqlite           # sqlite, postgres, raft, redis, dynamodb, firestore, cosmos, rocksdb, local, memory; see docs/metadata.md
+  engine: sqlite           # sqlite, postgres, raft, redis, dynamodb, firestore, cosmos, rocksdb, local, memory
+                           # (see docs/metadata.md)
   sqlite:
     path: ./data/metadata.db
-    synchronous: full      # normal: faster, may lose the last acknowledged writes when the power goes
+    synchronous: full      # normal is faster, but a power failure may lose the latest acknowledged writes
   postgres:
     url: ""                # postgresql://user:password@host/database
-    schema: bleepstore     # holds all tables; never change it
-    connections_max: 10    # of each worker
+    schema: bleepstore     # schema for all tables; never change it
+    connections_max: 10    # maximum database connections per worker
     require_persistence: true # false: accept a PostgreSQL that may lose acknowledged writes
   raft:
-    urls: []               # of the rqlite nodes: [http://rqlite-0:4001, http://rqlite-1:4001, http://rqlite-2:4001]
+    urls: []               # the rqlite nodes: [http://rqlite-0:4001, http://rqlite-1:4001, http://rqlite-2:4001]
     username: ""
     password: ""
   redis:
     url: ""                # redis://:password@host:6379/0; rediss:// for TLS
-    prefix: "bleepstore:"  # begins all names of keys; never change it
+    prefix: "bleepstore:"  # prefix of all Redis keys; never change it
     require_persistence: true # false: accept a Redis that may lose acknowledged writes
   rocksdb:
     path: ./data/metadata.rocksdb
   local:
     root_dir: ./data/metadata
-    compact_on_startup: true # drop what was replaced, if the files have grown much
+    compact_on_startup: true # rewrite large files at startup to drop superseded records
   dynamodb:
-    table: ""              # created if there is none
-    region: ""             # empty: AWS's own settings decide
-    endpoint_url: ""       # another service that speaks DynamoDB
+    table: ""              # DynamoDB table for the metadata; created if missing
+    region: ""             # region of the table; empty: taken from the AWS configuration
+    endpoint_url: ""       # URL of a DynamoDB-compatible service; empty: use AWS
 
   firestore:
-    collection: bleepstore # never change it
-    project: ""            # empty: that of the credentials
-    credentials_file: ""   # empty: the default credentials
-    endpoint_url: ""       # an emulator
+    collection: bleepstore # Firestore collection for the metadata; never change it
+    project: ""            # Google Cloud project of the database; empty: taken from the credentials
+    credentials_file: ""   # JSON key file of a service account; empty: use the default credentials
+    endpoint_url: ""       # URL of a Firestore emulator; empty: use Google Cloud
 
   cosmos:
-    database: bleepstore   # created if there is none
-    container: metadata    # never change it
-    endpoint: ""           # https://NAME.documents.azure.com, for the identity of the machine or pod
-    connection_string: ""  # with the account's key instead
+    database: bleepstore   # Cosmos DB database for the metadata; created if missing
+    container: metadata    # Cosmos DB container for the metadata; never change it
+    endpoint: ""           # https://NAME.documents.azure.com, to authenticate with the identity of the machine or pod
+    connection_string: ""  # connection string with the account key, as an alternative to endpoint
 
 cluster:
-  read_consistency: linearizable # with the engine raft also eventual, bounded, session, leader, strong
+  read_consistency: linearizable # the raft engine also supports eventual, bounded, session, leader and strong
 
 storage:
   backend: local           # local, memory, sqlite, aws, gcp, azure
-  inline_max_bytes: 65536  # objects up to this size live in the metadata
-  cache_max_bytes: 16777216 # memory of each worker for small objects that are read often; 0: none
-  garbage_grace_s: auto    # seconds before deleted bytes are removed; auto: what the back end needs (local: 60)
-  orphan_grace_s: 3600     # seconds before bytes to which no object refers count as orphans
-  orphan_keep_s: 604800    # seconds for which orphans are kept after they were found; 0, the default if orphan_grace_s is set: deleted at once, however many
-  encrypted_at_rest: false # true: the storage below encrypts; x-amz-server-side-encryption: AES256 is accepted
-  upload_expiry_days: 7    # unfinished multipart uploads are aborted after this time
-  reserve_bytes: auto      # uploads are refused below this much free space; auto: min(1 GiB, 5 %)
-  adopt: ""                # one-time token from the message of a refused start: these metadata take over the place that it names
-  backends: {}             # further back ends by name, see docs/storage.md: cold: {backend: aws, storage_class: GLACIER, aws: {…}}
+  inline_max_bytes: 65536  # objects up to this size are stored inline in the metadata; 0: disabled
+  cache_max_bytes: 16777216 # size of each worker's cache of small, frequently read objects; 0: disabled
+  garbage_grace_s: auto    # seconds before the data of deleted objects is removed; auto: depends on the backend
+                           # (local: 60)
+  orphan_grace_s: 3600     # seconds before a blob that no object refers to counts as an orphan
+  orphan_keep_s: 604800    # seconds to keep orphans in quarantine; 0 (the default if orphan_grace_s is set): delete
+                           # them at once, however many there are
+  encrypted_at_rest: false # declare that the underlying disk or service encrypts data, so that
+                           # x-amz-server-side-encryption: AES256 is accepted and echoed
+  upload_expiry_days: 7    # days after which incomplete multipart uploads are aborted
+  reserve_bytes: auto      # reject uploads when free space falls below this; auto: min(1 GiB, 5% of the disk)
+  adopt: ""                # one-time token that lets this store take over a storage location; the server prints it when
+                           # it refuses to start
+  backends: {}             # additional backends by name (see docs/storage.md), such as
+                           # {cold: {backend: aws, storage_class: GLACIER, aws: {…}}}
   local:
     root_dir: ./data/objects
-    direct_writes: true    # write without the page cache; use false if objects are read soon after and the disk is slow
+    direct_writes: true    # bypass the page cache when writing; set to false if the disk is slow and objects are read
+                           # soon after upload
   memory:
     max_size_bytes: 1073741824
-    persistence: false     # true: write a snapshot at intervals, and read it at the start
+    persistence: false     # write a snapshot file periodically, and load it at startup
     snapshot_path: ./data/memory.snapshot
     snapshot_interval_s: 60
   sqlite:
     path: ./data/objects.db
   aws:
     bucket: ""
-    prefix: ""             # prefix of the names of our objects
+    prefix: ""             # prefix for the names of all stored blobs
     region: ""
-    endpoint_url: ""       # another service that speaks S3; empty: AWS
+    endpoint_url: ""       # URL of an S3-compatible service; empty: use AWS
     use_path_style: false
-    access_key_id: ""      # empty: boto3's credential chain
+    access_key_id: ""      # access key; empty: boto3's credential chain
     secret_access_key: ""
   gcp:
     bucket: ""
     prefix: ""
     project: ""
     endpoint_url: ""
-    credentials_file: ""   # empty: the default credentials
+    credentials_file: ""   # JSON key file of a service account; empty: use the default credentials
   azure:
     container: ""
     prefix: ""
-    account: ""            # a connection string names it itself
+    account: ""            # storage account name; not needed with a connection string
     endpoint_url: ""
     connection_string: ""
     use_managed_identity: false
 
 encryption:
-  keys: []                 # master keys, "NAME:BASE64" each: the first one encrypts, the others decrypt; see docs/encryption.md
-  keys_file: ""            # holds them instead, one on each line
-  by_default: false        # encrypt all new objects, even if neither the client nor the bucket asks
-  kms: ""                  # aws, vault: a key management service for aws:kms; empty: the master keys serve
-  kms_key_id: ""           # the service's key for those who name none
+  keys: []                 # master keys, each as "NAME:BASE64"; the first encrypts new objects, and the others only
+                           # decrypt (see docs/encryption.md)
+  keys_file: ""            # file to read the master keys from, one per line
+  by_default: false        # encrypt all new objects, even if neither the request nor the bucket specifies encryption
+  kms: ""                  # key management service for aws:kms: aws or vault; empty: use the master keys
+  kms_key_id: ""           # default KMS key, for requests that do not specify one
   kms_region: ""
-  kms_endpoint_url: ""     # address of Vault (empty: VAULT_ADDR), or of another service that speaks AWS KMS
-  kms_token_file: ""       # file with Vault's token, which may be renewed; empty: VAULT_TOKEN
-  former_kms: ""           # aws, vault: the service that older objects were written with; it only decrypts
+  kms_endpoint_url: ""     # URL of Vault (empty: VAULT_ADDR) or of a service compatible with AWS KMS
+  kms_token_file: ""       # file with the Vault token, which may be rotated; empty: use VAULT_TOKEN
+  former_kms: ""           # previous key management service (aws or vault), used only to decrypt older objects
   former_kms_endpoint_url: ""
 
 lifecycle:
-  day_seconds: 86400       # length of a day in lifecycle rules; shorter ones are for tests of rules
+  day_seconds: 86400       # length of a day in lifecycle rules, in seconds; shorten it to test rules
 
 observability:
   metrics: true
-  metrics_bind: ""         # ":9100": a separate listener for metrics and health; the port of S3 then answers no metrics
-  metrics_token: ""        # token that requests for metrics must send: Authorization: Bearer …
+  metrics_bind: ""         # separate listener for metrics and health checks, such as ":9100"; the S3 port then serves
+                           # no metrics
+  metrics_token: ""        # bearer token required to read metrics; empty: no token is required
   metrics_token_file: ""
-  bucket_labels_max: 100   # number of buckets that metrics name, in the order of their first request; the rest are __other__
+  bucket_labels_max: 100   # maximum number of bucket labels in metrics, assigned in order of first request; other
+                           # buckets are labelled __other__
   health_check: true
-  traces_endpoint_url: ""  # http://collector:4318/v1/traces gets a span for every request; takes bleepstore[traces]
+  traces_endpoint_url: ""  # collector that receives a span for every request, such as http://collector:4318/v1/traces;
+                           # requires bleepstore[traces]
   traces_sample_percent: 100
-  audit_file: ""           # gets a JSON line for every request
+  audit_file: ""           # audit log file, with one JSON line per request; empty: disabled

@@ -109,7 +109,7 @@ def test_a_key_of_somebody_else_is_not_taken_from_him(run: Run, name: str, tmp_p
         ("users: [{name: ann, polices: []}]", "polices is unknown; did you mean policies?"),
         ("users: [{name: ann, policies: readwrite}]", "have to be a list of names"),
         ("users: [{policies: []}]", "name is missing"),
-        ("keys: [{access_key: a, user: ann}]", "give secret_key or secret_key_file, one of them"),
+        ("keys: [{access_key: a, user: ann}]", "give either secret_key or secret_key_file"),
         ("keys: [{access_key: a, user: ann, secret_key_file: /no/such}]", "/no/such"),
         ("policies: [{name: a}]", "document is missing in a"),
         ("[]: [", "is not valid YAML"),

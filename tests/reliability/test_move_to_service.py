@@ -74,7 +74,7 @@ def test_a_service_that_goes_away_stops_the_move_and_nothing_else(case: ServiceC
     resume(process)
     out, errors = process.communicate(timeout=PATIENCE_S)
     assert process.returncode == 1, out + errors
-    assert "run it again to go on" in errors
+    assert "run it again to continue" in errors
     case.upstream.start()
     code, text = case.run("move-bucket", BUCKET, "cold")
     assert code == 0, text

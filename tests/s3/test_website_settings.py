@@ -22,9 +22,9 @@ IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
 @pytest.mark.parametrize(
     ("settings", "says"),
     [
-        ({"DOMAIN": "s3.a.b", "WEBSITE_DOMAIN": "A.b."}, "s3.a.b is the domain of S3"),
-        ({"DOMAIN": "x,a.b", "WEBSITE_DOMAIN": "c,a.b"}, "a.b is the domain of S3"),
-        ({"PORT": "9000", "WEBSITE_BIND": ":9000"}, "server.website_bind|SERVER_WEBSITE_BIND.*port 9000 is already S3's"),
+        ({"DOMAIN": "s3.a.b", "WEBSITE_DOMAIN": "A.b."}, "the S3 domain s3.a.b "),
+        ({"DOMAIN": "x,a.b", "WEBSITE_DOMAIN": "c,a.b"}, "the S3 domain a.b "),
+        ({"PORT": "9000", "WEBSITE_BIND": ":9000"}, "server.website_bind|SERVER_WEBSITE_BIND.*port 9000 is already used by S3"),
         ({"WEBSITE_BIND": "9000"}, "expected HOST:PORT"),
         ({"WEBSITE_DOMAIN": "a b"}, "expected a host name"),
     ],

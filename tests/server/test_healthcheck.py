@@ -38,7 +38,7 @@ def test_a_server_that_serves_is_healthy(server: RunningServer) -> None:
 def test_nobody_there_is_unhealthy() -> None:
     code, said = healthcheck("--port", ADDRESS.rpartition(":")[2])
     assert code == 1
-    assert said.startswith("unhealthy: no answer")
+    assert said.startswith("unhealthy: no response")
 
 
 @pytest.mark.full

@@ -200,7 +200,7 @@ def test_with_tls_both_ports_speak_tls(start_server: StartServer, port: int, tmp
 
 
 def test_a_port_that_is_taken_ends_the_start(start_server: StartServer, port: int) -> None:
-    with pytest.raises(ServerDied, match="port .* is already S3's"):
+    with pytest.raises(ServerDied, match="port .* is already used by S3"):
         start_server(*IN_MEMORY, "--observability.metrics_bind", f":{port}", port=port)
 
 

@@ -93,7 +93,7 @@ def server(invocation: Invocation) -> int:
     from bleepstore.server.run import serve as run
 
     with_folders, reread = minio_data.with_folders, invocation.reread
-    # first, so that MinIO's buckets are not reported as skipped directories.
+    # Check this first, so that MinIO's buckets are not reported as skipped directories.
     _look_for_minio_data(invocation.config)
     for line in minio_data.passed_over(invocation.config):
         print(f"bleepstore: {line}", file=sys.stderr)
@@ -219,42 +219,42 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
     check = add(
         "fsck",
         fsck,
-        "Check that every object has its bytes and that no bytes are left without an object. Changes nothing unless told to.",
+        "Check that every object's data is intact and that no data is orphaned. Read-only by default.",
     )
-    check.add_argument("--quick", action="store_true", help="look at existence and length only, not at the bytes")
+    check.add_argument("--quick", action="store_true", help="check only that each blob exists and has the right size")
     check.add_argument(
         "--adopt",
         action="store_true",
-        help="first turn bytes without an object into objects in the bucket lost-and-found",
+        help="first recover orphaned blobs as objects in the bucket lost-and-found",
     )
     check.add_argument(
         "--renew-checksums",
         action="store_true",
-        help="first accept a database that another program, such as sqlite3, has copied or written; stop the server before",
+        help="first rewrite the checksums of a database that another program, such as sqlite3, has copied or "
+        "modified; the server must be stopped",
     )
-    clean = add("sweep", sweep, "Delete bytes that no object needs any more. A running server does this by itself.")
+    clean = add("sweep", sweep, "Delete data that no object refers to. A running server does this automatically.")
     clean.add_argument(
         "--confirm-orphans",
         action="store_true",
-        help="first confirm that the many orphans which have suspended deletion may go when their time is over",
+        help="first resume deletes that were suspended because of too many orphans; those orphans are deleted "
+        "when their quarantine ends",
     )
-    move = add("move-bucket", move_bucket, "Move a bucket's bytes to another back end, while it is in use.")
+    move = add("move-bucket", move_bucket, "Move a bucket's data to another backend while the bucket is in use.")
     move.usage = "bleepstore move-bucket [OPTION …] BUCKET BACKEND"
     move.add_argument("bucket", metavar="BUCKET")
+    move.add_argument("backend", metavar="BACKEND", help="a name from storage.backends, or main for storage.backend")
     move.add_argument(
-        "backend", metavar="BACKEND", help="a name from storage.backends, or main for the one that storage.backend sets"
+        "--dry-run", action="store_true", dest="dry_run", help="show what would be moved, without moving it"
     )
-    move.add_argument("--dry-run", action="store_true", dest="dry_run", help="only say what would be moved")
-    rename = add(
-        "mv", move_prefix, "Rename everything below a prefix, while the bucket is in use. No bytes are copied."
-    )
+    rename = add("mv", move_prefix, "Rename all objects under a prefix while the bucket is in use. No data is copied.")
     rename.usage = "bleepstore mv [OPTION …] s3://BUCKET/SOURCE/ s3://BUCKET/DESTINATION/"
-    rename.add_argument("source", metavar="SOURCE", help="s3://BUCKET/PREFIX/: what is below it gets new keys")
+    rename.add_argument("source", metavar="SOURCE", help="the prefix to rename, as s3://BUCKET/PREFIX/")
     rename.add_argument("destination", metavar="DESTINATION", help="the new prefix, in the same bucket")
     rename.add_argument(
-        "--overwrite", action="store_true", help="replace objects that exist already, instead of keeping both"
+        "--overwrite", action="store_true", help="replace existing objects at the destination instead of keeping both"
     )
-    rules = commands.add_parser("lifecycle", help="Look at lifecycle rules.", allow_abbrev=False)
+    rules = commands.add_parser("lifecycle", help="Inspect lifecycle rules.", allow_abbrev=False)
     preview = add(
         "preview",
         lifecycle_preview,
@@ -265,13 +265,16 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
     preview.usage = "bleepstore lifecycle preview [OPTION …] BUCKET"
     preview.add_argument("bucket", metavar="BUCKET")
     preview.add_argument(
-        "--rules", metavar="FILE", help="rules to try instead of the bucket's: XML, or JSON as `aws s3api` takes it"
+        "--rules",
+        metavar="FILE",
+        help="preview these rules instead of the bucket's: XML, or JSON in the format of `aws s3api`",
     )
-    date = add("clock", clock, "Compare the store's date, which ends locks and expires objects, with the wall clocks.")
+    date = add("clock", clock, "Compare the store's date, which governs object locks and expiry, with the wall clocks.")
     date.add_argument(
         "--accept",
         action="store_true",
-        help="first set the store's date to this machine's clock, which must be right: what is due by it is deleted",
+        help="first set the store's date to this machine's clock; make sure that it is correct, because objects "
+        "that have expired by then are deleted",
     )
     backup.add_commands(add)
     export_import.add_commands(add)
@@ -280,26 +283,34 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
     )
     health.add_argument("--live", action="store_true", help="only check whether the server is running")
     health.set_defaults(is_anonymous=True, needs_no_data=True)
-    link = add("presign", presign, "Print a URL that allows one request to whoever has it.")
+    link = add(
+        "presign", presign, "Print a presigned URL, which lets anyone make the given request without credentials."
+    )
     link.set_defaults(needs_no_data=True)
     link.usage = "bleepstore presign [OPTION …] METHOD BUCKET KEY"
     link.add_argument("method", metavar="METHOD", help="GET, PUT, HEAD, DELETE")
     link.add_argument("bucket", metavar="BUCKET")
     link.add_argument("key", metavar="KEY")
-    link.add_argument("--expires", type=int, default=3_600, metavar="SECONDS", help="default 3600, at most 604800")
+    link.add_argument(
+        "--expires",
+        type=int,
+        default=3_600,
+        metavar="SECONDS",
+        help="how long the URL is valid; default: 3600, maximum: 604800",
+    )
     link.add_argument(
         "--endpoint",
         default="",
         metavar="URL",
-        help="URL of the server; default: made from server.host and server.port",
+        help="URL of the server; default: built from server.host and server.port",
     )
     link.add_argument("--user", default="", metavar="NAME", help="user whose key signs the URL; default: the root user")
-    group = commands.add_parser("config", help="Look at the configuration.", allow_abbrev=False)
+    group = commands.add_parser("config", help="Inspect the configuration.", allow_abbrev=False)
     inner = group.add_subparsers(metavar="COMMAND", required=True)
-    add("check", config_check, "Say whether the server would start.", inner, "config ").add_argument(
+    add("check", config_check, "Check whether the server would start.", inner, "config ").add_argument(
         "--offline", action="store_true", help="check only the settings, not this machine or the stored data"
     )
-    add("show", config_show, "Print every setting, where it came from, and no secret.", inner, "config ")
+    add("show", config_show, "Print every setting and its source, with secrets masked.", inner, "config ")
     group = commands.add_parser(
         "admin", help="Administer a running server: users, keys, buckets, …", allow_abbrev=False
     )
@@ -307,8 +318,8 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
         from bleepstore.cli.admin import command as admin
 
         admin.add_commands(group, add)
-    shells = commands.add_parser("completion", help="Print a script that completes commands.", allow_abbrev=False)
-    shells.add_argument("shell", choices=("bash", "zsh", "tcsh"), help="the shell that will read it")
+    shells = commands.add_parser("completion", help="Print a shell completion script.", allow_abbrev=False)
+    shells.add_argument("shell", choices=("bash", "zsh", "tcsh"), help="the shell to generate the script for")
     shells.set_defaults(prints=_completion)
     commands.add_parser("version", help="Print the version.", allow_abbrev=False).set_defaults(
         prints=lambda _: VERSION_LINE
@@ -318,17 +329,15 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
 
 def _add_server(parser: _Parser) -> None:
     parser.usage = "bleepstore server DIR [--address [HOST]:PORT] [OPTION …]"
-    parser.add_argument(
-        "directories", nargs="*", metavar="DIR", help="directory of the data; default: the one in MINIO_VOLUMES"
-    )
-    parser.add_argument("--address", metavar="[HOST]:PORT", help="where to listen; default :9000, on all addresses")
+    parser.add_argument("directories", nargs="*", metavar="DIR", help="data directory; default: MINIO_VOLUMES")
+    parser.add_argument("--address", metavar="[HOST]:PORT", help="address to listen on; default: :9000 (all addresses)")
     parser.add_argument(
         "--console-address",
         metavar="[HOST]:PORT",
-        help="address of a listener for people; the same as --server.console_bind",
+        help="address of the console listener; same as --server.console_bind",
     )
     parser.add_argument(
-        "--certs-dir", "-S", metavar="DIR", help="with public.crt and private.key the server speaks TLS"
+        "--certs-dir", "-S", metavar="DIR", help="directory with public.crt and private.key, for serving HTTPS"
     )
     for flag in ("--quiet", "--anonymous"):
         parser.add_argument(flag, action="store_true", help="accepted for compatibility; has no effect")
@@ -349,12 +358,12 @@ def _settings_parser(explained: Collection[str] = (), usage: str | None = None) 
     parser = argparse.ArgumentParser(usage=usage, add_help=False, allow_abbrev=False)
     parser.add_argument("--config", metavar="FILE", help="configuration file (YAML or TOML)")
     parser.add_argument(
-        "--data-dir", dest="data_dir", metavar="DIR", help="directory of the data: DIR/metadata.db, DIR/objects"
+        "--data-dir", dest="data_dir", metavar="DIR", help="data directory, for DIR/metadata.db and DIR/objects"
     )
     parser.add_argument(
-        "--help-settings", action=_ExplainSettings, nargs=0, help="explain the flag that each setting has, and exit"
+        "--help-settings", action=_ExplainSettings, nargs=0, help="list all settings with their flags, and exit"
     )
-    where = "also in the file, or as variables: server.port is BLEEPSTORE_SERVER_PORT"
+    where = "these can also be set in the configuration file or the environment: server.port is BLEEPSTORE_SERVER_PORT"
     group = parser.add_argument_group("settings", where) if explained else parser
     for setting in all_settings().values():
         names = [SHORT_FLAGS[setting.path], setting.flag] if setting.path in SHORT_FLAGS else [setting.flag]
@@ -405,7 +414,7 @@ def _credentials(config: Config, user_name: str) -> tuple[str, str]:
         if user.name == user_name:
             return user.access_key, user.secret_key
     names = ", ".join(["root", *(user.name for user in config.auth.users)])
-    raise ConfigError(f"--user: there is no user {user_name}; there are {names}")
+    raise ConfigError(f"--user: there is no user {user_name}; the users are {names}")
 
 
 def _completion(options: argparse.Namespace) -> str:

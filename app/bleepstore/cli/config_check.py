@@ -42,9 +42,9 @@ def check(invocation: Invocation) -> int:
     create_app(config)
     check_certificate(config)
     if not config.auth.enabled:
-        _warn("auth.enabled is false: everybody who reaches the server may do everything")
+        _warn("auth.enabled is false: anyone who can reach the server has full access")
     for data in config.elsewhere:
-        _warn(f"{data.path} is not in the configuration file's folder; add this line to the file: {data.line}")
+        _warn(f"{data.path} is not in the configuration file's directory; add this line to the file: {data.line}")
     for event, fields in startup_log.doubts(config):
         _warn(f"{event}: {'; '.join(fields.values())}")
     problems = [] if invocation.options.offline else [*_of_machine(config), *_of_data(config)]
@@ -71,7 +71,7 @@ def _of_data(config: Config) -> Iterator[str]:
     is_new = path and (not os.path.exists(path) or (os.path.isfile(path) and not os.path.getsize(path)))
     if path and not is_new and (owner := os.stat(path).st_uid) != os.geteuid() == 0:
         # Opening the database as root could create files next to it that the server cannot access.
-        _warn(f"the stored data were not checked: run this command as their owner, user {owner}")
+        _warn(f"the stored data was not checked: run this command as its owner, user {owner}")
         return
     try:
         if is_new or not _check_existing(config):
@@ -114,7 +114,7 @@ def _open(store: Store) -> bool:
     except S3Error as error:
         if metadata.shared and not metadata.is_remote and not isinstance(error, SchemaOutdated):
             raise
-        _warn(f"the stored data were not checked: {reason_of(error)}")
+        _warn(f"the stored data was not checked: {reason_of(error)}")
         return False
     return True
 

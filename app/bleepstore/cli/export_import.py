@@ -24,33 +24,37 @@ if TYPE_CHECKING:
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
 ABANDONED = (
-    "import: given up. The bytes of objects that were not loaded are orphans now, and a server of this store will delete "
-    "them, also if another store needs them. `bleepstore fsck --adopt` keeps them."
+    "import: given up. The blobs of objects that were not imported are now orphans. This store's server will delete "
+    "them, even if another store needs them. To keep them, run `bleepstore fsck --adopt`."
 )
 
 
 def add_commands(add: Add) -> None:
     made = add("export", export, "Write all metadata to a file that any metadata engine can load.")
     made.usage = "bleepstore export [OPTION …] FILE"
-    made.add_argument("file", metavar="FILE", help="file or pipe to write; a file is replaced; -: standard output")
+    made.add_argument(
+        "file", metavar="FILE", help="file or pipe to write to, or - for standard output; an existing file is replaced"
+    )
     made.add_argument(
         "--with-secrets",
         action="store_true",
         dest="has_secrets",
-        help="include the secret keys of users, encrypted as they are in the store",
+        help="include users' secret keys, encrypted as they are in the store",
     )
     made.set_defaults(is_anonymous=True)
-    made = add("import", import_, "Load metadata that `bleepstore export` has written. Stop the servers first.")
+    made = add("import", import_, "Load metadata from a file written by `bleepstore export`. Stop all servers first.")
     made.usage = "bleepstore import [OPTION …] FILE"
     what = made.add_mutually_exclusive_group(required=True)
-    what.add_argument("file", metavar="FILE", nargs="?", help="a file or a pipe, plain or gzip; -: standard input")
     what.add_argument(
-        "--abandon", action="store_true", help="give up an unfinished import, and keep the part that it has loaded"
+        "file", metavar="FILE", nargs="?", help="file or pipe to read, optionally gzipped, or - for standard input"
+    )
+    what.add_argument(
+        "--abandon", action="store_true", help="abandon an unfinished import, keeping the data already loaded"
     )
     made.add_argument(
         "--replace",
         action="store_true",
-        help="buckets and users of the file take the place of those that are there, instead of being left out",
+        help="replace existing buckets and users with those in the file instead of skipping them",
     )
     made.set_defaults(is_anonymous=True)
 
@@ -151,8 +155,8 @@ def _print(report: Report) -> None:
         print(f"the bucket {name} was there already, and was left as it is", file=sys.stderr)
     if report.identities_skipped:
         print(
-            f"{report.identities_skipped} users, keys and policies of the file were left out, because this store has its "
-            "own: --replace puts those of the file in their place",
+            f"{report.identities_skipped} users, keys and policies of the file were left out, because this store has "
+            "its own. Use --replace to replace them",
             file=sys.stderr,
         )
     if report.left_out:
@@ -162,7 +166,10 @@ def _print(report: Report) -> None:
             file=sys.stderr,
         )
     if report.aborted:
-        print(f"{report.aborted} unfinished uploads cannot go on: their clients have to begin again", file=sys.stderr)
+        print(
+            f"{report.aborted} unfinished uploads cannot be resumed: their clients must start them again",
+            file=sys.stderr,
+        )
     print(
         f"import: {report.buckets} buckets, {report.versions} versions, {report.uploads} uploads, "
         f"{report.identities} users and policies"

@@ -26,7 +26,7 @@ def is_stream(path: str) -> bool:
 def require_replaceable(config: Config, path: str) -> None:
     """Reject a target that may be one of a store's files, as in `export metadata.db`. Raises: ConfigError, OSError."""
     if os.path.isdir(path):
-        raise ConfigError(f"{path} is a folder: name the file that the export should be written to")
+        raise ConfigError(f"{path} is a directory: name the file that the export should be written to")
     if is_stream(path) or not os.path.exists(path):
         return
     with open(path, "rb") as file:

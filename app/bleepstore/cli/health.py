@@ -23,7 +23,7 @@ def healthcheck(config: Config, *, is_live: bool) -> int:
         if "This port speaks HTTPS" in text:  # the server may have TLS enabled by a flag, such as --certs-dir
             status, text = _ask(config, path, is_secure=True)
     except (OSError, http.client.HTTPException) as error:
-        print(f"unhealthy: no answer: {error}", file=sys.stderr)
+        print(f"unhealthy: no response: {error}", file=sys.stderr)
         return 1
     # If the health endpoints are disabled, any response below 500 shows that the server is running.
     if status == 200 or (not config.observability.health_check and status < 500):

@@ -115,7 +115,7 @@ def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) 
     if uses_data:
         others = (path for path in _written(loaded[0]) if not _is_below(path, store))
         paths = shlex.join([store, *(path for path in others if os.path.isdir(path) or os.path.isfile(path))])
-        _say(f"running as root, who has made the store. To change that: chown -R {wanted.uid} {paths}")
+        _say(f"running as root, because root created the store. To change that: chown -R {wanted.uid} {paths}")
     return loaded
 
 
@@ -169,10 +169,10 @@ def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_
     owner = _owner(_nearest(os.path.join(folder, LOCK_NAME)))
     if owner.uid:
         raise ConfigError(
-            f"the data in {folder} belong to user {owner.uid}, and this container may not change its user. Start it with "
+            f"the data in {folder} belongs to user {owner.uid}, and this container may not change its user. Start it with "
             f'--user {owner.uid}:{owner.gid}, or in a Compose file with user: "{owner.uid}:{owner.gid}"'
         )
-    _say("running as root, because this container may not change its user. --user chooses another")
+    _say("running as root, because this container may not change its user. Use --user to choose another")
 
 
 def _succeeds(command: Sequence[str]) -> bool:
@@ -211,11 +211,11 @@ def _prepare(folder: str, account: Account) -> None:
                 return
             if status.st_gid != account.gid:
                 os.fchown(fd, account.uid, -1)
-                _say(f"{folder} was root's, and now belongs to user {account.uid}")
+                _say(f"{folder} was owned by root, and now belongs to user {account.uid}")
             elif ~status.st_mode & stat.S_IRWXG:
                 # Keep the owner: with a rootless engine, "root" is the host user who started the container.
                 os.fchmod(fd, stat.S_IMODE(status.st_mode) | stat.S_IRWXG)
-                _say(f"{folder} is root's, and may now be written by its group, {account.gid}")
+                _say(f"{folder} is owned by root, and is now writable by its group, {account.gid}")
         finally:
             os.close(fd)
 

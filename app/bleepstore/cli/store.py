@@ -83,7 +83,7 @@ def _renew_checksums(config: Config) -> bool:
     path = config.metadata.sqlite.path
     if config.metadata.engine != "sqlite" or config.data_dir is None or not os.path.exists(path):
         raise ConfigError(
-            "--renew-checksums: there is no SQLite database here; name the directory of the data with --data-dir"
+            "--renew-checksums: there is no SQLite database here; specify the data directory with --data-dir"
         )
     try:
         with DataLock(config.data_dir).exclusive(wait_ms=0):
@@ -145,7 +145,7 @@ def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> i
             mover.run(Progress())
         except S3Error as error:
             tell(error, bucket)
-            print(f"move-bucket: stopped: {_counts(mover.report)}; run it again to go on", file=sys.stderr)
+            print(f"move-bucket: stopped: {_counts(mover.report)}; run it again to continue", file=sys.stderr)
             return 1
     for problem in mover.report.problems:
         print(problem if problem.isprintable() else ascii(problem))
@@ -173,7 +173,7 @@ def move_prefix(config: Config, source: str, target: str, *, overwrites: bool) -
         except S3Error as error:
             tell(error, bucket)
             if renamer is not None and renamer.report.renamed:
-                print(f"mv: stopped: {_counts(renamer.report)}; run it again to go on", file=sys.stderr)
+                print(f"mv: stopped: {_counts(renamer.report)}; run it again to continue", file=sys.stderr)
             return 1
     report = renamer.report
     for problem in report.problems:
@@ -188,17 +188,17 @@ def _location(text: str) -> tuple[str, str]:
     """Split s3://BUCKET/PREFIX/ or BUCKET/PREFIX/ into the bucket and the prefix. Raises: ConfigError."""
     bucket, slash, prefix = text.removeprefix("s3://").partition("/")
     if not bucket or not slash or (prefix and not prefix.endswith("/")):
-        raise ConfigError(f"{text} is no prefix; write s3://BUCKET/PREFIX/, with a slash at the end")
+        raise ConfigError(f"{text} is not a prefix; write s3://BUCKET/PREFIX/, with a slash at the end")
     return bucket, prefix
 
 
 def _check_move(store: Store, backend: str) -> None:
     """Check that the target backend exists. Raises: ConfigError."""
     if store.placement is None:
-        raise ConfigError("storage.backends: there is no other back end to move a bucket to")
+        raise ConfigError("storage.backends: there is no other backend to move a bucket to")
     members = store.storage.members()
     if backend not in members:
-        raise ConfigError(f"there is no back end {backend}; there are {', '.join(members)}")
+        raise ConfigError(f"there is no backend {backend}; the backends are {', '.join(members)}")
 
 
 @contextmanager
@@ -210,12 +210,12 @@ def opened(config: Config) -> Iterator[Store]:
 
     if config.metadata.engine == "memory":
         raise ConfigError(
-            "metadata.engine: memory keeps its data inside the server process, where no command can read them"
+            "metadata.engine: memory keeps its data inside the server process, where no command can read it"
         )
     path = config.metadata.path
     if path and not os.path.exists(path):
         setting = METADATA_PATHS[config.metadata.engine]
-        raise ConfigError(f"{setting}: {path} does not exist; name the directory of the data with --data-dir")
+        raise ConfigError(f"{setting}: {path} does not exist; specify the data directory with --data-dir")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     store = build_store(config)
     if isinstance(store.custody, Custodian):

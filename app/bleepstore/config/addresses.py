@@ -64,14 +64,14 @@ def printable(text: str) -> str | None:
     """Accept a string that is safe to use in a credential scope or a header."""
     if text.isascii() and " " not in text and len(text) <= CREDENTIAL_CHARS_MAX:
         return None
-    return f"expected at most {CREDENTIAL_CHARS_MAX} ASCII characters without blanks"
+    return f"expected at most {CREDENTIAL_CHARS_MAX} ASCII characters without spaces"
 
 
 def token(text: str) -> str | None:
     """Accept a bearer token. The limit allows for MinIO's tokens, which are about 200 characters long."""
     if text.isascii() and " " not in text and len(text) <= TOKEN_CHARS_MAX:
         return None
-    return f"expected at most {TOKEN_CHARS_MAX} ASCII characters without blanks"
+    return f"expected at most {TOKEN_CHARS_MAX} ASCII characters without spaces"
 
 
 def is_loopback(host: str) -> bool:

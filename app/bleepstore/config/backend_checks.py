@@ -31,7 +31,7 @@ def check(config: Config, place: str) -> None:
     backends = config.storage.backends
     defaults = [each.name for each in backends if each.is_default]
     if len(defaults) > 1:
-        raise ConfigError(f"{place}: {' and '.join(defaults)} are both the default; there can be one")
+        raise ConfigError(f"{place}: {' and '.join(defaults)} are both the default; only one backend can be")
     _check_locations(config, place)
     _check_classes(config, place)
     for backend in backends:
@@ -47,8 +47,8 @@ def _check_locations(config: Config, place: str) -> None:
             raise ConfigError(f"{place}: {other} and {backend.name} have the location {backend.location}")
         if backend.location == config.server.region:
             raise ConfigError(
-                f"{place}: {backend.name} has the location {backend.location}, which is server.region: clients name it "
-                "for every bucket that they create. Give it another location"
+                f"{place}: {backend.name} has the location {backend.location}, which is server.region. Clients send "
+                "that location for every bucket they create, so choose another one"
             )
 
 
@@ -78,9 +78,9 @@ def _check_places(config: Config, place: str) -> None:
         where = _place_of(storage)
         other = seen.setdefault(where, name) if where else name
         if other != name:
-            main = " (that of storage.backend)" if other == RESERVED else ""
+            main = " (set by storage.backend)" if other == RESERVED else ""
             raise ConfigError(
-                f"{place}: {name} keeps its bytes where {other}{main} does; each needs a place of its own"
+                f"{place}: {name} has the same storage location as {other}{main}; each backend needs its own"
             )
 
 

@@ -29,8 +29,7 @@ _COMMON: Final = ("garbage_grace_s", "reserve_bytes")  # top-level `storage` set
 
 @dataclass(frozen=True, slots=True)
 class Backend:
-    """One entry of `storage.backends`. `values` holds its settings by path ("storage.aws.bucket"), including secrets.
-    """
+    """One entry of `storage.backends`. `values` holds its settings by path ("storage.aws.bucket"), including secrets."""
 
     name: str
     kind: str
@@ -59,9 +58,9 @@ class Backends:
         if not isinstance(entries, dict):
             if entries in (None, [], ()):
                 return ()
-            raise ValueError("expected back ends by name")
+            raise ValueError("expected a mapping of names to backends")
         if len(entries) > BACKENDS_MAX:
-            raise ValueError(f"expected at most {BACKENDS_MAX} back ends")
+            raise ValueError(f"expected at most {BACKENDS_MAX} backends")
         settings = self.settings()
         return tuple(_backend(str(name), entry, settings) for name, entry in entries.items())
 
@@ -81,8 +80,8 @@ def _from_json(text: str) -> object:
 def _backend(name: str, entry: object, settings: Mapping[str, Setting]) -> Backend:
     if not _NAME.fullmatch(name) or name == RESERVED:
         raise ValueError(
-            f"{name!r} is not a valid name for a back end: expected a lower-case letter, then up to 31 lower-case letters, digits and "
-            f"hyphens, and not {RESERVED}"
+            f"{name!r} is not a valid backend name: expected a lower-case letter followed by up to 31 lower-case "
+            f"letters, digits and hyphens; {RESERVED} is reserved"
         )
     if not isinstance(entry, dict) or not entry.get("backend"):
         raise ValueError(f"{name}: expected backend: and its settings")

@@ -60,6 +60,6 @@ def _bucket(text: str) -> DefaultBucket:
             raise ValueError(f"{name}: expected {VERSIONED}, {LOCKED}, {PRIVATE}, {', '.join(PUBLIC)}{shown(option)}")
     given = [option for option in options if option not in (VERSIONED, LOCKED)]
     if len(given) > 1:
-        raise ValueError(f"{name}: {given[0]} and {given[1]} do not go together")
+        raise ValueError(f"{name}: {given[0]} and {given[1]} cannot be combined")
     access = given[0] if given and given[0] != PRIVATE else ""
     return DefaultBucket(name, VERSIONED in options, access, LOCKED in options)

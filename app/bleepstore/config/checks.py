@@ -28,8 +28,8 @@ def check(config: Config, given: Mapping[str, Given], default_secret: str) -> No
         raise ConfigError(f"{_place(given, 'storage.local.root_dir')}: must not be empty")
     if config.cluster.read_consistency != "linearizable" and config.metadata.engine != "raft":
         raise ConfigError(
-            f"{_place(given, 'cluster.read_consistency')}: only metadata.engine: raft has a choice; {config.metadata.engine} "
-            "always shows every acknowledged write"
+            f"{_place(given, 'cluster.read_consistency')}: applies only to metadata.engine: raft; "
+            f"{config.metadata.engine} always shows every acknowledged write"
         )
     backend_checks.check(config, _place(given, "storage.backends"))
     _check_encryption(config, given)
@@ -51,7 +51,7 @@ def _check_masks(config: Config, given: Mapping[str, Given]) -> None:
     ]
     for place, secret in secrets:
         if secret == MASK:
-            raise ConfigError(f"{place}: {MASK} is what `config show` prints for a secret; write the secret itself")
+            raise ConfigError(f"{place}: {MASK} is the mask that `config show` prints; replace it with the secret")
 
 
 def _check_users(config: Config, given: Mapping[str, Given]) -> None:
@@ -79,7 +79,7 @@ def _check_openid(config: Config, given: Mapping[str, Given]) -> None:
     if auth.openid_config_url and not auth.openid_client_id:
         raise ConfigError(
             f"{_place(given, 'auth.openid_config_url')}: needs auth.openid_client_id as well, the audience of the tokens; "
-            "otherwise tokens that were made for other services would be accepted"
+            "otherwise tokens issued for other services would be accepted"
         )
     for name in ("openid_keys_url", "openid_ca_file", "openid_token_file"):
         if getattr(auth, name) and not auth.openid_config_url:
@@ -101,7 +101,7 @@ def _check_encryption(config: Config, given: Mapping[str, Given]) -> None:
         raise ConfigError(f"{_place(given, 'encryption.by_default')}: needs encryption.keys or encryption.kms")
     if encryption.kms and not encryption.kms_key_id:
         raise ConfigError(
-            "encryption.kms_key_id: is needed as well; it names the service's key for those who name none"
+            "encryption.kms_key_id: is needed as well; it is the default key for requests that specify none"
         )
 
 
@@ -112,7 +112,7 @@ def _check_tls(config: Config, given: Mapping[str, Given]) -> None:
     tls = config.server.tls
     if bool(tls.cert_file) != bool(tls.key_file):
         missing = "key_file" if tls.cert_file else "cert_file"
-        raise ConfigError(f"server.tls.{missing}: is needed as well; TLS takes both files")
+        raise ConfigError(f"server.tls.{missing}: is needed as well; TLS requires both files")
     for field in fields(tls):
         path = getattr(tls, field.name)
         if path:
@@ -122,7 +122,7 @@ def _check_tls(config: Config, given: Mapping[str, Given]) -> None:
 def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
     """Reject two listeners on the same port, unless they bind to different specific addresses."""
     server = config.server
-    taken = [("S3's (server.port)", server.host, server.port)]
+    taken = [("S3 (server.port)", server.host, server.port)]
     binds = {
         "observability.metrics_bind": config.observability.metrics_bind,
         "server.console_bind": server.console_bind,
@@ -136,8 +136,8 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
         host, port = host_and_port(bind)
         for whose, other_host, other_port in taken:
             if port == other_port and (host == other_host or wildcards & {host, other_host}):
-                raise ConfigError(f"{_place(given, path)}: port {port} is already {whose}")
-        taken.append((f"{path}'s", host, port))
+                raise ConfigError(f"{_place(given, path)}: port {port} is already used by {whose}")
+        taken.append((path, host, port))
 
 
 def _check_domains(config: Config, given: Mapping[str, Given]) -> None:
@@ -146,8 +146,8 @@ def _check_domains(config: Config, given: Mapping[str, Given]) -> None:
         for name in domains_in(config.server.domain):
             if f".{name}".endswith(f".{website}"):
                 raise ConfigError(
-                    f"{_place(given, 'server.website_domain')}: {name} is the domain of S3 (server.domain), so hosts of "
-                    f"{website} cannot all be websites; take another domain, such as web.{website}"
+                    f"{_place(given, 'server.website_domain')}: the S3 domain {name} (server.domain) would be served "
+                    f"as a website under {website}; choose another domain, such as web.{website}"
                 )
 
 
@@ -168,9 +168,10 @@ def _check_default_credentials(config: Config, default_secret: str) -> None:
     for setting, host in hosts.items():
         if not is_loopback(host):
             raise ConfigError(
-                "choose a secret key: BLEEPSTORE_AUTH_SECRET_KEY=… (for a container, docker run -e BLEEPSTORE_AUTH_SECRET_KEY=…), "
-                "or auth.secret_key in the configuration file, or BLEEPSTORE_AUTH_SECRET_KEY_FILE for a file that holds it. Everybody knows "
-                f"the default secret key, so it is accepted on a loopback address only, and {setting} is {host}"
+                "choose a secret key: BLEEPSTORE_AUTH_SECRET_KEY=… (for a container, docker run -e "
+                "BLEEPSTORE_AUTH_SECRET_KEY=…), or auth.secret_key in the configuration file, or "
+                "BLEEPSTORE_AUTH_SECRET_KEY_FILE for a file that holds it. The default secret key is public, so it "
+                f"is accepted on a loopback address only, and {setting} is {host}"
             )
 
 

@@ -53,9 +53,9 @@ def with_data(
 
 def of_defaults(config: Config, given: Mapping[str, Given], folders: Folders | None) -> dict[str, str]:
     """Return a description of where each default data path comes from, by setting."""
-    base = "relative to the current folder" if folders is None else f"relative to {folders.home}"
+    base = "relative to the current directory" if folders is None else f"relative to {folders.home}"
     if folders is not None and config.elsewhere:
-        base = f"with data that are not in {folders.home}"
+        base = f"with data outside {folders.home}"
     return {name: f"default, {base}" for name in DATA_PATHS if name not in given}
 
 
@@ -93,10 +93,10 @@ def _folder(paths: list[DataPath], folders: Folders, data_dir: str, *, reads_dat
 
 def _several(filled: list[str], paths: list[DataPath], folders: Folders) -> str:
     """Return the error message for data found in several directories, with the configuration lines that select each."""
-    lines = [f"{folders.file}: there are data in {len(filled)} folders, and the file does not say which are meant"]
+    lines = [f"{folders.file}: found data in {len(filled)} directories, and the file does not say which to use"]
     for folder in filled:
-        why = "where relative paths lead" if folder == folders.home else "where earlier versions looked"
-        lines.append(f"to use those in {folder}, {why}, add to the file:")
+        why = "the base of relative paths" if folder == folders.home else "the default of earlier versions"
+        lines.append(f"to use the data in {folder}, {why}, add to the file:")
         lines += [f"  {each.below(folder).line}" for each in paths]
     return "\n".join(lines)
 

@@ -36,5 +36,5 @@ def _parse_toml(path: str, text: str) -> object:
         raise ConfigError(f"{path}: is nested too deeply") from None
     except ValueError as error:  # tomllib's messages quote setting names but never values
         problem = str(error).replace("at end of document", f"at {position(text, len(text.rstrip()))}")
-        advice = "texts go in quotes, and those with a backslash in single quotes"
+        advice = "put strings in quotes, or in single quotes if they contain a backslash"
         raise ConfigError(f"{path}: is not valid TOML: {problem}; {advice}") from None

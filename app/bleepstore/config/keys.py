@@ -50,7 +50,7 @@ class MasterKeyRing:
                 raise ValueError(f"{place}: {_EXPECTED}")
             if keys.setdefault(key.name, key) is not key:
                 raise ValueError(
-                    f"{place}: two keys have the same name; rename one, and it still opens whatever it has encrypted"
+                    f"{place}: two keys have the same name; rename one (a renamed key still decrypts its objects)"
                 )
         return tuple(keys.values())
 

@@ -39,8 +39,7 @@ class Kind(Protocol[Parsed_co]):
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """The definition of one setting. `path` is dotted: "server.tls.cert_file". Secrets are never shown, even in errors.
-    """
+    """The definition of one setting. `path` is dotted: "server.tls.cert_file". Secrets are never shown, even in errors."""
 
     path: str
     kind: Kind[Any]
@@ -258,7 +257,7 @@ class TextList:
     def parse(self, value: object) -> tuple[str, ...]:
         parts = value.split(",") if isinstance(value, str) else value
         if not isinstance(parts, list | tuple):
-            raise ValueError(f"expected a list, or texts separated by commas{shown(value)}")
+            raise ValueError(f"expected a list, or comma-separated values{shown(value)}")
         texts = (self.item.parse(part.strip() if isinstance(part, str) else part) for part in parts if part != "")
         return tuple(text for text in texts if text)
 

@@ -14,17 +14,17 @@ class Cluster:
     read_consistency: str = setting(
         "linearizable",
         Choice(("eventual", "bounded", "session", "leader", "linearizable", "strong")),
-        "how new the metadata are that clients read, with the engine raft; others always see every acknowledged write",
+        "consistency level of reads with the raft engine; other engines always see every acknowledged write",
     )
 
 
 @dataclass(frozen=True, slots=True)
 class Raft:
     urls: tuple[str, ...] = setting(
-        (), TextList(Text(endpoint)), "URLs of the rqlite nodes, such as http://rqlite-0:4001, separated by commas"
+        (), TextList(Text(endpoint)), "comma-separated URLs of the rqlite nodes, such as http://rqlite-0:4001"
     )
-    username: str = setting("", Text(), "user of rqlite, who needs the permissions execute, query, status and ready")
-    password: str = setting("", Text(is_secret=True), "his password", is_secret=True)
+    username: str = setting("", Text(), "rqlite user; needs the execute, query, status and ready permissions")
+    password: str = setting("", Text(is_secret=True), "password of the rqlite user", is_secret=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,12 +33,12 @@ class Redis:
         "", Text(is_secret=True), "URL such as redis://:password@host:6379/0; rediss:// for TLS", is_secret=True
     )
     prefix: str = setting(
-        "bleepstore:", Text(), "begins all names of keys, so that several stores can share one Redis; never change it"
+        "bleepstore:", Text(), "prefix of all Redis keys, so that several stores can share one Redis; never change it"
     )
     require_persistence: bool = setting(
         True,
         Flag(),
-        "refuse a server that may lose acknowledged writes when it stops; false: for stores that may be lost",
+        "refuse to use a Redis that may lose acknowledged writes when it stops; set to false for disposable stores",
     )
 
 
@@ -47,49 +47,56 @@ class Postgres:
     url: str = setting(
         "",
         Text(is_secret=True),
-        "URL such as postgresql://user:password@host/database, with libpq's parameters behind a ?",
+        "URL such as postgresql://user:password@host/database; libpq parameters may follow a ?",
         is_secret=True,
     )
     schema: str = setting(
-        "bleepstore", Text(), "holds all tables, so that several stores can share one database; never change it"
+        "bleepstore", Text(), "schema for all tables, so that several stores can share one database; never change it"
     )
-    connections_max: int = setting(10, Integer(1, 1_000), "connections of each worker")
+    connections_max: int = setting(10, Integer(1, 1_000), "maximum database connections per worker")
     require_persistence: bool = setting(
-        True, Flag(), "refuse a server that may lose acknowledged writes; false: for stores that may be lost"
+        True, Flag(), "refuse to use a PostgreSQL that may lose acknowledged writes; set to false for disposable stores"
     )
 
 
 @dataclass(frozen=True, slots=True)
 class RocksDb:
-    path: str = setting("./data/metadata.rocksdb", FilePath(), "folder of the database")
+    path: str = setting("./data/metadata.rocksdb", FilePath(), "directory of the RocksDB database")
 
 
 @dataclass(frozen=True, slots=True)
 class LocalLines:
-    root_dir: str = setting("./data/metadata", FilePath(), "folder of the JSON Lines files")
-    compact_on_startup: bool = setting(True, Flag(), "write large files anew at the start, without what was replaced")
+    root_dir: str = setting("./data/metadata", FilePath(), "directory of the JSON Lines files")
+    compact_on_startup: bool = setting(True, Flag(), "rewrite large files at startup to drop superseded records")
 
 
 @dataclass(frozen=True, slots=True)
 class Firestore:
-    collection: str = setting("bleepstore", Text(), "collection of the metadata; never change it")
-    project: str = setting("", Text(), "project of the database; empty: that of the credentials")
-    credentials_file: str = setting("", FilePath(), "service account's JSON file; empty: the default credentials")
-    endpoint_url: str = setting("", Text(endpoint), "address of an emulator; empty: Google's")
+    collection: str = setting("bleepstore", Text(), "Firestore collection for the metadata; never change it")
+    project: str = setting("", Text(), "Google Cloud project of the database; empty: taken from the credentials")
+    credentials_file: str = setting(
+        "", FilePath(), "JSON key file of a service account; empty: use the default credentials"
+    )
+    endpoint_url: str = setting("", Text(endpoint), "URL of a Firestore emulator; empty: use Google Cloud")
 
 
 @dataclass(frozen=True, slots=True)
 class Cosmos:
-    database: str = setting("bleepstore", Text(), "database of the metadata; it is created if there is none")
-    container: str = setting("metadata", Text(), "container in it; never change it")
-    endpoint: str = setting("", Text(endpoint), "address of the account, for the identity of the machine or pod")
+    database: str = setting("bleepstore", Text(), "Cosmos DB database for the metadata; created if missing")
+    container: str = setting("metadata", Text(), "Cosmos DB container for the metadata; never change it")
+    endpoint: str = setting(
+        "", Text(endpoint), "URL of the Cosmos DB account, for authenticating with the identity of the machine or pod"
+    )
     connection_string: str = setting(
-        "", Text(is_secret=True), "connection string with the account's key instead", is_secret=True
+        "",
+        Text(is_secret=True),
+        "connection string with the account key, as an alternative to endpoint",
+        is_secret=True,
     )
 
 
 @dataclass(frozen=True, slots=True)
 class DynamoDb:
-    table: str = setting("", Text(), "table of the metadata; it is created if there is none")
-    region: str = setting("", Text(), "region of the table; empty: AWS's own settings decide")
-    endpoint_url: str = setting("", Text(endpoint), "address of another service that speaks DynamoDB")
+    table: str = setting("", Text(), "DynamoDB table for the metadata; created if missing")
+    region: str = setting("", Text(), "region of the table; empty: taken from the AWS configuration")
+    endpoint_url: str = setting("", Text(endpoint), "URL of a DynamoDB-compatible service; empty: use AWS")

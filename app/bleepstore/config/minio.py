@@ -81,7 +81,7 @@ def with_env_file(environ: Mapping[str, str]) -> Mapping[str, str]:
 def check_env_file_remains(in_force: Config, wanted: Config) -> None:
     """Reject a reload if MINIO_CONFIG_ENV_FILE has vanished, as it may hold the root keys. Raises: ConfigError."""
     if ENV_FILE in wanted.ignored_variables and ENV_FILE not in in_force.ignored_variables:
-        raise ConfigError(f"{ENV_FILE}: the file is gone, or the server's user may not enter its folder")
+        raise ConfigError(f"{ENV_FILE}: the file is gone, or the server's user cannot access its directory")
 
 
 def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:

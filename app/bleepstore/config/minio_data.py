@@ -34,8 +34,8 @@ def check_minio_data(directory: str | None) -> None:
     """Refuse to create an empty store in a directory that holds MinIO's data. Raises: ConfigError."""
     if directory is not None and has_only_minio_data(directory):
         raise ConfigError(
-            f"{_minio_data(directory)} Nothing there was changed. Give BleepStore an empty folder or a new volume. To bring "
-            "the objects over, run both servers and copy each bucket: mc mirror old/BUCKET new/BUCKET"
+            f"{_minio_data(directory)} Nothing there was changed. Give BleepStore an empty directory or a new volume. "
+            "To migrate the objects, run both servers and copy each bucket: mc mirror old/BUCKET new/BUCKET"
         )
 
 
@@ -44,13 +44,13 @@ def minio_data_warning(directory: str | None) -> str | None:
     if directory is None or not os.path.isdir(os.path.join(directory, MINIO_FOLDER)):
         return None
     return (
-        f"{_minio_data(directory)} To bring the objects over, start MinIO on a copy of that folder and copy each bucket: "
-        f"mc mirror old/BUCKET new/BUCKET. Moving {MINIO_FOLDER} away ends this warning"
+        f"{_minio_data(directory)} To migrate the objects, start MinIO on a copy of that directory and copy each "
+        f"bucket: mc mirror old/BUCKET new/BUCKET. To silence this warning, move {MINIO_FOLDER} elsewhere"
     )
 
 
 def _minio_data(directory: str) -> str:
-    return f"{os.path.abspath(directory)} has data of MinIO ({MINIO_FOLDER}), which BleepStore does not read."
+    return f"{os.path.abspath(directory)} contains MinIO data ({MINIO_FOLDER}), which BleepStore does not read."
 
 
 def certificate_warning() -> str | None:
@@ -73,12 +73,12 @@ def with_folders(config: Config) -> Config:
 def passed_over(config: Config) -> list[str]:
     """Return a warning, with the reason, for each directory that `with_folders` does not turn into a bucket."""
     lines = [
-        f"no bucket is made of the folder {entry.path}: {obstacle}"
+        f"no bucket is created for the directory {entry.path}: {obstacle}"
         for entry in _folders(config)
         if (obstacle := _obstacle(entry, config))
     ]
     more = len(lines) - NAMED_MAX
-    return lines if more <= 0 else [*lines[:NAMED_MAX], f"no bucket is made of {more} more folders"]
+    return lines if more <= 0 else [*lines[:NAMED_MAX], f"no bucket is created for {more} more directories"]
 
 
 def _folders(config: Config) -> list[os.DirEntry[str]]:

@@ -57,31 +57,34 @@ SIZE_MAX_BYTES = 1 << 50
 
 @dataclass(frozen=True, slots=True)
 class Tls:
-    cert_file: str = setting("", FilePath(), "PEM file of the certificate chain; with key_file the server speaks TLS")
-    key_file: str = setting("", FilePath(), "PEM file of the certificate's private key")
+    cert_file: str = setting("", FilePath(), "PEM file with the certificate chain; set it and key_file to serve HTTPS")
+    key_file: str = setting("", FilePath(), "PEM file with the certificate's private key")
 
 
 @dataclass(frozen=True, slots=True)
 class ServerLimits:
-    header_timeout_s: int = setting(20, Integer(1, SECONDS_MAX), "seconds within which a request's headers must arrive")
-    body_stall_timeout_s: int = setting(30, Integer(1, SECONDS_MAX), "seconds for which a request's body may pause")
+    header_timeout_s: int = setting(20, Integer(1, SECONDS_MAX), "seconds allowed for receiving a request's headers")
+    body_stall_timeout_s: int = setting(
+        30, Integer(1, SECONDS_MAX), "seconds a request body may stall before the request is aborted"
+    )
     body_min_bytes_per_s: int = setting(
-        1024, Integer(0, 1 << 30), "a body slower than this for body_stall_timeout_s is cut off; 0: no such limit"
+        1024, Integer(0, 1 << 30), "minimum transfer rate of a body, measured over body_stall_timeout_s; 0: no limit"
     )
     keepalive_s: int = setting(65, Integer(1, SECONDS_MAX), "seconds after which an idle connection is closed")
-    worker_connections: int = setting(1000, Integer(1, 20_000), "connections that one worker serves at a time")
+    worker_connections: int = setting(1000, Integer(1, 20_000), "maximum concurrent connections per worker")
     user_requests_per_s: int = setting(
-        0, Integer(0, 1_000_000), "requests that a user may send in a second, to all workers together; 0: any number"
+        0, Integer(0, 1_000_000), "rate limit per user, in requests per second across all workers; 0: no limit"
     )
     address_requests_per_s: int = setting(
         0,
         Integer(0, 1_000_000),
-        "requests that an address may send in a second, to all workers together; 0: any number",
+        "rate limit per client address, in requests per second across all workers; 0: no limit",
     )
     address_failures_per_min: int = setting(
         100,
         Integer(0, 1_000_000),
-        "wrong signatures and unknown keys from an address in a minute, after which they get SlowDown; 0: any number",
+        "failed authentications (wrong signature or unknown key) allowed per address and minute; further failures "
+        "get SlowDown; 0: no limit",
     )
 
 
@@ -89,62 +92,76 @@ class ServerLimits:
 class Server:
     host: str = setting("127.0.0.1", Text(hostname), "address to listen on")
     port: int = setting(9000, Integer(1, PORT_MAX), "port to listen on")
-    region: str = setting("us-east-1", Text(printable), "region that signatures must name; empty: any")
+    region: str = setting(
+        "us-east-1", Text(printable), "region that requests must be signed for; empty: accept any region"
+    )
     domain: str = setting(
         "",
         Text(domains),
-        "base domain of virtual-hosted requests, bucket.DOMAIN; several with commas; empty: path style only",
+        "base domains for virtual-hosted-style requests (bucket.DOMAIN), comma-separated; empty: path style only",
     )
     signing_hosts: tuple[str, ...] = setting(
-        (), TextList(Text(signing_host)), "further host[:port] for which a signature is accepted, whatever Host says"
+        (),
+        TextList(Text(signing_host)),
+        "additional host[:port] values that clients may sign for, regardless of the Host header",
     )
     trusted_proxies: tuple[str, ...] = setting(
         (),
         TextList(Text(network)),
-        "addresses or networks of proxies that are believed about X-Forwarded-For and -Proto",
+        "addresses or networks of proxies whose X-Forwarded-For and X-Forwarded-Proto headers are trusted",
     )
     cors_origins: tuple[str, ...] = setting(
-        (), TextList(), "origins whose pages may use buckets that have no CORS rules of their own; * is any text"
+        (), TextList(), "origins allowed to access buckets that have no CORS rules; * is a wildcard"
     )
     workers: int | Auto = setting(
-        "auto", AutoOr(Integer(1, WORKERS_MAX)), "worker processes; auto: one per usable core, up to 8"
+        "auto", AutoOr(Integer(1, WORKERS_MAX)), "number of worker processes; auto: one per available CPU core, up to 8"
     )
-    log_level: str = setting("info", Choice(("debug", "info", "warning", "error")), "lowest level that is logged")
-    log_format: str = setting("text", Choice(("text", "json")), "format of the log lines")
+    log_level: str = setting(
+        "info", Choice(("debug", "info", "warning", "error")), "minimum log level: debug, info, warning or error"
+    )
+    log_format: str = setting("text", Choice(("text", "json")), "log format: text or json")
     trust_clock: bool = setting(
-        False, Flag(), "end locks and expire objects by this machine's clock, even if it jumps; for machines that sleep"
+        False,
+        Flag(),
+        "expire object locks and objects by this machine's clock, even if it jumps; for machines that sleep",
     )
     shutdown_timeout_s: int = setting(
-        30, Integer(3, SECONDS_MAX), "seconds that requests in flight may still take after SIGTERM"
+        30, Integer(3, SECONDS_MAX), "seconds that requests in flight get to finish after SIGTERM"
     )
     max_object_size_bytes: int = setting(
-        OBJECT_SIZE_MAX_BYTES, Size(1, OBJECT_SIZE_MAX_BYTES), "largest object that is accepted"
+        OBJECT_SIZE_MAX_BYTES, Size(1, OBJECT_SIZE_MAX_BYTES), "maximum size of an object"
     )
     default_buckets: tuple[DefaultBucket, ...] = setting(
-        (), DefaultBuckets(), "buckets to create at the start if they are missing, separated by commas; NAME:versioned"
+        (),
+        DefaultBuckets(),
+        "buckets to create at startup if missing, comma-separated; each is NAME or NAME:OPTION, such as logs:versioned",
     )
     console_bind: str = setting(
         "",
         Text(bind),
-        "HOST:PORT or :PORT of a separate listener for the API's description and the health; empty: none",
+        "HOST:PORT or :PORT of a separate listener for the API reference and health checks; empty: disabled",
     )
     admin_bind: str = setting(
         "",
         Text(bind_or_auto),
-        "HOST:PORT or :PORT of a separate listener for the administration API, which `bleepstore admin` uses; auto: "
-        "127.0.0.1 and the port two above S3's, if it is free; empty: none",
+        "HOST:PORT or :PORT of the administration API, which `bleepstore admin` uses; auto: 127.0.0.1 on server.port "
+        "+ 2, if that port is free; empty: disabled",
     )
     website_domain: str = setting(
         "",
         Text(domains),
-        "base domain of websites: bucket.DOMAIN on the S3 port is the bucket's website; several with commas; empty: none",
+        "base domains for websites, comma-separated; bucket.DOMAIN on the S3 port serves the bucket's website; "
+        "empty: disabled",
     )
     website_bind: str = setting(
         "",
         Text(bind),
-        "HOST:PORT or :PORT of a separate listener for websites, where a host name may also be a bucket's; empty: none",
+        "HOST:PORT or :PORT of a separate listener for websites, on which the host name may also be a bucket name; "
+        "empty: disabled",
     )
-    short_way: bool = setting(True, Flag(), "answer operations on objects and listings without Flask; false: slower")
+    short_way: bool = setting(
+        True, Flag(), "serve object and listing requests on the fast path, which bypasses Flask; false is slower"
+    )
     tls: Tls = Tls()
     limits: ServerLimits = ServerLimits()
 
@@ -153,70 +170,78 @@ class Server:
 class Auth:
     """Authentication settings. The loader reads each secret from its file, if set, and adds `users_file` to `users`."""
 
-    enabled: bool = setting(True, Flag(), "check signatures; false: everybody may do everything")
+    enabled: bool = setting(True, Flag(), "authenticate requests; false: anyone has full access")
     allow_v2: bool | str = setting(
         "presigned",
         FlagOr("presigned"),
-        "take Signature Version 2 as well; presigned: in URLs and forms only, which boto3 signs so by default",
+        "accept Signature Version 2: true, false, or presigned (only in presigned URLs and forms, where boto3 uses "
+        "it by default)",
     )
     access_key: str = setting("bleepstore", Text(printable), "the root user's access key")
-    access_key_file: str = setting("", FilePath(), "file that holds it instead")
+    access_key_file: str = setting("", FilePath(), "file to read access_key from")
     secret_key: str = setting(
         DEFAULT_SECRET_KEY, Text(printable, is_secret=True), "the root user's secret key", is_secret=True
     )
-    secret_key_file: str = setting("", FilePath(), "file that holds it instead")
+    secret_key_file: str = setting("", FilePath(), "file to read secret_key from")
     users: tuple[User, ...] = setting(
-        (), Users(), "further users: name, access_key, secret_key or secret_key_file, and optionally id", is_secret=True
+        (),
+        Users(),
+        "additional users, each with name, access_key, secret_key or secret_key_file, and optionally id",
+        is_secret=True,
     )
-    users_file: str = setting("", FilePath(), "file with further users, ACCESS_KEY:SECRET_KEY on each line")
+    users_file: str = setting("", FilePath(), "file of additional users, one ACCESS_KEY:SECRET_KEY per line")
     admin_token: str = setting(
         "",
         Text(token, is_secret=True),
-        "token with which the administration API may be used: Authorization: Bearer …; empty: signed requests only",
+        "bearer token for the administration API; empty: only signed requests are accepted",
         is_secret=True,
     )
-    admin_token_file: str = setting("", FilePath(), "file that holds it instead")
+    admin_token_file: str = setting("", FilePath(), "file to read admin_token from")
     openid_config_url: str = setting(
         "",
         Text(endpoint),
-        "URL of an identity provider's OpenID configuration; its users may get temporary keys with their tokens",
+        "OpenID configuration URL of an identity provider, whose tokens can be exchanged for temporary credentials",
     )
-    openid_client_id: str = setting("", Text(), "audience that these tokens must name")
-    openid_claim_name: str = setting("policy", Text(), "claim of these tokens that names the user's policies")
+    openid_client_id: str = setting("", Text(), "audience that OpenID tokens must have")
+    openid_claim_name: str = setting("policy", Text(), "OpenID token claim that lists the user's policies")
     openid_keys_url: str = setting(
-        "", Text(endpoint), "URL of this provider's public keys; empty: the jwks_uri of its configuration"
+        "", Text(endpoint), "URL of the OpenID provider's public keys; empty: the jwks_uri in its configuration"
     )
     openid_ca_file: str = setting(
-        "", FilePath(), "PEM file with the authorities that sign this provider's certificate; empty: the system's"
+        "", FilePath(), "PEM file of CA certificates for verifying the OpenID provider; empty: the system's CAs"
     )
     openid_token_file: str = setting(
-        "", FilePath(), "file with a bearer token that this provider asks for, as Kubernetes does; it may be renewed"
+        "",
+        FilePath(),
+        "file with a bearer token to send to the OpenID provider, as Kubernetes requires; the token may be rotated",
     )
     identity_key: str = setting(
         "",
         Text(printable, is_secret=True),
-        "text that encrypts the secret keys of users whom the store keeps; empty: secret_key",
+        "passphrase that encrypts the secret keys of users kept in the metadata; empty: use secret_key",
         is_secret=True,
     )
-    identity_key_file: str = setting("", FilePath(), "file that holds it instead")
+    identity_key_file: str = setting("", FilePath(), "file to read identity_key from")
     former_identity_key: str = setting(
         "",
         Text(printable, is_secret=True),
-        "what encrypted them until now, for the first start after identity_key or secret_key has changed",
+        "previous identity_key or secret_key; set it for the first start after changing that key",
         is_secret=True,
     )
-    former_identity_key_file: str = setting("", FilePath(), "file that holds it instead")
+    former_identity_key_file: str = setting("", FilePath(), "file to read former_identity_key from")
     # Not a setting. The identity and secret keys as written in the configuration file, before ${NAME} was expanded.
     literal_identity_keys: tuple[str, ...] = field(default=(), compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
 class Sqlite:
-    path: str = setting("./data/metadata.db", FilePath(), "database file; never on a network file system")
+    path: str = setting(
+        "./data/metadata.db", FilePath(), "SQLite file for the metadata; must not be on a network file system"
+    )
     synchronous: str = setting(
         "full",
         Choice(("full", "normal")),
-        "full: durable when acknowledged; normal: may lose the last commits on power loss",
+        "full: every acknowledged write is durable; normal: a power failure may lose the latest commits",
     )
 
 
@@ -251,43 +276,50 @@ def entry_settings() -> dict[str, Setting]:
 
 @dataclass(frozen=True, slots=True)
 class Storage:
-    backend: str = setting("local", Text(), "storage back end: local, memory, sqlite, aws, gcp, azure")
+    backend: str = setting("local", Text(), "storage backend: local, memory, sqlite, aws, gcp, azure")
     inline_max_bytes: int = setting(
-        65_536, Size(0, INLINE_MAX_BYTES), "objects up to this size live in the metadata; 0: none"
+        65_536, Size(0, INLINE_MAX_BYTES), "objects up to this size are stored inline in the metadata; 0: disabled"
     )
     cache_max_bytes: int = setting(
-        16 << 20, Size(0, SIZE_MAX_BYTES), "memory of each worker for small objects that are read often; 0: none"
+        16 << 20, Size(0, SIZE_MAX_BYTES), "size of each worker's cache of small, frequently read objects; 0: disabled"
     )
     garbage_grace_s: int | Auto = setting(
         "auto",
         AutoOr(Integer(0, GRACE_MAX_S)),
-        "seconds before deleted bytes are removed; auto: what the back end needs (local: 60)",
+        "seconds before the data of deleted objects is removed; auto: depends on the backend (local: 60)",
     )
     orphan_grace_s: int = setting(
-        SECONDS_MAX, Integer(1, GRACE_MAX_S), "seconds before bytes to which no object refers count as orphans"
+        SECONDS_MAX, Integer(1, GRACE_MAX_S), "seconds before a blob that no object refers to counts as an orphan"
     )
     orphan_keep_s: int = setting(
         7 * 86_400,
         Integer(0, 365 * 86_400),
-        "seconds for which orphans are kept after they were found; 0, the default if orphan_grace_s is set: deleted at once, however many",
+        "seconds to keep orphans in quarantine; 0 (the default if orphan_grace_s is set): delete them at once, "
+        "however many there are",
     )
     encrypted_at_rest: bool = setting(
-        False, Flag(), "the disk or service below encrypts; x-amz-server-side-encryption: AES256 is accepted and echoed"
+        False,
+        Flag(),
+        "declare that the underlying disk or service encrypts data, so that x-amz-server-side-encryption: "
+        "AES256 is accepted and echoed",
     )
-    upload_expiry_days: int = setting(7, Integer(1, 3_650), "days after which unfinished multipart uploads are aborted")
+    upload_expiry_days: int = setting(7, Integer(1, 3_650), "days after which incomplete multipart uploads are aborted")
     reserve_bytes: int | Auto = setting(
-        "auto", AutoOr(Size(0, SIZE_MAX_BYTES)), "uploads are refused below this much free space; auto: min(1 GiB, 5 %)"
+        "auto",
+        AutoOr(Size(0, SIZE_MAX_BYTES)),
+        "reject uploads when free space falls below this; auto: the smaller of 1 GiB and 5% of the disk",
     )
     backends: tuple[Backend, ...] = setting(
         (),
         Backends(entry_settings),
-        "further back ends by name: backend, buckets, location, default, and that back end's settings",
+        "additional backends by name, each with backend, buckets, location, default and that backend's own settings",
         is_secret=True,
     )
     adopt: str = setting(
         "",
         Text(),
-        "one-time token from the message of a refused start: these metadata take over the place that it names",
+        "one-time token that lets this store take over a storage location; the server prints it when it refuses to "
+        "start",
     )
     local: Local = Local()
     memory: Memory = Memory()
@@ -302,62 +334,74 @@ class Encryption:
     """Encryption settings. The loader reads `keys` from `keys_file` if that is set."""
 
     keys: tuple[MasterKey, ...] = setting(
-        (), MasterKeyRing(), "master keys, NAME:BASE64 each; the first one encrypts, the others decrypt", is_secret=True
+        (),
+        MasterKeyRing(),
+        "master keys, each as NAME:BASE64; the first encrypts new objects, and the others only decrypt",
+        is_secret=True,
     )
-    keys_file: str = setting("", FilePath(), "file that holds them instead, one on each line")
-    by_default: bool = setting(False, Flag(), "encrypt all new objects, even if neither the client nor the bucket asks")
+    keys_file: str = setting("", FilePath(), "file to read the master keys from, one per line")
+    by_default: bool = setting(
+        False, Flag(), "encrypt all new objects, even if neither the request nor the bucket specifies encryption"
+    )
     kms: str = setting(
         "",
         Choice(("", "aws", "vault")),
-        "key management service for aws:kms: aws or vault; empty: the master keys serve",
+        "key management service for aws:kms: aws or vault; empty: use the master keys",
     )
-    kms_key_id: str = setting("", Text(), "the service's key for those who name none")
+    kms_key_id: str = setting("", Text(), "default KMS key, for requests that do not specify one")
     kms_region: str = setting("", Text(), "region of AWS KMS")
     kms_endpoint_url: str = setting(
-        "", Text(endpoint), "address of Vault (empty: VAULT_ADDR), or of another service that speaks AWS KMS"
+        "", Text(endpoint), "URL of Vault (empty: VAULT_ADDR) or of a service compatible with AWS KMS"
     )
-    kms_token_file: str = setting("", FilePath(), "file with Vault's token, which may be renewed; empty: VAULT_TOKEN")
+    kms_token_file: str = setting(
+        "", FilePath(), "file with the Vault token, which may be rotated; empty: use VAULT_TOKEN"
+    )
     former_kms: str = setting(
-        "", Choice(("", "aws", "vault")), "service that older objects were written with; it only decrypts"
+        "",
+        Choice(("", "aws", "vault")),
+        "previous key management service (aws or vault), used only to decrypt older objects",
     )
-    former_kms_endpoint_url: str = setting("", Text(endpoint), "its address; kms_region and kms_token_file serve both")
+    former_kms_endpoint_url: str = setting(
+        "", Text(endpoint), "URL of former_kms; kms_region and kms_token_file apply to both services"
+    )
 
 
 @dataclass(frozen=True, slots=True)
 class Lifecycle:
     day_seconds: int = setting(
-        86_400, Integer(1, 86_400), "length of a day in lifecycle rules; shorter ones are for tests of rules"
+        86_400, Integer(1, 86_400), "length of a day in lifecycle rules, in seconds; shorten it to test rules"
     )
 
 
 @dataclass(frozen=True, slots=True)
 class Observability:
-    metrics: bool = setting(True, Flag(), "count requests and answer /metrics")
+    metrics: bool = setting(True, Flag(), "collect metrics and serve /metrics")
     metrics_bind: str = setting(
         "",
         Text(bind),
-        "HOST:PORT or :PORT of a separate listener for metrics and health; empty: they are on the port of S3",
+        "HOST:PORT or :PORT of a separate listener for metrics and health checks; empty: use the S3 port",
     )
     metrics_token: str = setting(
         "",
         Text(token, is_secret=True),
-        "token that requests for metrics must send: Authorization: Bearer …",
+        "bearer token required to read metrics; empty: no token is required",
         is_secret=True,
     )
-    metrics_token_file: str = setting("", FilePath(), "file that holds it instead")
+    metrics_token_file: str = setting("", FilePath(), "file to read metrics_token from")
     bucket_labels_max: int = setting(
         100,
         Integer(0, 10_000),
-        "number of buckets that metrics name, in the order of their first request; the rest are __other__",
+        "maximum number of bucket labels in metrics, assigned in order of first request; other buckets are labelled "
+        "__other__",
     )
-    health_check: bool = setting(True, Flag(), "answer /health, /healthz and /readyz")
+    health_check: bool = setting(True, Flag(), "serve /health, /healthz and /readyz")
     traces_endpoint_url: str = setting(
-        "", Text(endpoint), "URL of a collector that takes OpenTelemetry's traces by HTTP; empty: no traces"
+        "", Text(endpoint), "URL of an OpenTelemetry collector that accepts traces over HTTP; empty: disabled"
     )
     traces_sample_percent: int = setting(
-        100, Integer(0, 100), "percentage of requests that are traced, unless the caller decides"
+        100, Integer(0, 100), "percentage of requests to trace, unless the caller has made the sampling decision"
     )
-    audit_file: str = setting("", FilePath(), "file that gets a JSON line for every request; empty: none")
+    audit_file: str = setting("", FilePath(), "audit log file, with one JSON line per request; empty: disabled")
 
 
 @dataclass(frozen=True, slots=True)

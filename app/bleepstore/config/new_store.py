@@ -25,8 +25,8 @@ def check_new(config: Config, given: Mapping[str, Given]) -> None:
     _check_quotes(given)
     for user in decomposed(config):
         raise ConfigError(
-            f"auth.users: the name {composed(user.name)} is written with separate accents, as macOS writes names of "
-            "files, so the user's id would not be the usual one. Type the name again, or set the user's id"
+            f"auth.users: the name {composed(user.name)} is written with separate accents (Unicode NFD, as in macOS "
+            "file names), which would give the user a different id. Retype the name, or set the user's id"
         )
     _check_endpoint("storage.aws", config)
     for backend in config.storage.backends:
@@ -57,8 +57,9 @@ def _check_quotes(given: Mapping[str, Given]) -> None:
         entry = given.get(path)
         if entry and entry.place.startswith("BLEEPSTORE_") and unquoted(text := str(entry.value or "")) != text:
             raise ConfigError(
-                f"{entry.place}: its value is in quotes, which `docker --env-file` and lists in Compose files pass on; leave "
-                f"them out here and for clients. Quotes that are meant go into a file: {entry.place}_FILE"
+                f"{entry.place}: its value is in quotes, which `docker --env-file` and lists in Compose files do not "
+                "strip. Remove them here and in clients. If they are part of the value, put it in a file: "
+                f"{entry.place}_FILE"
             )
 
 

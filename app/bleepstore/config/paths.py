@@ -109,7 +109,7 @@ def as_meant(path: str) -> str:
     if os.path.lexists(path):
         return f"./{path}" if path.startswith(_UNREPLACED) else path  # "./" makes a second call a no-op
     if meant.startswith(_UNREPLACED):
-        raise ValueError(f"nothing replaces {meant.split('/')[0]} here; write the full path")
+        raise ValueError(f"{meant.split('/')[0]} is not expanded here; write the full path")
     return meant
 
 

@@ -27,22 +27,24 @@ def prefix(text: str) -> str | None:
     """Return an error message, unless the string is a key prefix that every cloud service accepts."""
     if _PREFIX.fullmatch(text) and not text.startswith("/") and "//" not in text and "../" not in text:
         return None
-    return "expected letters, digits and any of !_.*'()-/, without a slash at the front or two in a row"
+    return "expected letters, digits and any of !_.*'()-/, with no leading slash and no double slash"
 
 
 @dataclass(frozen=True, slots=True)
 class Local:
-    root_dir: str = setting("./data/objects", FilePath(), "directory of the objects' bytes")
+    root_dir: str = setting("./data/objects", FilePath(), "directory for object data")
     direct_writes: bool = setting(
-        True, Flag(), "write without the page cache; use false if objects are read soon after and the disk is slow"
+        True,
+        Flag(),
+        "bypass the page cache when writing; set to false if the disk is slow and objects are read soon after upload",
     )
 
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    max_size_bytes: int = setting(1 << 30, Size(1, MEMORY_MAX_BYTES), "room for all objects' bytes together")
-    persistence: bool = setting(False, Flag(), "write a snapshot file at intervals, and read it at the start")
-    snapshot_path: str = setting("./data/memory.snapshot", FilePath(), "the snapshot file")
+    max_size_bytes: int = setting(1 << 30, Size(1, MEMORY_MAX_BYTES), "maximum total size of object data")
+    persistence: bool = setting(False, Flag(), "write a snapshot file periodically, and load it at startup")
+    snapshot_path: str = setting("./data/memory.snapshot", FilePath(), "path of the snapshot file")
     snapshot_interval_s: int = setting(
         60, Integer(1, SNAPSHOT_EVERY_MAX_S), "seconds between snapshots, if something has changed"
     )
@@ -51,7 +53,7 @@ class Memory:
 @dataclass(frozen=True, slots=True)
 class SqliteObjects:
     path: str = setting(
-        "./data/objects.db", FilePath(), "database file of the objects' bytes; never on a network file system"
+        "./data/objects.db", FilePath(), "SQLite file for object data; must not be on a network file system"
     )
 
 
@@ -62,33 +64,37 @@ class Aws:
     If no keys are set, boto3 tries the environment, a profile, a web identity and the instance role.
     """
 
-    bucket: str = setting("", Text(), "bucket that holds the objects' bytes")
-    prefix: str = setting("", Text(prefix), "prefix of the names of our objects")
-    region: str = setting("", Text(), "region of the bucket; empty: what boto3 finds")
-    endpoint_url: str = setting("", Text(endpoint), "another service that speaks S3; empty: AWS")
-    use_path_style: bool = setting(False, Flag(), "address the bucket in the path and not in the host name")
-    access_key_id: str = setting("", Text(), "access key; empty: boto3's credential chain")
-    secret_access_key: str = setting(
-        "", Text(is_secret=True), "secret key that belongs to access_key_id", is_secret=True
+    bucket: str = setting("", Text(), "bucket for object data")
+    prefix: str = setting("", Text(prefix), "prefix for the names of all stored blobs")
+    region: str = setting("", Text(), "region of the bucket; empty: taken from the AWS configuration")
+    endpoint_url: str = setting("", Text(endpoint), "URL of an S3-compatible service; empty: use AWS")
+    use_path_style: bool = setting(
+        False, Flag(), "use path-style requests, with the bucket in the path instead of the host name"
     )
+    access_key_id: str = setting("", Text(), "access key; empty: boto3's credential chain")
+    secret_access_key: str = setting("", Text(is_secret=True), "secret key for access_key_id", is_secret=True)
 
 
 @dataclass(frozen=True, slots=True)
 class Gcp:
-    bucket: str = setting("", Text(), "bucket that holds the objects' bytes")
-    prefix: str = setting("", Text(prefix), "prefix of the names of our objects")
-    project: str = setting("", Text(), "project of the bucket; empty: that of the credentials")
-    endpoint_url: str = setting("", Text(endpoint), "another service that speaks this API; empty: Google's")
-    credentials_file: str = setting("", FilePath(), "service account's JSON file; empty: the default credentials")
+    bucket: str = setting("", Text(), "bucket for object data")
+    prefix: str = setting("", Text(prefix), "prefix for the names of all stored blobs")
+    project: str = setting("", Text(), "Google Cloud project of the bucket; empty: taken from the credentials")
+    endpoint_url: str = setting(
+        "", Text(endpoint), "URL of a service compatible with Google Cloud Storage; empty: use Google Cloud"
+    )
+    credentials_file: str = setting(
+        "", FilePath(), "JSON key file of a service account; empty: use the default credentials"
+    )
 
 
 @dataclass(frozen=True, slots=True)
 class Azure:
-    container: str = setting("", Text(), "container that holds the objects' bytes")
-    prefix: str = setting("", Text(prefix), "prefix of the names of our objects")
-    account: str = setting("", Text(), "storage account; a connection string names it itself")
-    endpoint_url: str = setting("", Text(endpoint), "another address of the account; empty: Azure's")
-    connection_string: str = setting(
-        "", Text(is_secret=True), "connection string with the account's key", is_secret=True
+    container: str = setting("", Text(), "container for object data")
+    prefix: str = setting("", Text(prefix), "prefix for the names of all stored blobs")
+    account: str = setting("", Text(), "storage account name; not needed with a connection string")
+    endpoint_url: str = setting("", Text(endpoint), "custom URL of the storage account; empty: the standard Azure URL")
+    connection_string: str = setting("", Text(is_secret=True), "connection string with the account key", is_secret=True)
+    use_managed_identity: bool = setting(
+        False, Flag(), "authenticate with the managed identity of the machine or pod instead of a key"
     )
-    use_managed_identity: bool = setting(False, Flag(), "the identity of the machine or pod instead of a key")

@@ -39,9 +39,9 @@ class Variables:
         if name is None:
             return "${"
         if end != "}":
-            raise ValueError(f"${{{name}}} cannot have a default or other additions; write $${{ if the text is meant")
+            raise ValueError(f"${{{name}}} cannot have a default or other modifiers; write $${{ for the literal text")
         if name not in self._environ:
-            raise ValueError(f"the variable {name} is not set; set it, or write $${{{name}}} if the text is meant")
+            raise ValueError(f"the variable {name} is not set; set it, or write $${{{name}}} for the literal text")
         self.used.append(name)
         return self._environ[name]
 

@@ -29,7 +29,7 @@ def parse_yaml(path: str, text: str) -> object:
     except RecursionError:
         raise ConfigError(f"{path}: is nested too deeply") from None
     except yaml.YAMLError as error:
-        advice = "texts with special characters go in quotes"
+        advice = "put strings with special characters in quotes"
         raise ConfigError(f"{path}: is not valid YAML: {_problem(error, text)}; {advice}") from None
 
 
@@ -73,7 +73,7 @@ def _load(path: str, text: str, base: Any) -> object:
             for key, value in node.value:
                 # In {secret_key:abc} and {secret_key: abc,def}, a secret would be reported as an unknown name.
                 if node.flow_style and value.value == "" and ":" not in text[key.end_mark.index : value.end_mark.index]:
-                    raise refusal("expected a name, a colon, a blank and a value", key)
+                    raise refusal("expected a name, a colon, a space and a value", key)
             seen: list[object] = []
             for key, _ in node.value:
                 if key.tag != "tag:yaml.org,2002:merge":

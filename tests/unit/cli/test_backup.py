@@ -63,7 +63,7 @@ def test_elsewhere_each_step_is_a_plain_line(capsys: pytest.CaptureFixture[str])
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
-        (["backup", "ftp://host/folder"], "expected a folder, or s3://bucket/prefix"),
+        (["backup", "ftp://host/folder"], "expected a directory, or s3://bucket/prefix"),
         (["restore", "s3:///prefix"], "expected s3://bucket/prefix"),
         (["restore", "--metadata.engine", "memory", "somewhere"], "memory keeps no data on disk"),
     ],

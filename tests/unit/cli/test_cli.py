@@ -148,7 +148,7 @@ def test_a_configuration_with_masked_secrets_is_no_configuration(
     assert main(["config", "show", flag, value]) == 0
     (tmp_path / "shown.yaml").write_text(capsys.readouterr().out)
     assert main(["config", "check", "--config", str(tmp_path / "shown.yaml")]) == 2
-    assert "write the secret itself" in capsys.readouterr().err
+    assert "replace it with the secret" in capsys.readouterr().err
 
 
 def test_check_names_engines_that_do_not_exist(capsys: pytest.CaptureFixture[str]) -> None:
@@ -168,7 +168,7 @@ def test_check_warns_of_a_server_without_authentication(capsys: pytest.CaptureFi
     assert main(["config", "check", *flags]) == 0
     assert capsys.readouterr().err == ""
     assert main(["config", "check", *flags, "--auth.enabled", "false"]) == 0
-    assert "everybody" in capsys.readouterr().err
+    assert "anyone" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("command", ["fsck", "sweep"])
@@ -214,7 +214,7 @@ def test_a_presigned_url_may_name_another_endpoint_and_user(
     assert main(["presign", "PUT", "b", "k", "--endpoint", "127.0.0.1:9000"]) == 0
     assert capsys.readouterr().out.startswith("http://127.0.0.1:9000/b/k?")
     assert main(["presign", "PUT", "b", "k", "--user", "bob"]) == 2
-    assert "there are root, ann" in capsys.readouterr().err
+    assert "the users are root, ann" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("seconds", ["0", "604801"])

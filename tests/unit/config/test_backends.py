@@ -69,10 +69,10 @@ def test_there_may_be_none(nothing: str) -> None:
 @pytest.mark.parametrize(
     ("backends", "words"),
     [
-        ([WARM], "expected back ends by name"),
-        ({"Cold": WARM}, "'Cold' is not a valid name"),
-        ({"main": WARM}, "not main"),
-        ({"a:b": WARM}, "is not a valid name"),
+        ([WARM], "expected a mapping of names to backends"),
+        ({"Cold": WARM}, "'Cold' is not a valid backend name"),
+        ({"main": WARM}, "main is reserved"),
+        ({"a:b": WARM}, "is not a valid backend name"),
         ({"cold": "local"}, "cold: expected backend:"),
         ({"cold": {"local": {"root_dir": "/srv/warm"}}}, "cold: expected backend:"),
         ({"warm": WARM | {"bucket": ["x"]}}, "did you mean buckets?"),
@@ -91,9 +91,9 @@ def test_there_may_be_none(nothing: str) -> None:
         ({"warm": WARM | {"default": True}, "cold": COLD | {"default": "yes"}}, "warm and cold are both the default"),
         ({"warm": WARM | {"location": "x"}, "cold": COLD | {"location": "x"}}, "have the location x"),
         ({"warm": WARM | {"location": "us-east-1"}}, "which is server.region"),
-        ({"warm": WARM, "w2": {"backend": "local", "local": {"root_dir": "/srv/../srv/warm/"}}}, "where warm does"),
-        ({"warm": {"backend": "local", "local": {"root_dir": "./data/objects"}}}, "that of storage.backend"),
-        ({"cold": COLD, "cold2": COLD | {"buckets": "x"}}, "cold2 keeps its bytes where cold does"),
+        ({"warm": WARM, "w2": {"backend": "local", "local": {"root_dir": "/srv/../srv/warm/"}}}, "same storage location as warm"),
+        ({"warm": {"backend": "local", "local": {"root_dir": "./data/objects"}}}, "set by storage.backend"),
+        ({"cold": COLD, "cold2": COLD | {"buckets": "x"}}, "cold2 has the same storage location as cold"),
     ],
 )
 def test_mistakes_are_named(backends: object, words: str) -> None:

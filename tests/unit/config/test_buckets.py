@@ -36,8 +36,8 @@ def test_minios_variable_and_ours() -> None:
         ("UPPER", "names that S3 allows"),
         ("ab", "names that S3 allows"),
         ("good,good", "good is given twice"),
-        ("good:public:download", "do not go together"),
-        ("good:none:public", "do not go together"),
+        ("good:public:download", "cannot be combined"),
+        ("good:none:public", "cannot be combined"),
         ("good:closed", "expected versioned, locked, none, public"),
     ],
 )

@@ -243,7 +243,7 @@ def test_settings_and_variables_named_in_the_documents_exist() -> None:
         ("auth: {enabled: maybe}", "expected true or false, not 'maybe'"),
         ("server: {domain: 'a b'}", "expected a host name"),
         ("metadata: {sqlite: {path: ''}}", "must not be empty"),
-        ("cluster: {read_consistency: session}", "only metadata.engine: raft has a choice; sqlite always shows"),
+        ("cluster: {read_consistency: session}", "applies only to metadata.engine: raft; sqlite always shows"),
         ("auth: {access_key: 'a/b'}", 'must not contain "/"'),
         ("server: [", "is not valid YAML"),
         ("server: !!python/object/apply:os.system [id]", "is not valid YAML"),
@@ -391,7 +391,7 @@ def test_an_address_to_listen_on_is_checked(text: str) -> None:
 
 @pytest.mark.parametrize("text", [":9000", "127.0.0.1:9000", "0.0.0.0:9000", "[::]:9000"])
 def test_the_port_of_s3_is_nobody_elses(text: str) -> None:
-    with pytest.raises(ConfigError, match=r"observability\.metrics_bind: port 9000 is already S3's"):
+    with pytest.raises(ConfigError, match=r"observability\.metrics_bind: port 9000 is already used by S3"):
         load_config({"observability.metrics_bind": text}, {})
     assert load_config({"observability.metrics_bind": "127.0.0.2:9000"}, {}).observability.metrics_bind
 

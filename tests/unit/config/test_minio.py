@@ -86,7 +86,7 @@ def test_the_consoles_address_is_a_listener_of_its_own() -> None:
     assert minio.overrides(["/data"], None, ":9001", None)["server.console_bind"] == ":9001"
     config = load_config({}, {"MINIO_CONSOLE_ADDRESS": "127.0.0.1:9001"})
     assert config.server.console_bind == "127.0.0.1:9001"
-    with pytest.raises(ConfigError, match=r"port 9001 is already observability\.metrics_bind's"):
+    with pytest.raises(ConfigError, match=r"port 9001 is already used by observability\.metrics_bind"):
         load_config({"observability.metrics_bind": ":9001", "server.console_bind": ":9001"}, {})
 
 
@@ -113,7 +113,7 @@ def test_default_buckets_are_separated_as_in_bitnamis_image(text: str) -> None:
 
 def test_a_default_bucket_may_be_private_as_mc_calls_it() -> None:
     assert load_config({}, {"MINIO_DEFAULT_BUCKETS": "one:private"}).server.default_buckets == (DefaultBucket("one"),)
-    with pytest.raises(ConfigError, match="do not go together"):
+    with pytest.raises(ConfigError, match="cannot be combined"):
         load_config({}, {"MINIO_DEFAULT_BUCKETS": "one:private:public"})
 
 

@@ -54,7 +54,7 @@ def test_a_missing_directory_has_no_folders(tmp_path: Path) -> None:
 def test_only_so_many_folders_are_named(tmp_path: Path) -> None:
     make(tmp_path, *(f"Folder{number}/" for number in range(minio_data.NAMED_MAX + 3)))
     lines = minio_data.passed_over(load_config({"data_dir": str(tmp_path)}, {}))
-    assert lines[minio_data.NAMED_MAX :] == ["no bucket is made of 3 more folders"]
+    assert lines[minio_data.NAMED_MAX :] == ["no bucket is created for 3 more directories"]
 
 
 @pytest.mark.parametrize(("store", "status"), [((), 2), ((".lock",), 0), (("metadata.db",), 0)])
@@ -89,7 +89,7 @@ def test_a_store_beside_minios_data_starts_with_warnings(tmp_path: Path) -> None
         assert "no bucket" not in server.log()
         make(server.data_dir, ".minio.sys/format.json", "photos/a.jpg/xl.meta")
         server.restart()
-        assert "has data of MinIO" in server.log()
+        assert "contains MinIO data" in server.log()
         assert "photos: it has files" in server.log()
     finally:
         server.kill9()

@@ -207,10 +207,10 @@ def test_the_source_of_a_default_path_is_said(conf: Path, away: Path) -> None:
     def source(path: Path | None) -> str:
         return load_with_places({}, {}, path and str(path))[1]["metadata.sqlite.path"]
 
-    assert source(None) == "default, relative to the current folder"
+    assert source(None) == "default, relative to the current directory"
     assert source(conf / "b.yaml") == f"default, relative to {conf}"
     leave_data(away)
-    assert source(conf / "b.yaml") == f"default, with data that are not in {conf}"
+    assert source(conf / "b.yaml") == f"default, with data outside {conf}"
 
 
 def test_data_in_both_folders_are_refused_and_both_are_named(conf: Path, away: Path) -> None:
@@ -234,7 +234,7 @@ def test_metadata_beside_the_file_and_objects_in_the_current_folder_are_not_put_
     (conf / "data").mkdir()
     (conf / "data" / "metadata.db").write_bytes(b"x")
     (away / "data" / "objects" / "blobs").mkdir(parents=True)
-    with pytest.raises(ConfigError, match="data in 2 folders"):
+    with pytest.raises(ConfigError, match="data in 2 directories"):
         loaded(conf / "b.yaml", "{}")
 
 
@@ -312,7 +312,7 @@ def test_the_configuration_file_is_named_in_the_same_ways(conf: Path, monkeypatc
     for typed in ("~/b.yaml", f'"{conf}/b.yaml"'):
         assert load_config({}, {"BLEEPSTORE_CONFIG": typed}).server.port == 9100
         assert load_config({}, {}, typed).server.port == 9100
-    with pytest.raises(ConfigError, match=r"--config: nothing replaces \$X here"):
+    with pytest.raises(ConfigError, match=r"--config: \$X is not expanded here"):
         load_config({}, {}, "$X/b.yaml")
 
 
@@ -327,7 +327,7 @@ def test_a_folder_that_an_earlier_version_has_made_of_it_is_still_used(typed: st
 @pytest.mark.parametrize("typed", ["$HOME/store", "${HOME}/store", "~nobody-here/store"])
 def test_what_nothing_replaces_is_refused(typed: str, away: Path) -> None:
     for environ in ({"BLEEPSTORE_DATA_DIR": typed}, {"BLEEPSTORE_STORAGE_LOCAL_ROOT_DIR": typed}):
-        with pytest.raises(ConfigError, match=r"^BLEEPSTORE_\w+: nothing replaces .* here; write the full path"):
+        with pytest.raises(ConfigError, match=r"^BLEEPSTORE_\w+: .* is not expanded here; write the full path"):
             load_config({}, environ)
 
 

@@ -52,7 +52,7 @@ def test_other_texts_that_yaml_changes_are_refused_with_the_remedy(tmp_path: Pat
 
 @pytest.mark.parametrize("typed", ["*abc", "!abc", "@abc", "%abc", "`abc`", "abc: def"])
 def test_texts_that_yaml_cannot_read_are_refused_with_the_remedy(tmp_path: Path, typed: str) -> None:
-    with pytest.raises(ConfigError, match="texts with special characters go in quotes"):
+    with pytest.raises(ConfigError, match="put strings with special characters in quotes"):
         loaded(tmp_path, f"auth:\n  secret_key: {typed}\n")
 
 

@@ -50,10 +50,10 @@ class Done(NamedTuple):
 
 
 def add_apply(add: Add) -> None:
-    made = add("apply", _apply, "Create or change the policies, users and access keys in a file.", "FILE")
+    made = add("apply", _apply, "Create or update the policies, users and access keys that a file declares.", "FILE")
     made.add_argument("file", metavar="FILE", help="YAML, TOML or JSON with lists of policies, users and keys")
     made.add_argument(
-        "--wait", type=int, default=0, metavar="SECONDS", help="how long to wait for a server that does not answer yet"
+        "--wait", type=int, default=0, metavar="SECONDS", help="how long to wait for the server to become available"
     )
 
 
@@ -193,7 +193,7 @@ def _expanded(place: str, value: object) -> object:
 
 def _secret(place: str, entry: Mapping[str, str], folder: str) -> str:
     if ("secret_key" in entry) == ("secret_key_file" in entry):
-        raise ConfigError(f"{place}: give secret_key or secret_key_file, one of them")
+        raise ConfigError(f"{place}: give either secret_key or secret_key_file")
     if "secret_key" in entry:
         return entry["secret_key"]
     try:

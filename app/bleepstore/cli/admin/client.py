@@ -88,7 +88,7 @@ class AdminClient:
             text = answer.read(ANSWER_MAX_BYTES).decode(errors="replace")
         except (OSError, http.client.HTTPException) as error:
             self._connection.close()  # reset the connection, so that it accepts another request
-            raise Refused(f"no answer from {self._url}: {error or type(error).__name__}{self._hint}") from None
+            raise Refused(f"no response from {self._url}: {error or type(error).__name__}{self._hint}") from None
         if answer.status >= 300:
             raise Refused(self._reason(answer.status, text), answer.status)
         return text
@@ -122,7 +122,7 @@ class AdminClient:
             error: Mapping[str, str] = json.loads(text)
             reason = f"{error['message']} ({error['code']}, request {error['request_id']})"
         except (ValueError, KeyError, TypeError):
-            return f"{self._url} answers {status}, and not as the administration API does; is this its address?"
+            return f"{self._url} responded with {status}, but does not look like the administration API; is this its address?"
         if status in (401, 403) and not self._auth.admin_token and self._auth.secret_key == DEFAULT_SECRET_KEY:
             reason += f". The request was signed with the default keys. {_NAME_THE_FILE}, or set the server's variables"
         return reason

@@ -41,11 +41,11 @@ def add_commands(commands: argparse.ArgumentParser, add: Callable[..., argparse.
 
     _add_state(group())
     add_apply(group())
-    identities.add_users(group("users", "Users of the store."))
-    identities.add_keys(group("keys", "Access keys of users."))
-    identities.add_groups(group("groups", "Groups, whose policies all their users have."))
-    identities.add_policies(group("policies", "Policies, which say what users may do."))
-    _add_buckets(group("buckets", "Buckets of all owners."))
+    identities.add_users(group("users", "Manage users."))
+    identities.add_keys(group("keys", "Manage access keys."))
+    identities.add_groups(group("groups", "Manage groups. A group's policies apply to all of its members."))
+    identities.add_policies(group("policies", "Manage policies, which define what users may do."))
+    _add_buckets(group("buckets", "Inspect the buckets of all owners, and set their quotas."))
 
 
 def _add_options(parser: argparse.ArgumentParser) -> None:
@@ -53,17 +53,17 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
         "--endpoint",
         default="",
         metavar="URL",
-        help=f"address of the administration API; default: {ENDPOINT_VARIABLE}, or else server.admin_bind",
+        help=f"address of the administration API; default: {ENDPOINT_VARIABLE}, otherwise server.admin_bind",
     )
     parser.add_argument(
         "--cert-file",
         default="",
         dest="cert_file",
         metavar="FILE",
-        help="the server's certificate, if no authority that this machine knows has signed it",
+        help="the server's certificate, if it is not signed by a trusted CA",
     )
     parser.add_argument(
-        "--json", action="store_true", dest="as_json", help="print what the server answers, for scripts"
+        "--json", action="store_true", dest="as_json", help="print the server's response as JSON, for scripts"
     )
     parser.set_defaults(needs_no_data=True)
 
@@ -87,10 +87,10 @@ def _run(work: Work, invocation: Invocation) -> int:
 
 
 def _add_state(add: Add) -> None:
-    add("status", _status, "Show the state of the server, of its parts and of its background tasks.")
-    add("storage", _storage, "Show the disks, and how much is stored.")
-    add("config", _config, "Print the settings of the running server, where they came from, and no secret.")
-    add("metrics", _metrics, "Print the metrics as Prometheus reads them.")
+    add("status", _status, "Show the status of the server, its components and its background tasks.")
+    add("storage", _storage, "Show disk space and storage usage.")
+    add("config", _config, "Print the running server's settings and their sources, with secrets masked.")
+    add("metrics", _metrics, "Print the metrics in Prometheus format.")
 
 
 def _status(client: AdminClient, options: Options) -> None:
@@ -144,8 +144,8 @@ def _metrics(client: AdminClient, options: Options) -> None:
 
 
 def _add_buckets(add: Add) -> None:
-    made = add("list", _list_buckets, "List buckets with what they hold.")
-    made.add_argument("--prefix", metavar="TEXT", help="only those whose names begin so")
+    made = add("list", _list_buckets, "List buckets with their object counts and sizes.")
+    made.add_argument("--prefix", metavar="TEXT", help="list only buckets whose names start with TEXT")
     named(add("show", partial(show, "buckets"), "Show a bucket.", "BUCKET"), "BUCKET")
     add_quota(add, "buckets", "a bucket", "BUCKET")
 

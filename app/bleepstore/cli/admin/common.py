@@ -42,10 +42,14 @@ def _switch(kind: str, is_enabled: bool, client: AdminClient, options: Options) 
 
 
 def add_quota(add: Add, kind: str, what: str, argument: str = "NAME") -> None:
-    made = add("quota", partial(_quota, kind), f"Show or set the limits of {what}.", argument)
+    made = add("quota", partial(_quota, kind), f"Show or set the quota of {what}.", argument)
     named(made, argument)
-    made.add_argument("--max-size", type=_size, dest="max_bytes", metavar="SIZE", help="such as 10GiB; none: any size")
-    made.add_argument("--max-objects", type=_count, dest="max_objects", metavar="N", help="none: any number")
+    made.add_argument(
+        "--max-size", type=_size, dest="max_bytes", metavar="SIZE", help="maximum size, such as 10GiB, or none"
+    )
+    made.add_argument(
+        "--max-objects", type=_count, dest="max_objects", metavar="N", help="maximum number of objects, or none"
+    )
 
 
 def _quota(kind: str, client: AdminClient, options: Options) -> None:

@@ -32,14 +32,25 @@ _KEY_COLUMNS: Final = ("access_key", "user", "enabled", "expires", "source", "cr
 def add_users(add: Add) -> None:
     add("list", partial(list_all, "users", _USER_COLUMNS), "List all users.")
     named(add("show", _show_user, "Show a user and their access keys.", "NAME"))
-    made = named(add("add", _create_user, "Add a user. Give him an access key with: admin keys create NAME.", "NAME"))
-    made.add_argument("--policy", action="append", default=[], metavar="POLICY", help="that he has; may be repeated")
-    made.add_argument("--group", action="append", default=[], metavar="GROUP", help="that he is in; may be repeated")
-    named(add("remove", partial(remove, "users"), "Remove a user and his access keys. His buckets stay.", "NAME"))
-    text = "End all temporary credentials of a user, including those of roles. Disable a leaked key first. The root user is called root."
+    made = named(
+        add("add", _create_user, "Add a user. Then create an access key with: admin keys create NAME.", "NAME")
+    )
+    made.add_argument(
+        "--policy", action="append", default=[], metavar="POLICY", help="attach this policy; may be repeated"
+    )
+    made.add_argument(
+        "--group", action="append", default=[], metavar="GROUP", help="add the user to this group; may be repeated"
+    )
+    named(
+        add("remove", partial(remove, "users"), "Remove a user and their access keys. Their buckets are kept.", "NAME")
+    )
+    text = (
+        "Revoke all of a user's temporary credentials, including role sessions. Disable a leaked key first. The "
+        "root user's name is root."
+    )
     named(add("revoke-sessions", _revoke_sessions, text, "NAME"))
-    add_quota(add, "users", "what a user has written in all buckets")
-    add_switches(add, "users", "a user; while a user is disabled, none of their keys and sessions work")
+    add_quota(add, "users", "a user, across all buckets")
+    add_switches(add, "users", "a user. A disabled user's keys and sessions do not work")
 
 
 def _show_user(client: AdminClient, options: Options) -> None:
@@ -68,12 +79,12 @@ def _revoke_sessions(client: AdminClient, options: Options) -> None:
 
 def add_keys(add: Add) -> None:
     made = add("list", _list_keys, "List access keys.")
-    made.add_argument("--user", metavar="USER", help="only those of this user")
+    made.add_argument("--user", metavar="USER", help="list only this user's keys")
     made = add(
-        "create", _create_key, "Create an access key, and print its secret key, which is shown only now.", "USER"
+        "create", _create_key, "Create an access key and print its secret key, which is shown only once.", "USER"
     )
-    made.add_argument("user", metavar="USER", help="whose key it is")
-    made.add_argument("--access-key", dest="access_key", metavar="ID", help="its id; default: a random one")
+    made.add_argument("user", metavar="USER", help="the user who owns the key")
+    made.add_argument("--access-key", dest="access_key", metavar="ID", help="the access key ID; default: random")
     _add_key_options(made)
     named(add("show", partial(show, "credentials"), "Show an access key, without its secret.", "KEY"), "KEY")
     made = named(add("change", _change_key, "Change an access key.", "KEY"), "KEY")
@@ -82,7 +93,7 @@ def add_keys(add: Add) -> None:
         "--no-policy",
         action="store_true",
         dest="no_policy",
-        help="remove the key's policy, and those that it inherited",
+        help="remove the key's policy and any policies that it inherited",
     )
     named(add("remove", partial(remove, "credentials"), "Remove an access key.", "KEY"), "KEY")
     add_switches(add, "credentials", "an access key", "KEY")
@@ -90,12 +101,14 @@ def add_keys(add: Add) -> None:
 
 def _add_key_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "--expires", type=expiry, metavar="WHEN", help="after a time such as 90d, 12h or 30m, at a date, or never"
+        "--expires", type=expiry, metavar="WHEN", help="a duration such as 90d, 12h or 30m, a date, or never"
     )
     parser.add_argument(
-        "--policy", metavar="FILE", help="a policy that narrows what the user may do with this key; - is standard input"
+        "--policy",
+        metavar="FILE",
+        help="a policy that restricts what the user may do with this key; - for standard input",
     )
-    parser.add_argument("--label", metavar="TEXT", help="a name for people")
+    parser.add_argument("--label", metavar="TEXT", help="a human-readable name for the key")
     parser.add_argument(
         "--secret-stdin",
         action="store_true",
@@ -140,16 +153,16 @@ def _key_fields(options: Options) -> dict[str, Any]:
 
 def add_groups(add: Add) -> None:
     add("list", partial(list_all, "groups", ("name", "enabled", "member_count", "policies")), "List all groups.")
-    named(add("show", _show_group, "Show a group and its users.", "NAME"))
+    named(add("show", _show_group, "Show a group and its members.", "NAME"))
     named(add("add", _create_group, "Add a group.", "NAME"))
-    named(add("remove", partial(remove, "groups"), "Remove a group that has no users any more.", "NAME"))
+    named(add("remove", partial(remove, "groups"), "Remove an empty group.", "NAME"))
     for name, method, text in (
-        ("join", "PUT", "Put users into a group."),
-        ("leave", "DELETE", "Take users out of it."),
+        ("join", "PUT", "Add users to a group."),
+        ("leave", "DELETE", "Remove users from a group."),
     ):
         made = named(add(name, partial(_change_members, method), text, "NAME USER …"))
         made.add_argument("users", nargs="+", metavar="USER")
-    add_switches(add, "groups", "a group; without it, its policies do not count")
+    add_switches(add, "groups", "a group. A disabled group's policies do not apply")
 
 
 def _create_group(client: AdminClient, options: Options) -> None:
@@ -170,13 +183,13 @@ def _change_members(method: str, client: AdminClient, options: Options) -> None:
 
 def add_policies(add: Add) -> None:
     add("list", _list_policies, "List all policies.")
-    named(add("show", _show_policy, "Print a policy as JSON. --json adds who has it.", "NAME"))
-    made = named(add("put", _put_policy, "Add a policy, or replace it for all who have it.", "NAME FILE"))
-    made.add_argument("file", metavar="FILE", help="the policy, as JSON; - is standard input")
-    named(add("remove", partial(remove, "policies"), "Remove a policy that nobody has any more.", "NAME"))
+    named(add("show", _show_policy, "Print a policy as JSON. With --json, also list where it is attached.", "NAME"))
+    made = named(add("put", _put_policy, "Add a policy, or replace it everywhere it is attached.", "NAME FILE"))
+    made.add_argument("file", metavar="FILE", help="JSON policy document; - for standard input")
+    named(add("remove", partial(remove, "policies"), "Remove a policy that is not attached to anyone.", "NAME"))
     for name, method, text in (
-        ("attach", "PUT", "Give a policy to a user or group."),
-        ("detach", "DELETE", "Take it away."),
+        ("attach", "PUT", "Attach a policy to a user or group."),
+        ("detach", "DELETE", "Detach a policy from a user or group."),
     ):
         made = named(add(name, partial(_attach, method), text, "NAME (--user USER | --group GROUP)"))
         to = made.add_mutually_exclusive_group(required=True)

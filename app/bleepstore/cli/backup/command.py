@@ -29,21 +29,23 @@ MARK = "restore.json"  # exists next to the metadata while a restore is in progr
 
 
 def add_commands(add: Add) -> None:
-    made = add("backup", backup, "Back up all data to a folder or an S3 bucket, while the server runs.")
+    made = add("backup", backup, "Back up all data to a directory or an S3 bucket while the server runs.")
     made.usage = "bleepstore backup [OPTION …] PLACE"
     _add_place(made)
     made.add_argument(
-        "--list", action="store_true", dest="lists", help="show the snapshots in PLACE, and do nothing else"
+        "--list", action="store_true", dest="lists", help="list the snapshots in PLACE instead of backing up"
     )
-    made.add_argument("--keep", type=_positive, metavar="N", help="then remove all but the newest N snapshots")
     made.add_argument(
-        "--skip-damaged", action="store_true", dest="skips_damaged", help="leave out objects that cannot be read"
+        "--keep", type=_positive, metavar="N", help="after the backup, remove all but the newest N snapshots"
+    )
+    made.add_argument(
+        "--skip-damaged", action="store_true", dest="skips_damaged", help="skip objects that cannot be read"
     )
     made = add("restore", restore, "Restore a backup into an empty data directory.")
     made.usage = "bleepstore restore [OPTION …] PLACE"
     _add_place(made)
     made.add_argument("--snapshot", metavar="ID", help="snapshot to restore; default: the newest")
-    made.add_argument("--verify", action="store_true", help="only read the backup and check that it is complete")
+    made.add_argument("--verify", action="store_true", help="check that the backup is complete, without restoring it")
     made.add_argument(
         "--skip-damaged",
         action="store_true",
@@ -53,15 +55,19 @@ def add_commands(add: Add) -> None:
 
 
 def _add_place(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("place", metavar="PLACE", help="a folder, or s3://bucket/prefix")
+    parser.add_argument("place", metavar="PLACE", help="the backup repository: a directory, or s3://bucket/prefix")
     parser.add_argument(
-        "--endpoint-url", default="", dest="endpoint_url", metavar="URL", help="a service other than AWS"
+        "--endpoint-url",
+        default="",
+        dest="endpoint_url",
+        metavar="URL",
+        help="URL of an S3-compatible service other than AWS",
     )
     parser.add_argument(
         "--metadata-only",
         action="store_true",
         dest="metadata_only",
-        help="leave out the objects' bytes; they must be safe elsewhere",
+        help="skip object data, which must be protected by other means",
     )
     parser.add_argument("--scratch", metavar="DIR", help="directory for a temporary copy of the metadata")
     # Neither command checks signatures, and the machine that restores a backup may have no keys configured yet.
@@ -179,7 +185,7 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     lonely = [name for name, member in storage.members().items() if not member.shared]
     if lonely and not options.metadata_only:
         raise ConfigError(
-            f"storage: {', '.join(lonely)} keeps its bytes in the server's memory: nothing can be restored to it"
+            f"storage: {', '.join(lonely)} keeps its data in the server's memory, so nothing can be restored to it"
         )
     with ExitStack() as stack:
         display = stack.enter_context(Display())
@@ -248,7 +254,7 @@ def _both(display: Display, renew: Callable[[], object]) -> Callable[[BackupRepo
 
 def _removed(pruned: Pruned) -> str:
     if pruned.must_wait:
-        return "old snapshots were not removed, because another command is using this place"
+        return "old snapshots were not removed, because another command is using this repository"
     return f"removed {pruned.snapshots} old snapshots and {size(pruned.size_bytes)} that no other snapshot needs"
 
 

@@ -31,7 +31,7 @@ def opened_target(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Tar
     scheme, separator, rest = place.partition("://")
     target: Target
     if separator and scheme != "s3":
-        raise ConfigError(f"{place}: expected a folder, or s3://bucket/prefix")
+        raise ConfigError(f"{place}: expected a directory, or s3://bucket/prefix")
     if separator:
         bucket, _, prefix = rest.partition("/")
         if not bucket:
@@ -101,5 +101,5 @@ def refuse_own(place: str, config: Config) -> None:
     own = {config.data_dir, config.storage.local.root_dir if config.storage.backend == "local" else None} - {None}
     if any(os.path.realpath(place) == os.path.realpath(str(each)) for each in own):
         raise ConfigError(
-            f"{place} is where the store keeps its data: choose another folder, preferably on another disk"
+            f"{place} is where the store keeps its data: choose another directory, preferably on another disk"
         )

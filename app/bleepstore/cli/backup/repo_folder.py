@@ -84,7 +84,7 @@ class FolderTarget(Target):
                 yield piece
 
     def list(self, prefix: str) -> Iterator[Entry]:
-        assert prefix.endswith("/"), "a folder"
+        assert prefix.endswith("/"), "a directory"
         with self._explained(prefix):
             try:
                 folder = os.open(prefix, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=self._root)

@@ -94,7 +94,7 @@ class BucketTarget(Target):
         def is_ours(key: str) -> bool:
             return backup_format.is_large(key.removeprefix(self._prefix))
 
-        with self._explained("uploads in parts"):
+        with self._explained("multipart uploads"):
             for upload in abandoned(self._calls, client, where, is_ours, ABANDONED_AFTER_S):
                 self._calls.run("abort", abort, client, upload)
 
