@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.cli.failures import tell
+from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK
 from bleepstore.cli.store import opened
 from bleepstore.cli.tables import short_date
@@ -25,7 +25,7 @@ def show(config: Config, *, accepts: bool) -> int:
         try:
             state = clock.accept() if accepts else clock.peek()
         except S3Error as error:
-            return tell(error)
+            return print_error(error)
     print(f"{short_date(state.date_ms)}  the store")
     walls_ms = [each.wall_at(state.steady_ms) for each in reversed(state.machines)]
     for number, wall_ms in enumerate(walls_ms):

@@ -85,7 +85,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def serve(invocation: Invocation) -> int:
     from bleepstore.server.run import serve as run
 
-    _look_for_minio_data(invocation.config)
+    _check_for_minio_data(invocation.config)
     return run(invocation.config, invocation.reread)
 
 
@@ -94,8 +94,8 @@ def server(invocation: Invocation) -> int:
 
     with_folders, reread = minio_data.with_folders, invocation.reread
     # Check this first, so that MinIO's buckets are not reported as skipped directories.
-    _look_for_minio_data(invocation.config)
-    for line in minio_data.passed_over(invocation.config):
+    _check_for_minio_data(invocation.config)
+    for line in minio_data.skipped_directory_warnings(invocation.config):
         print(f"bleepstore: {line}", file=sys.stderr)
     return run(with_folders(invocation.config), lambda: with_folders(reread()))
 
@@ -184,7 +184,7 @@ def presign(invocation: Invocation) -> int:
 def config_check(invocation: Invocation) -> int:
     from bleepstore.cli.config_check import check
 
-    _look_for_minio_data(invocation.config)
+    _check_for_minio_data(invocation.config)
     return check(invocation)
 
 
@@ -200,7 +200,7 @@ def config_show(invocation: Invocation) -> int:
 
 def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
     """Build the parser for all commands. The many `admin` subcommands are optional because they slow down startup."""
-    settings, of_servers = _settings_parser(), _settings_parser(SHORT_FLAGS)
+    settings, server_settings = _settings_parser(), _settings_parser(SHORT_FLAGS)
     # A new setting could change the meaning of an abbreviated flag, hence allow_abbrev=False everywhere.
     parser = argparse.ArgumentParser("bleepstore", description="An S3-compatible object store.", allow_abbrev=False)
     parser.add_argument("--version", action="version", version=VERSION_LINE, help="print the version and exit")
@@ -209,10 +209,10 @@ def _parser(*, with_admin: bool = True) -> argparse.ArgumentParser:
     def add(name: str, command: Command, text: str, to: _Commands = commands, prefix: str = "") -> _Parser:
         # Write the usage line by hand. A generated one would list the flag of every setting and bury error messages.
         usage = f"bleepstore {prefix}{name} [OPTION …]"
-        parent = of_servers if command in (serve, server) else settings
-        made = to.add_parser(name, help=text, description=text, parents=[parent], usage=usage, allow_abbrev=False)
-        made.set_defaults(command=command)
-        return made
+        parent = server_settings if command in (serve, server) else settings
+        subparser = to.add_parser(name, help=text, description=text, parents=[parent], usage=usage, allow_abbrev=False)
+        subparser.set_defaults(command=command)
+        return subparser
 
     add("serve", serve, "Run the server.")
     _add_server(add("server", server, "Run the server with MinIO's command line: server DIR --address :9000."))
@@ -400,7 +400,7 @@ def _overrides(options: argparse.Namespace) -> dict[str, str]:
 # -- Helpers -----------------------------------------------------------------------------------------------------
 
 
-def _look_for_minio_data(config: Config) -> None:
+def _check_for_minio_data(config: Config) -> None:
     """Raise ConfigError if the data directory holds only MinIO's data. Warn if it also holds a BleepStore store."""
     minio_data.check_minio_data(config.data_dir)
     if warning := minio_data.minio_data_warning(config.data_dir):

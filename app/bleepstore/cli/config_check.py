@@ -47,7 +47,7 @@ def check(invocation: Invocation) -> int:
         _warn(f"{data.path} is not in the configuration file's directory; add this line to the file: {data.line}")
     for event, fields in startup_log.doubts(config):
         _warn(f"{event}: {'; '.join(fields.values())}")
-    problems = [] if invocation.options.offline else [*_of_machine(config), *_of_data(config)]
+    problems = [] if invocation.options.offline else [*_machine_problems(config), *_data_problems(config)]
     for problem in problems:
         print(f"bleepstore: the server would not start: {problem}", file=sys.stderr)
     if not problems:
@@ -56,7 +56,7 @@ def check(invocation: Invocation) -> int:
     return PROBLEMS if problems else OK
 
 
-def _of_machine(config: Config) -> Iterator[str]:
+def _machine_problems(config: Config) -> Iterator[str]:
     if reason := permission_errors.complaint(config):
         yield reason
     for error, reason in bind_errors.obstacles(config):
@@ -66,7 +66,7 @@ def _of_machine(config: Config) -> Iterator[str]:
             yield reason
 
 
-def _of_data(config: Config) -> Iterator[str]:
+def _data_problems(config: Config) -> Iterator[str]:
     path = config.metadata.path
     is_new = path and (not os.path.exists(path) or (os.path.isfile(path) and not os.path.getsize(path)))
     if path and not is_new and (owner := os.stat(path).st_uid) != os.geteuid() == 0:

@@ -28,8 +28,8 @@ def as_yaml(settings: Iterator[Shown]) -> str:
 
 def where(config: Config, places: Mapping[str, str]) -> str:
     """Return one line for the metadata and one for each backend, with its location and the source of that setting."""
-    said = origins(config, places)
-    return "".join(f"{name}: {place} ({said[name]})\n" for name, place in places_of(config).items())
+    sources = origins(config, places)
+    return "".join(f"{name}: {place} ({sources[name]})\n" for name, place in places_of(config).items())
 
 
 def _lines(settings: Iterator[Shown]) -> Iterator[str]:

@@ -30,38 +30,38 @@ ABANDONED = (
 
 
 def add_commands(add: Add) -> None:
-    made = add("export", export, "Write all metadata to a file that any metadata engine can load.")
-    made.usage = "bleepstore export [OPTION …] FILE"
-    made.add_argument(
+    parser = add("export", export, "Write all metadata to a file that any metadata engine can load.")
+    parser.usage = "bleepstore export [OPTION …] FILE"
+    parser.add_argument(
         "file", metavar="FILE", help="file or pipe to write to, or - for standard output; an existing file is replaced"
     )
-    made.add_argument(
+    parser.add_argument(
         "--with-secrets",
         action="store_true",
         dest="has_secrets",
         help="include users' secret keys, encrypted as they are in the store",
     )
-    made.set_defaults(is_anonymous=True)
-    made = add("import", import_, "Load metadata from a file written by `bleepstore export`. Stop all servers first.")
-    made.usage = "bleepstore import [OPTION …] FILE"
-    what = made.add_mutually_exclusive_group(required=True)
-    what.add_argument(
+    parser.set_defaults(is_anonymous=True)
+    parser = add("import", import_, "Load metadata from a file written by `bleepstore export`. Stop all servers first.")
+    parser.usage = "bleepstore import [OPTION …] FILE"
+    source = parser.add_mutually_exclusive_group(required=True)
+    source.add_argument(
         "file", metavar="FILE", nargs="?", help="file or pipe to read, optionally gzipped, or - for standard input"
     )
-    what.add_argument(
+    source.add_argument(
         "--abandon", action="store_true", help="abandon an unfinished import, keeping the data already loaded"
     )
-    made.add_argument(
+    parser.add_argument(
         "--replace",
         action="store_true",
         help="replace existing buckets and users with those in the file instead of skipping them",
     )
-    made.set_defaults(is_anonymous=True)
+    parser.set_defaults(is_anonymous=True)
 
 
 def export(invocation: Invocation) -> int:
     from bleepstore.cli import export_target
-    from bleepstore.cli.failures import tell
+    from bleepstore.cli.failures import print_error
     from bleepstore.cli.store import opened
     from bleepstore.core.export.exporter import Exporter
     from bleepstore.core.export.import_state import require_finished
@@ -83,14 +83,14 @@ def export(invocation: Invocation) -> int:
                 scratch,
                 [user.id for user in config.auth.users],
                 has_secrets=options.has_secrets,
-                tell=_sharing(display, "reading the metadata"),
+                tell=_progress_callback(display, "reading the metadata"),
             )
             if is_stream:
                 export_target.write_stream(exporter.lines(), options.file)
             else:
                 export_target.write_file(exporter.lines(), scratch, path)
         except (OSError, S3Error) as error:
-            return tell(error)
+            return print_error(error)
         display.end()
     print(f"export: {exporter.versions} versions are in {options.file}", file=sys.stderr)
     return 0
@@ -98,7 +98,7 @@ def export(invocation: Invocation) -> int:
 
 def import_(invocation: Invocation) -> int:
     from bleepstore import registry
-    from bleepstore.cli.failures import tell
+    from bleepstore.cli.failures import print_error
     from bleepstore.core.export.file_reader import ImportRefused, checked
     from bleepstore.core.export.importer import Importer, abandon, bucket_being_filled
     from bleepstore.domain.errors import S3Error
@@ -126,10 +126,10 @@ def import_(invocation: Invocation) -> int:
                     print(f"The bucket {bucket} may be incomplete. A later import fills it only with --replace.")
                 return 0
             display = stack.enter_context(Display())
-            show = _sharing(display, "writing the metadata")
+            show = _progress_callback(display, "writing the metadata")
             report = Importer(metadata, file, replaces=options.replace, has_blob=_blob_finder(config), tell=show).run()
         except (DataLocked, ImportRefused, OSError, S3Error) as error:
-            return tell(error)
+            return print_error(error)
         display.end()
     _print(report)
     return 0
@@ -176,7 +176,7 @@ def _print(report: Report) -> None:
     )
 
 
-def _sharing(display: Display, step: str) -> Callable[[float], object]:
+def _progress_callback(display: Display, step: str) -> Callable[[float], object]:
     from bleepstore.core.backup.workers import BackupReport
 
     report = BackupReport()

@@ -1,4 +1,4 @@
-"""Writes the output of `bleepstore export` to a stream or a file, and protects a store's files from being overwritten."""
+"""Writes the output of `bleepstore export` to a stream or a file, never over one of a store's own files."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def require_replaceable(config: Config, path: str) -> None:
         return
     with open(path, "rb") as file:
         start = file.read(64)
-    if start.startswith(SQLITE_START) or (_is_of_store(config, path) and not start.startswith(EXPORT_STARTS)):
+    if start.startswith(SQLITE_START) or (_is_store_file(config, path) and not start.startswith(EXPORT_STARTS)):
         raise ConfigError(
             f"{path} holds a store's data, and the export would overwrite it. Name a new file to write to; "
             "--data-dir or --config says which store is read"
@@ -46,16 +46,16 @@ def write_stream(lines: Iterable[str], path: str) -> None:
 
 def write_file(lines: Iterable[str], scratch: str, path: str) -> None:
     """Write the file atomically. Only its owner may read it, because it includes the contents of small objects."""
-    made = os.path.join(scratch, ".whole")  # cannot collide with a bucket name
-    fd = os.open(made, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    temporary = os.path.join(scratch, ".whole")  # cannot collide with a bucket name
+    fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with open(fd, "w", encoding="utf-8", newline="\n") as file:
         file.writelines(lines)
         file.flush()
         os.fsync(fd)
-    os.replace(made, path)
+    os.replace(temporary, path)
 
 
-def _is_of_store(config: Config, path: str) -> bool:
+def _is_store_file(config: Config, path: str) -> bool:
     """Return whether the path is a metadata file, such as `metadata.db-wal`, or is inside the objects directory."""
     target = os.path.realpath(path)
     if config.metadata.path and target.startswith(os.path.realpath(config.metadata.path)):

@@ -11,7 +11,7 @@ from bleepstore.storage.base import PlaceUnavailable
 from bleepstore.util.file_modes import with_user_advice
 
 
-def tell(error: Exception, where: str = "") -> int:
+def print_error(error: Exception, where: str = "") -> int:
     """Print an error on standard error, with the details meant for operators, and return exit code 1."""
     if isinstance(error, OSError):
         reason = f"{error.filename or 'input or output'}: {error.strerror or error}"

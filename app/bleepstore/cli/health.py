@@ -12,16 +12,16 @@ if TYPE_CHECKING:
 TIMEOUT_S = 4.0  # shorter than the usual timeout of a health check
 
 # A server that listens on all addresses is queried on the loopback address.
-_EVERYWHERE = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # compared, not bound
+_LOOPBACK_FOR_WILDCARD = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104  # compared, not bound
 
 
 def healthcheck(config: Config, *, is_live: bool) -> int:
     """Return 0 if the server is ready or, with `is_live`, just running. Otherwise print the reason and return 1."""
     path, is_secure = "/healthz" if is_live else "/readyz", bool(config.server.tls.cert_file)
     try:
-        status, text = _ask(config, path, is_secure=is_secure)
+        status, text = _get(config, path, is_secure=is_secure)
         if "This port speaks HTTPS" in text:  # the server may have TLS enabled by a flag, such as --certs-dir
-            status, text = _ask(config, path, is_secure=True)
+            status, text = _get(config, path, is_secure=True)
     except (OSError, http.client.HTTPException) as error:
         print(f"unhealthy: no response: {error}", file=sys.stderr)
         return 1
@@ -32,13 +32,13 @@ def healthcheck(config: Config, *, is_live: bool) -> int:
     return 1
 
 
-def _ask(config: Config, path: str, *, is_secure: bool) -> tuple[int, str]:
-    host = _EVERYWHERE.get(config.server.host, config.server.host)
+def _get(config: Config, path: str, *, is_secure: bool) -> tuple[int, str]:
+    host = _LOOPBACK_FOR_WILDCARD.get(config.server.host, config.server.host)
     connection = _connection(host, config.server.port, is_secure=is_secure)
     try:
         connection.request("GET", path)
-        answer = connection.getresponse()
-        return answer.status, answer.read(4_096).decode(errors="replace")
+        response = connection.getresponse()
+        return response.status, response.read(4_096).decode(errors="replace")
     finally:
         connection.close()
 

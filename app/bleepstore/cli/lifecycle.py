@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from bleepstore.bootstrap.factory import read_lifecycle_rules
-from bleepstore.cli.failures import tell
+from bleepstore.cli.failures import print_error
 from bleepstore.cli.invocation import OK, Invocation
 from bleepstore.cli.store import opened
 from bleepstore.cli.tables import short_date
@@ -36,14 +36,14 @@ def preview(invocation: Invocation) -> int:
         try:
             if rules is None:
                 rules = lifecycle.configuration(store.metadata.bucket(options.bucket))
-            for verdict, name, is_held in _deeds(store, options.bucket, rules):
+            for verdict, name, is_held in _next_actions(store, options.bucket, rules):
                 shown = name if name.isprintable() else ascii(name)
                 why = f"rule {verdict.rule_id}" + (", after its legal hold" if is_held else "")
-                print(f"{short_date(verdict.due_ms)}  {_said(verdict)}  {shown}  ({why})")
+                print(f"{short_date(verdict.due_ms)}  {_action_label(verdict)}  {shown}  ({why})")
                 is_due = verdict.due_ms <= store.date_ms() and not is_held
                 now, later = now + is_due, later + (not is_due)
         except S3Error as error:
-            return tell(error, options.bucket)
+            return print_error(error, options.bucket)
     print(f"preview: {now} due now, {later} later", file=sys.stderr)
     return OK
 
@@ -60,7 +60,7 @@ def _read(path: str) -> Configuration:
     return rules
 
 
-def _deeds(store: Store, bucket: str, rules: Configuration) -> Iterator[tuple[Verdict, str, bool]]:
+def _next_actions(store: Store, bucket: str, rules: Configuration) -> Iterator[tuple[Verdict, str, bool]]:
     """Yield the next action for each version and incomplete upload, its target, and whether a legal hold delays it."""
     day_ms = store.limits.lifecycle_day_s * 1_000
     for version, verdicts, _ in lifecycle.judged_bucket(store.metadata, bucket, rules, day_ms):
@@ -77,6 +77,6 @@ def _deeds(store: Store, bucket: str, rules: Configuration) -> Iterator[tuple[Ve
             yield aborted, f"{upload.key} {upload.upload_id}", False
 
 
-def _said(verdict: Verdict) -> str:
+def _action_label(verdict: Verdict) -> str:
     words = f"{verdict.action} to {verdict.storage_class}" if verdict.storage_class else verdict.action
     return f"{words:14}"

@@ -23,12 +23,12 @@ from bleepstore.config.kinds import fill
 from bleepstore.config.minio_data import check_minio_data, has_only_minio_data
 from bleepstore.config.paths import STORAGE_PATHS
 from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
-from bleepstore.util.file_modes import with_user_advice
+from bleepstore.util.file_modes import nearest_existing, with_user_advice
 
 # A copy of setpriv(1) that is set-user-ID to the image's user and that only root can access. See the Dockerfile.
 SETPRIV: Final = "/opt/bleepstore/root-only/setpriv"
 
-_CLAIM: Final = re.compile(rb"[0-9a-f]{16} \d+ ")  # matches the lock file once a server has started
+_SERVER_LOCK_START: Final = re.compile(rb"[0-9a-f]{16} \d+ ")  # matches the lock file once a server has started
 _PR_SET_DUMPABLE: Final = 4
 
 Loaded = tuple[Config, dict[str, str]]
@@ -52,14 +52,14 @@ def load_and_drop(
     if wanted.uid == 0:
         return load()
     try:
-        account = _choose(wanted, folder)
+        account = _choose_account(wanted, folder)
     except OSError:  # the container has no capabilities, or a rootless engine maps only root
         _restart_as(wanted, folder, arguments, uses_data=uses_data)
         return load()
     if account.uid == 0:
         return _stay_root(load(), wanted, folder, uses_data=uses_data)
     home = os.environ.get("HOME", "/")
-    _leave_root_behind()
+    _prepare_home_and_streams()
     try:
         config, places = load()
     except ConfigError as error:
@@ -69,19 +69,19 @@ def load_and_drop(
         return load()
     store = os.path.abspath(config.data_dir or folder)  # the configuration may keep the data elsewhere
     if store != folder and os.path.exists(os.path.join(store, LOCK_NAME)):
-        account = _choose(wanted, store)
+        account = _choose_account(wanted, store)
         if account.uid == 0:
             os.environ["HOME"] = home
             return _stay_root(load(), wanted, store, uses_data=uses_data)
     elif not _is_below(store, folder):
         _set_real(account := wanted)
-    elif uses_data and not os.access(_nearest(folder), os.W_OK | os.X_OK):
+    elif uses_data and not os.access(nearest_existing(folder), os.W_OK | os.X_OK):
         check_minio_data(folder)
-        _prepare(folder, account)
+        _prepare_directory(folder, account)
     config = _with_readable_certificate(config)
     _become(account)
     if uses_data:
-        _warn_of_closed_paths(config, store)
+        _warn_of_unwritable_paths(config, store)
     return config, places
 
 
@@ -93,7 +93,7 @@ def _parse(run_as: str) -> Account:
     return Account(int(found[1]), os.getgid() or int(found[2] or 0))
 
 
-def _choose(wanted: Account, folder: str) -> Account:
+def _choose_account(wanted: Account, folder: str) -> Account:
     """Choose the account that will use the data directory, and make it the real user of the process.
 
     The effective user stays root, so files can still be opened while `os.access` checks the chosen account's
@@ -101,7 +101,7 @@ def _choose(wanted: Account, folder: str) -> Account:
     """
     # Drop only root's group. Any other supplementary groups were assigned to the container.
     os.setgroups([group for group in os.getgroups() if group != 0])
-    path = _nearest(os.path.join(folder, LOCK_NAME))
+    path = nearest_existing(os.path.join(folder, LOCK_NAME))
     owner = _owner(path)
     for account in (wanted, owner) if owner.uid or _was_served_by_root(folder) else ():
         _set_real(account)
@@ -113,25 +113,25 @@ def _choose(wanted: Account, folder: str) -> Account:
 
 def _stay_root(loaded: Loaded, wanted: Account, store: str, *, uses_data: bool) -> Loaded:
     if uses_data:
-        others = (path for path in _written(loaded[0]) if not _is_below(path, store))
+        others = (path for path in _written_paths(loaded[0]) if not _is_below(path, store))
         paths = shlex.join([store, *(path for path in others if os.path.isdir(path) or os.path.isfile(path))])
-        _say(f"running as root, because root created the store. To change that: chown -R {wanted.uid} {paths}")
+        _warn(f"running as root, because root created the store. To change that: chown -R {wanted.uid} {paths}")
     return loaded
 
 
-def _warn_of_closed_paths(config: Config, store: str) -> None:
+def _warn_of_unwritable_paths(config: Config, store: str) -> None:
     """Warn about additional volumes that the user cannot write to.
 
     The server starts without them. It checks the data directory, `store`, itself.
     """
-    is_refused = not os.access(_nearest(os.path.join(store, LOCK_NAME)), os.W_OK)
-    further = (path for path in _written(config) if not (is_refused and _is_below(path, store)))
-    for path in dict.fromkeys(map(_nearest, further)):
+    is_denied = not os.access(nearest_existing(os.path.join(store, LOCK_NAME)), os.W_OK)
+    others = (path for path in _written_paths(config) if not (is_denied and _is_below(path, store)))
+    for path in dict.fromkeys(map(nearest_existing, others)):
         if not (os.access(path, os.W_OK) or _is_below(store, path) or os.statvfs(path).f_flag & os.ST_RDONLY):
-            _say(with_user_advice(f"{path}: {os.strerror(EACCES)}. Make it writable for user {os.geteuid()}"))
+            _warn(with_user_advice(f"{path}: {os.strerror(EACCES)}. Make it writable for user {os.geteuid()}"))
 
 
-def _written(config: Config) -> list[str]:
+def _written_paths(config: Config) -> list[str]:
     """Return the absolute paths of the local backends' data and of the audit file."""
     storage = config.storage
     paths = [{"local": storage.local.root_dir, "sqlite": storage.sqlite.path}.get(storage.backend)]
@@ -161,18 +161,17 @@ def _restart_as(wanted: Account, folder: str, arguments: Sequence[str], *, uses_
     setpriv = [SETPRIV, f"--reuid={wanted.uid}", f"--regid={wanted.gid}", "--keep-groups"]
     if not _was_served_by_root(folder) and _succeeds([*setpriv, "true"]):
         if uses_data and not has_only_minio_data(folder):
-            _prepare(folder, wanted)
-        _leave_root_behind()
+            _prepare_directory(folder, wanted)
+        _prepare_home_and_streams()
         os.execv(SETPRIV, [*setpriv, sys.executable, "-P", "-m", "bleepstore", *arguments])  # noqa: S606
     if not uses_data:
         return
-    owner = _owner(_nearest(os.path.join(folder, LOCK_NAME)))
+    owner = _owner(nearest_existing(os.path.join(folder, LOCK_NAME)))
     if owner.uid:
         raise ConfigError(
-            f"the data in {folder} belongs to user {owner.uid}, and this container may not change its user. Start it with "
-            f'--user {owner.uid}:{owner.gid}, or in a Compose file with user: "{owner.uid}:{owner.gid}"'
+            f'the data in {folder} belongs to user {owner.uid}, and this container may not change its user. Start it with --user {owner.uid}:{owner.gid}, or in a Compose file with user: "{owner.uid}:{owner.gid}"'
         )
-    _say("running as root, because this container may not change its user. Use --user to choose another")
+    _warn("running as root, because this container may not change its user. Use --user to choose another")
 
 
 def _succeeds(command: Sequence[str]) -> bool:
@@ -184,7 +183,7 @@ def _succeeds(command: Sequence[str]) -> bool:
         return False
 
 
-def _leave_root_behind() -> None:
+def _prepare_home_and_streams() -> None:
     """Give the new user an accessible home directory and standard streams, as `docker run --user` would."""
     if os.environ.get("HOME") == "/root":
         os.environ["HOME"] = "/"
@@ -194,7 +193,7 @@ def _leave_root_behind() -> None:
                 os.fchmod(fd, 0o666)
 
 
-def _prepare(folder: str, account: Account) -> None:
+def _prepare_directory(folder: str, account: Account) -> None:
     """Create the data directory and, if root owns it, make it writable for the account.
 
     The directory's contents do not change, and symbolic links are not followed. Errors, for example on a read-only
@@ -211,11 +210,11 @@ def _prepare(folder: str, account: Account) -> None:
                 return
             if status.st_gid != account.gid:
                 os.fchown(fd, account.uid, -1)
-                _say(f"{folder} was owned by root, and now belongs to user {account.uid}")
+                _warn(f"{folder} was owned by root, and now belongs to user {account.uid}")
             elif ~status.st_mode & stat.S_IRWXG:
                 # Keep the owner: with a rootless engine, "root" is the host user who started the container.
                 os.fchmod(fd, stat.S_IMODE(status.st_mode) | stat.S_IRWXG)
-                _say(f"{folder} is owned by root, and is now writable by its group, {account.gid}")
+                _warn(f"{folder} is owned by root, and is now writable by its group, {account.gid}")
         finally:
             os.close(fd)
 
@@ -243,7 +242,9 @@ def _was_served_by_root(folder: str) -> bool:
     """
     try:
         with open(os.open(os.path.join(folder, LOCK_NAME), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as lock:
-            return os.fstat(lock.fileno()).st_uid == 0 and bool(_CLAIM.match(lock.read(CONTENT_MAX_BYTES) or b""))
+            return os.fstat(lock.fileno()).st_uid == 0 and bool(
+                _SERVER_LOCK_START.match(lock.read(CONTENT_MAX_BYTES) or b"")
+            )
     except OSError:
         return False
 
@@ -253,16 +254,9 @@ def _owner(path: str) -> Account:
     return Account(status.st_uid, status.st_gid)
 
 
-def _nearest(path: str) -> str:
-    """Return the path if it exists, or else the nearest folder above it that does."""
-    while not os.path.exists(path):
-        path = os.path.dirname(path)
-    return path
-
-
 def _is_below(path: str, folder: str) -> bool:
     return os.path.commonpath((os.path.abspath(path), folder)) == folder
 
 
-def _say(text: str) -> None:
+def _warn(text: str) -> None:
     print(f"bleepstore: {text}", file=sys.stderr)

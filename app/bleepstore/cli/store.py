@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
 from bleepstore.bootstrap.factory import build_store
-from bleepstore.cli.failures import reason_of, tell
+from bleepstore.cli.failures import print_error, reason_of
 from bleepstore.cli.suspend import stopping_aside
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths import METADATA_PATHS
@@ -63,9 +63,9 @@ def fsck(config: Config, *, verify_bytes: bool, adopts: bool = False, renews_che
         try:
             report = run(store, Progress(), verify_bytes=verify_bytes)
         except S3Error as error:
-            return tell(error)
+            return print_error(error)
     for finding in report.findings:
-        print(_sentence(finding))
+        print(_format_finding(finding))
     hidden = sum(report.counts.values()) - len(report.findings)
     if hidden > 0:
         print(f"… and {hidden} more")
@@ -89,7 +89,7 @@ def _renew_checksums(config: Config) -> bool:
         with DataLock(config.data_dir).exclusive(wait_ms=0):
             reseal_as_told(path)
     except (DataLocked, S3Error, apsw.Error) as error:
-        tell(error)
+        print_error(error)
         return False
     return True
 
@@ -102,7 +102,7 @@ def _adopt(config: Config, store: Store) -> bool:
     try:
         report = salvage(store, root(config).id, Progress())
     except S3Error as error:
-        tell(error)
+        print_error(error)
         return False
     where = f" in the bucket {report.bucket}" if report.bucket else ""
     print(f"fsck --adopt: {_counts(report)}{where}")
@@ -124,7 +124,7 @@ def sweep(config: Config, *, confirms_orphans: bool = False) -> int:
                 print(f"sweep --confirm-orphans: confirmed {confirm(store)}")
             sweeper.run_once(Progress())
         except S3Error as error:
-            tell(error)
+            print_error(error)
             print(f"sweep: incomplete: {_counts(sweeper.report)}", file=sys.stderr)
             return 1
     print(f"sweep: {_counts(sweeper.report)}")
@@ -144,7 +144,7 @@ def move_bucket(config: Config, bucket: str, backend: str, *, is_dry: bool) -> i
         try:
             mover.run(Progress())
         except S3Error as error:
-            tell(error, bucket)
+            print_error(error, bucket)
             print(f"move-bucket: stopped: {_counts(mover.report)}; run it again to continue", file=sys.stderr)
             return 1
     for problem in mover.report.problems:
@@ -171,7 +171,7 @@ def move_prefix(config: Config, source: str, target: str, *, overwrites: bool) -
             renamer = PrefixRenamer(store, bucket, old, new, root(config).id, overwrites=overwrites)
             renamer.run(Progress())
         except S3Error as error:
-            tell(error, bucket)
+            print_error(error, bucket)
             if renamer is not None and renamer.report.renamed:
                 print(f"mv: stopped: {_counts(renamer.report)}; run it again to continue", file=sys.stderr)
             return 1
@@ -220,11 +220,11 @@ def opened(config: Config) -> Iterator[Store]:
     store = build_store(config)
     if isinstance(store.custody, Custodian):
         store.custody.only_look()
-    lonely = [name for name, member in store.storage.members().items() if not member.shared]
-    if lonely:
+    in_memory = [name for name, member in store.storage.members().items() if not member.shared]
+    if in_memory:
         # This process sees the objects' rows but not their bytes, so all objects would seem damaged.
         raise ConfigError(
-            f"storage: the bytes of {', '.join(lonely)} are in the memory of the server process, where no command can read them"
+            f"storage: the bytes of {', '.join(in_memory)} are in the memory of the server process, where no command can read them"
         )
     with ExitStack() as opened:
         try:
@@ -239,7 +239,7 @@ def opened(config: Config) -> Iterator[Store]:
         yield store
 
 
-def _sentence(finding: Finding) -> str:
+def _format_finding(finding: Finding) -> str:
     """Format a finding as one line, escaping any unprintable characters in its key."""
     where = finding.where if finding.where.isprintable() else ascii(finding.where)
     return " ".join(part for part in (finding.severity.name.lower(), finding.kind, where, finding.detail) if part)

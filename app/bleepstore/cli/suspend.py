@@ -27,8 +27,8 @@ def stopping_aside(metadata: MetadataStore) -> Iterator[None]:
     os.set_blocking(writing, False)
     # The main thread may be busy in SQLite for minutes, so another thread reads the signal and stops the process.
     before = signal.set_wakeup_fd(writing, warn_on_full_buffer=False)
-    signal.signal(signal.SIGTSTP, _nothing)
-    thread = threading.Thread(target=_stop_when_told, args=(reading, metadata), daemon=True)
+    signal.signal(signal.SIGTSTP, _ignore)
+    thread = threading.Thread(target=_stop_on_signal, args=(reading, metadata), daemon=True)
     thread.start()
     try:
         yield
@@ -40,7 +40,7 @@ def stopping_aside(metadata: MetadataStore) -> Iterator[None]:
         os.close(reading)
 
 
-def _stop_when_told(reading: int, metadata: MetadataStore) -> None:
+def _stop_on_signal(reading: int, metadata: MetadataStore) -> None:
     """Stop the process, without the write lock, whenever SIGTSTP arrives on the pipe. Return when the pipe closes."""
     while numbers := os.read(reading, 1_024):
         if signal.SIGTSTP in numbers:
@@ -50,7 +50,7 @@ def _stop_when_told(reading: int, metadata: MetadataStore) -> None:
                 signal.pthread_kill(threading.get_ident(), signal.SIGSTOP)
 
 
-def _nothing(*_: object) -> None:
+def _ignore(*_: object) -> None:
     """Do nothing. Python writes a signal to the wakeup pipe only if the signal has a handler."""
 
 

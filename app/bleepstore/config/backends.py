@@ -29,7 +29,7 @@ _COMMON: Final = ("garbage_grace_s", "reserve_bytes")  # top-level `storage` set
 
 @dataclass(frozen=True, slots=True)
 class Backend:
-    """One entry of `storage.backends`. `values` holds its settings by path ("storage.aws.bucket"), including secrets."""
+    """One entry of `storage.backends`. `values` has its settings by path ("storage.aws.bucket"), including secrets."""
 
     name: str
     kind: str

@@ -41,12 +41,12 @@ class DefaultBuckets:
         texts = TextList().parse(value)
         if len(texts) > DEFAULT_BUCKETS_MAX:
             raise ValueError(f"expected at most {DEFAULT_BUCKETS_MAX} buckets")
-        wishes = tuple(_bucket(text) for text in texts)
-        names = [wish.name for wish in wishes]
+        buckets = tuple(_bucket(text) for text in texts)
+        names = [bucket.name for bucket in buckets]
         twice = next((name for name in names if names.count(name) > 1), None)
         if twice is not None:
             raise ValueError(f"{twice} is given twice")
-        return wishes
+        return buckets
 
 
 def _bucket(text: str) -> DefaultBucket:

@@ -134,9 +134,9 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
         if not bind:
             continue
         host, port = host_and_port(bind)
-        for whose, other_host, other_port in taken:
+        for owner, other_host, other_port in taken:
             if port == other_port and (host == other_host or wildcards & {host, other_host}):
-                raise ConfigError(f"{_place(given, path)}: port {port} is already used by {whose}")
+                raise ConfigError(f"{_place(given, path)}: port {port} is already used by {owner}")
         taken.append((path, host, port))
 
 

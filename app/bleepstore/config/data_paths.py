@@ -21,7 +21,7 @@ from bleepstore.config.paths import (
     STORAGE_PATHS,
     DataPath,
     FilePath,
-    Folders,
+    SearchDirs,
     is_relative,
     joined,
 )
@@ -30,8 +30,8 @@ from bleepstore.config.sources import FILE
 BACKENDS = "storage.backends"
 
 
-def with_data(
-    config: Config, given: Mapping[str, Given], folders: Folders | None, data_dir: str, *, reads_data: bool
+def with_data_paths(
+    config: Config, given: Mapping[str, Given], folders: SearchDirs | None, data_dir: str, *, reads_data: bool
 ) -> Config:
     """Return `config` with absolute data paths, except for paths set by a variable or flag. `data_dir` may be empty.
 
@@ -51,7 +51,7 @@ def with_data(
     return replace(fill(config, values), elsewhere=elsewhere)
 
 
-def of_defaults(config: Config, given: Mapping[str, Given], folders: Folders | None) -> dict[str, str]:
+def default_path_sources(config: Config, given: Mapping[str, Given], folders: SearchDirs | None) -> dict[str, str]:
     """Return a description of where each default data path comes from, by setting."""
     base = "relative to the current directory" if folders is None else f"relative to {folders.home}"
     if folders is not None and config.elsewhere:
@@ -72,7 +72,7 @@ def _in_use(config: Config, ours: Mapping[str, str], backends: Iterable[Backend]
             yield DataPath(f"{BACKENDS}.{backend.name}.{name.removeprefix('storage.')}", str(values[name]))
 
 
-def _folder(paths: list[DataPath], folders: Folders, data_dir: str, *, reads_data: bool) -> str:
+def _folder(paths: list[DataPath], folders: SearchDirs, data_dir: str, *, reads_data: bool) -> str:
     """Return the directory that has data. Raises: ConfigError if several do and `reads_data` is true.
 
     If none has data, return the configuration file's directory, or the data directory if the former is read-only.
@@ -84,14 +84,14 @@ def _folder(paths: list[DataPath], folders: Folders, data_dir: str, *, reads_dat
         if any(each.has_data() and os.path.realpath(each.path) not in at_home for each in there):
             filled.append(folder)
     if len(filled) > 1 and reads_data:
-        raise ConfigError(_several(filled, paths, folders))
+        raise ConfigError(_ambiguity_message(filled, paths, folders))
     if filled:
         return filled[0]
     # In containers, the file's directory is often read-only or owned by root, and the data directory is a volume.
     return os.path.abspath(data_dir) if data_dir and not os.access(folders.home, os.W_OK) else folders.home
 
 
-def _several(filled: list[str], paths: list[DataPath], folders: Folders) -> str:
+def _ambiguity_message(filled: list[str], paths: list[DataPath], folders: SearchDirs) -> str:
     """Return the error message for data found in several directories, with the configuration lines that select each."""
     lines = [f"{folders.file}: found data in {len(filled)} directories, and the file does not say which to use"]
     for folder in filled:
@@ -101,11 +101,11 @@ def _several(filled: list[str], paths: list[DataPath], folders: Folders) -> str:
     return "\n".join(lines)
 
 
-def _with_paths(backend: Backend, folder: str, folders: Folders) -> Backend:
+def _with_paths(backend: Backend, folder: str, folders: SearchDirs) -> Backend:
     settings, data = entry_settings(), STORAGE_PATHS.get(backend.kind)
     values: list[tuple[str, object]] = []
     for name, value in backend.values:
         if isinstance(settings[name.removeprefix("storage.")].kind, FilePath):
-            value = joined(folder, str(value)) if name == data else folders.lead_to(str(value))
+            value = joined(folder, str(value)) if name == data else folders.resolve_path(str(value))
         values.append((name, value))
     return replace(backend, values=tuple(values))

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from bleepstore.config.kinds import ConfigError, Given
-from bleepstore.config.paths import DATA_PATHS, Folders
+from bleepstore.config.paths import DATA_PATHS, SearchDirs
 from bleepstore.config.sources import FILE, SECRET_FILES
 from bleepstore.config.variables import Variables
 
@@ -32,7 +32,9 @@ class Expanded(NamedTuple):
     identity_keys: tuple[str, ...]
 
 
-def expand(given: Mapping[str, Given], environ: Mapping[str, str], folders: Folders | None, data_dir: str) -> Expanded:
+def expand(
+    given: Mapping[str, Given], environ: Mapping[str, str], folders: SearchDirs | None, data_dir: str
+) -> Expanded:
     """Expand the settings that come from the file and that no other source overrides. Raises: ConfigError."""
     bases = [".", data_dir, *((folders.home, *folders.others) if folders else ())]
     kept: list[str] = []

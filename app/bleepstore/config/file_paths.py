@@ -10,39 +10,39 @@ from dataclasses import replace
 
 from bleepstore.config.kinds import Given, Setting, fill, walk
 from bleepstore.config.model import Config, entry_settings
-from bleepstore.config.paths import DATA_PATHS, FilePath, Folders, as_meant
+from bleepstore.config.paths import DATA_PATHS, FilePath, SearchDirs, clean_path
 from bleepstore.config.sources import FILE
 from bleepstore.util.text_files import read_bytes
 
 
-def with_files(
-    settings: Mapping[str, Setting], given: Mapping[str, Given], folders: Folders | None
+def with_file_paths(
+    settings: Mapping[str, Setting], given: Mapping[str, Given], folders: SearchDirs | None
 ) -> dict[str, Given]:
     """Return `given` with absolute paths for the keys, certificates and logs that the configuration file names."""
-    led = dict(given)
+    resolved = dict(given)
     if folders is None:
-        return led
+        return resolved
     for name, entry in given.items():
         if entry.rank != FILE:
             continue
         if name == "auth.users" and isinstance(entry.value, list):
-            led[name] = replace(entry, value=[_user(user, folders) for user in entry.value])
+            resolved[name] = replace(entry, value=[_user(user, folders) for user in entry.value])
         elif isinstance(settings[name].kind, FilePath) and name not in DATA_PATHS and isinstance(entry.value, str):
-            led[name] = replace(entry, value=_led(entry.value, folders))
-    return led
+            resolved[name] = replace(entry, value=_resolved(entry.value, folders))
+    return resolved
 
 
-def _led(path: str, folders: Folders) -> str:
+def _resolved(path: str, folders: SearchDirs) -> str:
     try:
-        return folders.lead_to(as_meant(path))
+        return folders.resolve_path(clean_path(path))
     except ValueError:
         return path  # the error is reported later, when the setting is parsed
 
 
-def _user(entry: object, folders: Folders) -> object:
+def _user(entry: object, folders: SearchDirs) -> object:
     """Return an `auth.users` entry with an absolute `secret_key_file`. Invalid entries are left for the parser."""
     if isinstance(entry, dict) and isinstance(path := entry.get("secret_key_file"), str):
-        return entry | {"secret_key_file": _led(path, folders)}
+        return entry | {"secret_key_file": _resolved(path, folders)}
     return entry
 
 

@@ -39,7 +39,7 @@ class Kind(Protocol[Parsed_co]):
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """The definition of one setting. `path` is dotted: "server.tls.cert_file". Secrets are never shown, even in errors."""
+    """The definition of one setting. `path` is dotted: "server.tls.cert_file". No message ever shows a secret."""
 
     path: str
     kind: Kind[Any]
@@ -67,8 +67,8 @@ class Given:
 
 def setting(default: T, kind: Kind[T], help: str, *, is_secret: bool = False) -> T:
     """Declare a field of a settings dataclass."""
-    made: T = field(default=default, metadata={"kind": kind, "help": help, "is_secret": is_secret})
-    return made
+    declared: T = field(default=default, metadata={"kind": kind, "help": help, "is_secret": is_secret})
+    return declared
 
 
 def walk(section: object, prefix: str = "") -> Iterator[Setting]:
@@ -78,8 +78,8 @@ def walk(section: object, prefix: str = "") -> Iterator[Setting]:
         if dataclasses.is_dataclass(value):
             yield from walk(value, f"{prefix}{each.name}.")
         elif each.metadata:  # a field without metadata is not a setting
-            facts = each.metadata
-            yield Setting(prefix + each.name, facts["kind"], value, facts["help"], facts["is_secret"])
+            metadata = each.metadata
+            yield Setting(prefix + each.name, metadata["kind"], value, metadata["help"], metadata["is_secret"])
 
 
 def fill(section: T, values: Mapping[str, object], prefix: str = "") -> T:
@@ -191,7 +191,7 @@ class Integer:
     maximum: int
 
     def parse(self, value: object) -> int:
-        number = _whole(value)
+        number = _whole_number(value)
         if number is None or not self.minimum <= number <= self.maximum:
             raise ValueError(f"expected a whole number from {self.minimum} to {self.maximum}{shown(value)}")
         return number
@@ -205,11 +205,11 @@ class Size:
     maximum: int
 
     def parse(self, value: object) -> int:
-        number = _whole(value)
+        number = _whole_number(value)
         if number is None and isinstance(value, str):
             digits = value.strip().rstrip("BbIiKkMmGgTt ")
             unit = value.strip()[len(digits) :].strip().lower()
-            count = _whole(digits)
+            count = _whole_number(digits)
             number = None if count is None or unit not in _UNITS else count * _UNITS[unit]
         if number is None or not self.minimum <= number <= self.maximum:
             raise ValueError(
@@ -268,13 +268,15 @@ def shown(value: object) -> str:
     return f", not {text if len(text) <= 60 else text[:57] + '...'}"
 
 
-def _whole(value: object) -> int | None:
+def _whole_number(value: object) -> int | None:
     if isinstance(value, bool):
         return None
     if isinstance(value, int):
         # YAML reads 010 as 8 and 12:30 as 750, which is never intended, so parse the original text. Hex is accepted.
         return (
-            int(value) if not isinstance(value, TypedNumber) or value.text[:2].lower() == "0x" else _whole(value.text)
+            int(value)
+            if not isinstance(value, TypedNumber) or value.text[:2].lower() == "0x"
+            else _whole_number(value.text)
         )
     text = value.strip().replace("_", "") if isinstance(value, str) else ""
     is_number = text.isascii() and text.removeprefix("-").isdigit() and len(text) <= 20

@@ -8,13 +8,13 @@ from dataclasses import replace
 
 from bleepstore.config import minio
 from bleepstore.config.checks import check
-from bleepstore.config.data_paths import of_defaults, with_data
+from bleepstore.config.data_paths import default_path_sources, with_data_paths
 from bleepstore.config.expansion import expand
-from bleepstore.config.file_paths import read_pipes, with_files
+from bleepstore.config.file_paths import read_pipes, with_file_paths
 from bleepstore.config.kinds import ConfigError, Given, fill
 from bleepstore.config.model import DEFAULT_SECRET_KEY, Config, all_settings
 from bleepstore.config.new_store import check_new
-from bleepstore.config.paths import Folders
+from bleepstore.config.paths import SearchDirs
 from bleepstore.config.sources import config_file, data_dir, gather, resolve
 from bleepstore.config.users import read_users
 
@@ -51,21 +51,21 @@ def load_with_places(
     """
     environ = minio.with_env_file(os.environ if environ is None else environ)
     file, directory = config_file(path, environ), data_dir(overrides or {}, environ)
-    folders = Folders.of(file, directory, current)
+    folders = SearchDirs.of(file, directory, current)
     written = gather(all_settings(), overrides or {}, environ, file, defaults or {})
     expanded = expand(written, environ, folders, directory)
-    given = with_files(all_settings(), expanded.given, folders)
+    given = with_file_paths(all_settings(), expanded.given, folders)
     if "storage.orphan_grace_s" in given and "storage.orphan_keep_s" not in given:
         # If only orphan_grace_s is set, orphans are deleted as soon as it ends, without quarantine.
         given = {**given, "storage.orphan_keep_s": replace(given["storage.orphan_grace_s"], value="0")}
     config = fill(Config(), resolve(all_settings(), given))
     if config.auth.users_file:
         config = _with_listed_users(config, given, environ)
-    config = with_data(config, given, folders, directory, reads_data=reads_data)
+    config = with_data_paths(config, given, folders, directory, reads_data=reads_data)
     read_pipes(config)
     check(config, given, DEFAULT_SECRET_KEY)
     check_new(config, given)
-    places = {name: entry.place for name, entry in given.items()} | of_defaults(config, given, folders)
+    places = {name: entry.place for name, entry in given.items()} | default_path_sources(config, given, folders)
     config = minio.completed(config, given, environ)
     auth = replace(config.auth, literal_identity_keys=expanded.identity_keys)
     return replace(config, auth=auth, sources=places, literal_paths=expanded.kept_paths), places

@@ -90,10 +90,10 @@ def from_environment(environ: Mapping[str, str]) -> dict[str, tuple[str, str]]:
     for variable, path in VARIABLES.items():
         value = environ.get(variable, "")
         # A key can be given directly or in a file. The first variable that is set wins.
-        is_said = path in given or f"{path}_file" in given or path.removesuffix("_file") in given
+        is_set = path in given or f"{path}_file" in given or path.removesuffix("_file") in given
         if path == "server.default_buckets":
             value = _BETWEEN_BUCKETS.sub(",", value)
-        if value and not is_said:
+        if value and not is_set:
             given[path] = _secret_path(value) if path.endswith("_file") else value, variable
     address = environ.get("MINIO_ADDRESS", "")
     if address:

@@ -20,7 +20,7 @@ MINIO_FOLDER: Final = ".minio.sys"
 NAMED_MAX: Final = 20  # the most directories that warnings list by name
 
 _STORE_FILES: Final = (".lock", "metadata.db")  # a used store has the lock file; a copy has at least the database
-_NOT_MEANT: Final = ("access_logs", "lost+found")  # created by the server and by the file system
+_RESERVED_NAMES: Final = ("access_logs", "lost+found")  # created by the server and by the file system
 _PLACEHOLDERS: Final = frozenset({".DS_Store", ".empty", ".gitignore", ".gitkeep", ".keep"})
 
 
@@ -70,7 +70,7 @@ def with_folders(config: Config) -> Config:
     return replace(config, server=replace(config.server, default_buckets=config.server.default_buckets + found))
 
 
-def passed_over(config: Config) -> list[str]:
+def skipped_directory_warnings(config: Config) -> list[str]:
     """Return a warning, with the reason, for each directory that `with_folders` does not turn into a bucket."""
     lines = [
         f"no bucket is created for the directory {entry.path}: {obstacle}"
@@ -85,7 +85,7 @@ def _folders(config: Config) -> list[os.DirEntry[str]]:
     """Return the subdirectories that may be intended as buckets, sorted by name. Default buckets are excluded."""
     if config.data_dir is None:
         return []
-    known = {*_NOT_MEANT, *(bucket.name for bucket in config.server.default_buckets)}
+    known = {*_RESERVED_NAMES, *(bucket.name for bucket in config.server.default_buckets)}
     try:
         with os.scandir(os.path.abspath(config.data_dir)) as entries:
             found = [each for each in entries if os.path.isdir(each) and not each.name.startswith(".")]

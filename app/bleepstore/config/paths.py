@@ -28,7 +28,7 @@ STORAGE_PATHS: Final = {
 }
 DATA_PATHS: Final = frozenset({*METADATA_PATHS.values(), *STORAGE_PATHS.values()})
 
-_UNREPLACED: Final = ("~", "$")  # prefixes that a shell would have expanded
+_SHELL_PREFIXES: Final = ("~", "$")  # prefixes that a shell would have expanded
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,11 +36,11 @@ class FilePath(Text):
     """A setting that is the path of a file or directory. It is normalised by `clean_path`."""
 
     def parse(self, value: object) -> str:
-        return as_meant(Text.parse(self, value))
+        return clean_path(Text.parse(self, value))
 
 
 @dataclass(frozen=True, slots=True)
-class Folders:
+class SearchDirs:
     """The directories against which the relative paths in a configuration file are resolved.
 
     `home` is normally the directory in the file's path as given. Symbolic links are not followed, because Kubernetes
@@ -77,7 +77,7 @@ class Folders:
         home, *others = dict.fromkeys(folders)
         return cls(file, home, tuple(others))
 
-    def lead_to(self, path: str) -> str:
+    def resolve_path(self, path: str) -> str:
         """Return the absolute path of a file such as a key or certificate, from the first directory that has it."""
         if not is_relative(path):
             return path
@@ -97,20 +97,20 @@ def _is_mounted(file: str) -> bool:
         return False
 
 
-def as_meant(path: str) -> str:
+def clean_path(path: str) -> str:
     """Strip surrounding quotes and whitespace from a path, and expand "~". Raises: ValueError.
 
     No shell does this for configuration files, `docker --env-file` or lists in Compose files. If a file exists under
     the literal name, that name is kept.
     """
-    meant = os.path.expanduser(unquoted(path.strip()).strip())
-    if meant == path and not meant.startswith(_UNREPLACED):
+    cleaned = os.path.expanduser(unquoted(path.strip()).strip())
+    if cleaned == path and not cleaned.startswith(_SHELL_PREFIXES):
         return path
     if os.path.lexists(path):
-        return f"./{path}" if path.startswith(_UNREPLACED) else path  # "./" makes a second call a no-op
-    if meant.startswith(_UNREPLACED):
-        raise ValueError(f"{meant.split('/')[0]} is not expanded here; write the full path")
-    return meant
+        return f"./{path}" if path.startswith(_SHELL_PREFIXES) else path  # "./" makes a second call a no-op
+    if cleaned.startswith(_SHELL_PREFIXES):
+        raise ValueError(f"{cleaned.split('/')[0]} is not expanded here; write the full path")
+    return cleaned
 
 
 def unquoted(text: str) -> str:

@@ -11,7 +11,7 @@ from bleepstore.config import minio
 from bleepstore.config.file_formats import read_document
 from bleepstore.config.keys import MasterKeyRing
 from bleepstore.config.kinds import ConfigError, Given, Setting, Text, unknown
-from bleepstore.config.paths import FilePath, as_meant, unquoted
+from bleepstore.config.paths import FilePath, clean_path, unquoted
 from bleepstore.config.variables import names_in
 from bleepstore.util.text_files import read_secret, read_text
 
@@ -217,7 +217,7 @@ def config_file(path: str | None, environ: Mapping[str, str]) -> str:
 
 def _path(flag: str, path: str | None, variable: str, environ: Mapping[str, str]) -> str:
     try:
-        return as_meant(environ.get(variable, "") if path is None else path)
+        return clean_path(environ.get(variable, "") if path is None else path)
     except ValueError as error:
         raise ConfigError(f"{variable if path is None else flag}: {error}") from None
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from bleepstore.config.addresses import printable
 from bleepstore.config.kinds import from_json, unknown
-from bleepstore.config.paths import as_meant
+from bleepstore.config.paths import clean_path
 from bleepstore.config.variables import Variables
 from bleepstore.domain.names import canonical_id
 from bleepstore.util.text_files import TypedNumber, read_secret, read_text
@@ -87,7 +87,7 @@ def _user(place: str, entry: object) -> User:
     texts = {key: _user_text(f"{place}.{key}", entry.get(key, "")) for key in _USER_KEYS}
     if texts["secret_key"] and texts["secret_key_file"]:
         raise ValueError(f"{place}: secret_key and secret_key_file are both given; leave one of them out")
-    secret = read_secret(as_meant(texts["secret_key_file"])) if texts["secret_key_file"] else texts["secret_key"]
+    secret = read_secret(clean_path(texts["secret_key_file"])) if texts["secret_key_file"] else texts["secret_key"]
     for key, text in (("name", texts["name"]), ("access_key", texts["access_key"]), ("secret_key", secret)):
         if not text:
             raise ValueError(f"{place}: {key} is missing")

@@ -49,15 +49,17 @@ def _place(mark: Any) -> str:
 
 def _without_values(message: str) -> str:
     """Remove quoted input from a PyYAML message. A quoted token that the parser expected is kept."""
-    said = message.partition(", but ")[0]
-    return said if "expected" in said.split()[:4] and not said.startswith("found") else _QUOTED.sub("", said)
+    problem = message.partition(", but ")[0]
+    return (
+        problem if "expected" in problem.split()[:4] and not problem.startswith("found") else _QUOTED.sub("", problem)
+    )
 
 
 def _load(path: str, text: str, base: Any) -> object:
     """Parse the text with a stricter subclass of `base`, which is one of PyYAML's safe loaders."""
     import yaml
 
-    def refusal(problem: str, node: Any) -> Exception:
+    def syntax_error(problem: str, node: Any) -> Exception:
         return yaml.MarkedYAMLError(problem=problem, problem_mark=node.start_mark)
 
     class Loader(base):  # type: ignore[misc]
@@ -65,23 +67,23 @@ def _load(path: str, text: str, base: Any) -> object:
             try:
                 return super().construct_object(node, deep)
             except (AttributeError, LookupError, TypeError, ValueError):  # such as the date 2026-13-45
-                raise refusal(f"found an invalid {node.tag.rpartition(':')[2]}", node) from None
+                raise syntax_error(f"found an invalid {node.tag.rpartition(':')[2]}", node) from None
 
         def construct_mapping(self, node: Any, deep: bool = False) -> dict[Any, Any]:
             if not isinstance(node, yaml.MappingNode):
-                raise refusal("expected a mapping", node)
+                raise syntax_error("expected a mapping", node)
             for key, value in node.value:
                 # In {secret_key:abc} and {secret_key: abc,def}, a secret would be reported as an unknown name.
                 if node.flow_style and value.value == "" and ":" not in text[key.end_mark.index : value.end_mark.index]:
-                    raise refusal("expected a name, a colon, a space and a value", key)
+                    raise syntax_error("expected a name, a colon, a space and a value", key)
             seen: list[object] = []
             for key, _ in node.value:
                 if key.tag != "tag:yaml.org,2002:merge":
                     if (name := self.construct_object(key, deep=True)) in seen:
                         raise ConfigError(f"{path}: {name} is given twice ({_place(key.start_mark)})")
                     seen.append(name)
-            made: dict[Any, Any] = super().construct_mapping(node, deep)
-            return made
+            mapping: dict[Any, Any] = super().construct_mapping(node, deep)
+            return mapping
 
         def construct_typed_number(self, node: Any) -> TypedNumber:
             return TypedNumber.of(self.construct_yaml_int(node), node.value)

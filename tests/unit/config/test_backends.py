@@ -91,7 +91,10 @@ def test_there_may_be_none(nothing: str) -> None:
         ({"warm": WARM | {"default": True}, "cold": COLD | {"default": "yes"}}, "warm and cold are both the default"),
         ({"warm": WARM | {"location": "x"}, "cold": COLD | {"location": "x"}}, "have the location x"),
         ({"warm": WARM | {"location": "us-east-1"}}, "which is server.region"),
-        ({"warm": WARM, "w2": {"backend": "local", "local": {"root_dir": "/srv/../srv/warm/"}}}, "same storage location as warm"),
+        (
+            {"warm": WARM, "w2": {"backend": "local", "local": {"root_dir": "/srv/../srv/warm/"}}},
+            "same storage location as warm",
+        ),
         ({"warm": {"backend": "local", "local": {"root_dir": "./data/objects"}}}, "set by storage.backend"),
         ({"cold": COLD, "cold2": COLD | {"buckets": "x"}}, "cold2 has the same storage location as cold"),
     ],

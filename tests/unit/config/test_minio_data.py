@@ -31,7 +31,7 @@ def test_folders_without_files_are_buckets_and_the_others_are_named(tmp_path: Pa
         DefaultBucket("assets"),
         DefaultBucket("photos"),
     )
-    name, link, full = minio_data.passed_over(config)
+    name, link, full = minio_data.skipped_directory_warnings(config)
     assert f"{tmp_path}/My_Files: " in name
     assert "lower" in name
     assert link.endswith("a-link: it is a symbolic link")
@@ -43,17 +43,17 @@ def test_the_folder_of_a_named_back_end_is_no_bucket(tmp_path: Path) -> None:
     file = tmp_path / "b.yaml"
     file.write_text("storage: {backends: {cold: {backend: local, local: {root_dir: ./cold}}}}")
     config = load_config({"data_dir": str(tmp_path)}, {}, str(file))
-    assert (minio_data.with_folders(config), minio_data.passed_over(config)) == (config, [])
+    assert (minio_data.with_folders(config), minio_data.skipped_directory_warnings(config)) == (config, [])
 
 
 def test_a_missing_directory_has_no_folders(tmp_path: Path) -> None:
     config = load_config({"data_dir": str(tmp_path / "not-there")}, {})
-    assert (minio_data.with_folders(config), minio_data.passed_over(config)) == (config, [])
+    assert (minio_data.with_folders(config), minio_data.skipped_directory_warnings(config)) == (config, [])
 
 
 def test_only_so_many_folders_are_named(tmp_path: Path) -> None:
     make(tmp_path, *(f"Folder{number}/" for number in range(minio_data.NAMED_MAX + 3)))
-    lines = minio_data.passed_over(load_config({"data_dir": str(tmp_path)}, {}))
+    lines = minio_data.skipped_directory_warnings(load_config({"data_dir": str(tmp_path)}, {}))
     assert lines[minio_data.NAMED_MAX :] == ["no bucket is created for 3 more directories"]
 
 

@@ -19,7 +19,7 @@ import time
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from bleepstore.cli.admin.client import AdminClient, Refused
+from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Add, Options, print_rows
 from bleepstore.config import ConfigError
 from bleepstore.config.file_formats import read_document
@@ -41,7 +41,7 @@ _DOCUMENTS: Final = ("document", "policy")  # not expanded: ${…} in these fiel
 Entry = Mapping[str, Any]
 
 
-class Done(NamedTuple):
+class Change(NamedTuple):
     """One change that was applied, as a row of the command's output."""
 
     kind: str
@@ -50,9 +50,9 @@ class Done(NamedTuple):
 
 
 def add_apply(add: Add) -> None:
-    made = add("apply", _apply, "Create or update the policies, users and access keys that a file declares.", "FILE")
-    made.add_argument("file", metavar="FILE", help="YAML, TOML or JSON with lists of policies, users and keys")
-    made.add_argument(
+    parser = add("apply", _apply, "Create or update the policies, users and access keys that a file declares.", "FILE")
+    parser.add_argument("file", metavar="FILE", help="YAML, TOML or JSON with lists of policies, users and keys")
+    parser.add_argument(
         "--wait", type=int, default=0, metavar="SECONDS", help="how long to wait for the server to become available"
     )
 
@@ -62,19 +62,19 @@ def _apply(client: AdminClient, options: Options) -> None:
     _wait(client, min(options.wait, WAIT_MAX_S))
     done: list[dict[str, Any]] = []
     try:
-        for work, kind in ((_apply_policy, "policies"), (_apply_user, "users"), (_apply_key, "keys")):
+        for action, kind in ((_apply_policy, "policies"), (_apply_user, "users"), (_apply_key, "keys")):
             for entry in wanted[kind]:
-                done += (each._asdict() for each in work(client, entry))
+                done += (each._asdict() for each in action(client, entry))
     finally:  # if a request fails, still print the changes that were already applied
-        print_rows(done, Done._fields, options)
+        print_rows(done, Change._fields, options)
 
 
 def _wait(client: AdminClient, seconds: int) -> None:
     until_s = time.monotonic() + seconds
     while True:
         try:
-            client.ask("GET", "status")
-        except Refused as error:
+            client.request("GET", "status")
+        except AdminError as error:
             if (error.status and error.status < 500) or time.monotonic() >= until_s:
                 raise
             time.sleep(PAUSE_S)
@@ -82,58 +82,58 @@ def _wait(client: AdminClient, seconds: int) -> None:
             return
 
 
-def _apply_policy(client: AdminClient, entry: Entry) -> Iterator[Done]:
+def _apply_policy(client: AdminClient, entry: Entry) -> Iterator[Change]:
     name, document = entry["name"], entry["document"]
-    before = _find(client, "policies", name)
+    before = _get_or_none(client, "policies", name)
     if before is None or before["document"] != document:
-        client.ask("PUT", "policies", name, body=document)
-        yield Done("policy", name, "created" if before is None else "changed")
+        client.request("PUT", "policies", name, body=document)
+        yield Change("policy", name, "created" if before is None else "changed")
 
 
-def _apply_user(client: AdminClient, entry: Entry) -> Iterator[Done]:
+def _apply_user(client: AdminClient, entry: Entry) -> Iterator[Change]:
     """Create or update a user with exactly the entry's policies. Their groups and enabled state do not change."""
     name, policies = entry["name"], [str(each) for each in entry.get("policies") or ()]
-    before = _find(client, "users", name)
+    before = _get_or_none(client, "users", name)
     if before is None:
-        client.ask("POST", "users", body={"name": name, "policies": policies})
-        yield Done("user", name, "created")
+        client.request("POST", "users", body={"name": name, "policies": policies})
+        yield Change("user", name, "created")
         return
     for policy in policies:
         if policy not in before["policies"]:
-            client.ask("PUT", "users", name, "policies", policy)
-            yield Done("user", name, f"has the policy {policy} now")
+            client.request("PUT", "users", name, "policies", policy)
+            yield Change("user", name, f"has the policy {policy} now")
     for policy in before["policies"]:
         if policy not in policies:
-            client.ask("DELETE", "users", name, "policies", policy)
-            yield Done("user", name, f"does not have the policy {policy} any more")
+            client.request("DELETE", "users", name, "policies", policy)
+            yield Change("user", name, f"does not have the policy {policy} any more")
 
 
-def _apply_key(client: AdminClient, entry: Entry) -> Iterator[Done]:
+def _apply_key(client: AdminClient, entry: Entry) -> Iterator[Change]:
     """Create or update an access key. The secret is always set, because the server never returns it for comparison."""
     name, user = entry["access_key"], entry["user"]
     changes = {"secret_key": entry["secret_key"], "policy": entry.get("policy")}
-    before = _find(client, "credentials", name)
+    before = _get_or_none(client, "credentials", name)
     if before is None:
-        made = client.ask("POST", "credentials", body={"access_key": name, "user": user, **changes})
-        yield Done("key", name, f"created for {user}{_other_limits(made, entry)}")
+        created = client.request("POST", "credentials", body={"access_key": name, "user": user, **changes})
+        yield Change("key", name, f"created for {user}{_key_remarks(created, entry)}")
         return
     if before["user"] != user:
-        raise Refused(f"the access key {name} belongs to {before['user']}, not to {user}")
-    changed = client.ask("PATCH", "credentials", name, body=changes)
-    yield Done("key", name, f"set{_other_limits(changed, entry)}")
+        raise AdminError(f"the access key {name} belongs to {before['user']}, not to {user}")
+    changed = client.request("PATCH", "credentials", name, body=changes)
+    yield Change("key", name, f"set{_key_remarks(changed, entry)}")
 
 
-def _other_limits(key: Entry, entry: Entry) -> str:
+def _key_remarks(key: Entry, entry: Entry) -> str:
     """Return a remark about an inherited policy or an expiry date of the key, or "" if it has neither."""
     inherits = key.get("inherited_policies") or (key["policy"] and not entry.get("policy"))
     policy = "; inherits the policy of the key that applies the file" if inherits else ""
     return f"{policy}; expires {key['expires']}" if key["expires"] else policy
 
 
-def _find(client: AdminClient, *path: str) -> dict[str, Any] | None:
+def _get_or_none(client: AdminClient, *path: str) -> dict[str, Any] | None:
     try:
-        found: dict[str, Any] = client.ask("GET", *path)
-    except Refused as error:
+        found: dict[str, Any] = client.request("GET", *path)
+    except AdminError as error:
         if error.status == 404:
             return None
         raise
@@ -170,7 +170,9 @@ def _entry(place: str, kind: str, given: Any, folder: str) -> dict[str, Any]:
         name: value if name in _DOCUMENTS else _expanded(f"{place}: {name}", value) for name, value in given.items()
     }
     texts = ("access_key", "user", "secret_key", "secret_key_file") if kind == "keys" else ("name",)
-    entry = {name: str(value) if name in texts else _plain(value) for name, value in given.items() if value is not None}
+    entry = {
+        name: str(value) if name in texts else _as_json(value) for name, value in given.items() if value is not None
+    }
     if kind == "keys":
         entry["secret_key"] = _secret(f"{place}: {entry.get('access_key', '')}", entry, folder)
     needed = {"policies": ("name", "document"), "users": ("name",), "keys": ("access_key", "user")}[kind]
@@ -212,7 +214,7 @@ def _check_names(place: str, given: Mapping[Any, Any], known: Mapping[str, Any] 
             )
 
 
-def _plain(value: Any) -> Any:
+def _as_json(value: Any) -> Any:
     """Convert a value to JSON types. This is needed because YAML parses the policy version 2012-10-17 as a date."""
     return json.loads(json.dumps(value, default=str))
 

@@ -24,14 +24,14 @@ from bleepstore.util.text_files import plain_path
 
 ENDPOINT_VARIABLE: Final = "BLEEPSTORE_ADMIN_ENDPOINT"
 TIMEOUT_S: Final = 60.0
-ANSWER_MAX_BYTES: Final = 64 << 20
+RESPONSE_MAX_BYTES: Final = 64 << 20
 
-_NAME_THE_FILE: Final = "If the server has a configuration file, name it with --config or BLEEPSTORE_CONFIG"
+_CONFIG_HINT: Final = "If the server has a configuration file, name it with --config or BLEEPSTORE_CONFIG"
 
 Query = Mapping[str, str | None]  # parameters that are None or empty are not sent
 
 
-class Refused(Exception):
+class AdminError(Exception):
     """The server rejected a request or could not be reached. The message is meant for the command-line user.
 
     `status` is the HTTP status of the response, or 0 if there was no response.
@@ -52,7 +52,7 @@ class AdminClient:
     def __init__(self, config: Config, url: str = "", cert_file: str = "") -> None:
         # The container image sets "auto", which derives the address from the S3 port. That address is wrong if the
         # server gets its port or TLS settings from a configuration file that this command was not given.
-        self._hint = f". {_NAME_THE_FILE}" if not url and config.server.admin_bind in ("", AUTO) else ""
+        self._hint = f". {_CONFIG_HINT}" if not url and config.server.admin_bind in ("", AUTO) else ""
         cert_file = cert_file or ("" if url else config.server.tls.cert_file)
         url = url or endpoint(config, *host_and_port(config.admin_address or _automatic_address(config)))
         self._url = url.rstrip("/") if "://" in url else f"http://{url.rstrip('/')}"
@@ -66,44 +66,46 @@ class AdminClient:
     def close(self) -> None:
         self._connection.close()
 
-    def ask(self, method: str, *path: str, body: object = None, query: Query | None = None) -> Any:
+    def request(self, method: str, *path: str, body: object = None, query: Query | None = None) -> Any:
         """Send a request and return the parsed JSON response, or None if it is empty. Raises: AdminError.
 
         `path` is the path segments below /admin. `body` is encoded as JSON unless it is bytes.
         """
-        text = self.text(method, *path, body=body, query=query)
+        text = self.request_text(method, *path, body=body, query=query)
         return json.loads(text) if text else None
 
-    def text(self, method: str, *path: str, body: object = None, query: Query | None = None, accept: str = "") -> str:
+    def request_text(
+        self, method: str, *path: str, body: object = None, query: Query | None = None, accept: str = ""
+    ) -> str:
         """Send a request as `request` does, but return the response body as text. Raises: AdminError."""
         sent = b"" if body is None else body if isinstance(body, bytes) else json.dumps(body).encode()
         parameters = urlencode({name: value for name, value in (query or {}).items() if value}, quote_via=quote)
         target = "/admin/" + "/".join(quote(part, safe="") for part in path) + (f"?{parameters}" if parameters else "")
-        headers = self._authorized(method, f"{self._url}{target}", sent)
+        headers = self._auth_headers(method, f"{self._url}{target}", sent)
         if accept:
             headers["accept"] = accept
         try:
             self._connection.request(method, target, sent or None, headers)
-            answer = self._connection.getresponse()
-            text = answer.read(ANSWER_MAX_BYTES).decode(errors="replace")
+            response = self._connection.getresponse()
+            text = response.read(RESPONSE_MAX_BYTES).decode(errors="replace")
         except (OSError, http.client.HTTPException) as error:
             self._connection.close()  # reset the connection, so that it accepts another request
-            raise Refused(f"no response from {self._url}: {error or type(error).__name__}{self._hint}") from None
-        if answer.status >= 300:
-            raise Refused(self._reason(answer.status, text), answer.status)
+            raise AdminError(f"no response from {self._url}: {error or type(error).__name__}{self._hint}") from None
+        if response.status >= 300:
+            raise AdminError(self._reason(response.status, text), response.status)
         return text
 
     def all(self, name: str, **query: str | None) -> Iterator[dict[str, Any]]:
         """Yield all entries of a paginated listing. Raises: AdminError."""
         after: str | None = None
         while True:
-            page = self.ask("GET", *name.split("/"), query={**query, "after": after})
+            page = self.request("GET", *name.split("/"), query={**query, "after": after})
             yield from page[name.rpartition("/")[2]]
             after = page["next"]
             if after is None:
                 return
 
-    def _authorized(self, method: str, url: str, body: bytes) -> dict[str, str]:
+    def _auth_headers(self, method: str, url: str, body: bytes) -> dict[str, str]:
         if self._auth.admin_token:
             return {"authorization": f"Bearer {self._auth.admin_token}"}
         signed = sign_headers(
@@ -122,9 +124,12 @@ class AdminClient:
             error: Mapping[str, str] = json.loads(text)
             reason = f"{error['message']} ({error['code']}, request {error['request_id']})"
         except (ValueError, KeyError, TypeError):
-            return f"{self._url} responded with {status}, but does not look like the administration API; is this its address?"
+            return (
+                f"{self._url} responded with {status}, but does not look like the administration API; is this "
+                "its address?"
+            )
         if status in (401, 403) and not self._auth.admin_token and self._auth.secret_key == DEFAULT_SECRET_KEY:
-            reason += f". The request was signed with the default keys. {_NAME_THE_FILE}, or set the server's variables"
+            reason += f". The request was signed with the default keys. {_CONFIG_HINT}, or set the server's variables"
         return reason
 
 
@@ -139,8 +144,9 @@ def _automatic_address(config: Config) -> str:
         with suppress(OSError), socket.create_connection(host_and_port(address), TIMEOUT_S):
             return address
     raise ConfigError(
-        f"the address of the administration API is not known. {_NAME_THE_FILE}. The server needs server.admin_bind, for "
-        f"example 127.0.0.1:9002. For any other server, use --endpoint http://HOST:PORT or the variable {ENDPOINT_VARIABLE}"
+        f"the address of the administration API is not known. {_CONFIG_HINT}. The server needs server.admin_bind, for "
+        "example 127.0.0.1:9002. For any other server, use --endpoint http://HOST:PORT or the variable "
+        f"{ENDPOINT_VARIABLE}"
     )
 
 
@@ -163,4 +169,4 @@ def _connection(url: str, cert_file: str) -> http.client.HTTPConnection:
     return http.client.HTTPSConnection(host, parts.port, timeout=TIMEOUT_S, context=context)
 
 
-__all__ = ["ENDPOINT_VARIABLE", "AdminClient", "Refused"]
+__all__ = ["ENDPOINT_VARIABLE", "AdminClient", "AdminError"]

@@ -13,8 +13,18 @@ from typing import Final
 from bleepstore.cli import tables
 from bleepstore.cli.admin import identities
 from bleepstore.cli.admin.apply import add_apply
-from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient, Refused
-from bleepstore.cli.admin.common import Add, Options, Work, add_quota, named, print_json, print_rows, prints_json, show
+from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient, AdminError
+from bleepstore.cli.admin.common import (
+    Action,
+    Add,
+    Options,
+    add_quota,
+    named,
+    print_json,
+    print_rows,
+    prints_json,
+    show,
+)
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.config.display import Shown
 
@@ -28,14 +38,14 @@ def add_commands(commands: argparse.ArgumentParser, add: Callable[..., argparse.
     def group(name: str = "", text: str = "") -> Add:
         inner, prefix = to, "admin "
         if name:
-            made = to.add_parser(name, help=text, description=text, allow_abbrev=False)
-            inner, prefix = made.add_subparsers(metavar="COMMAND", required=True), f"admin {name} "
+            parser = to.add_parser(name, help=text, description=text, allow_abbrev=False)
+            inner, prefix = parser.add_subparsers(metavar="COMMAND", required=True), f"admin {name} "
 
-        def add_to_group(name: str, work: Work, text: str, arguments: str = "") -> argparse.ArgumentParser:
-            made = add(name, partial(_run, work), text, inner, prefix)
-            made.usage = f"bleepstore {prefix}{name} [OPTION …] {arguments}".rstrip()
-            _add_options(made)
-            return made
+        def add_to_group(name: str, action: Action, text: str, arguments: str = "") -> argparse.ArgumentParser:
+            parser = add(name, partial(_run, action), text, inner, prefix)
+            parser.usage = f"bleepstore {prefix}{name} [OPTION …] {arguments}".rstrip()
+            _add_options(parser)
+            return parser
 
         return add_to_group
 
@@ -68,7 +78,7 @@ def _add_options(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(needs_no_data=True)
 
 
-def _run(work: Work, invocation: Invocation) -> int:
+def _run(action: Action, invocation: Invocation) -> int:
     """Connect to the server and run `action`. Return 1 if the server rejects a request or does not respond."""
     options = invocation.options
     client = AdminClient(
@@ -76,8 +86,8 @@ def _run(work: Work, invocation: Invocation) -> int:
     )
     try:
         with closing(client):
-            work(client, options)
-    except Refused as error:
+            action(client, options)
+    except AdminError as error:
         print(f"bleepstore: {error}", file=sys.stderr)
         return PROBLEMS
     return OK
@@ -94,7 +104,7 @@ def _add_state(add: Add) -> None:
 
 
 def _status(client: AdminClient, options: Options) -> None:
-    found = client.ask("GET", "status")
+    found = client.request("GET", "status")
     if prints_json(found, options):
         return
     minutes = found["uptime_s"] // 60
@@ -112,7 +122,7 @@ def _status(client: AdminClient, options: Options) -> None:
 
 
 def _storage(client: AdminClient, options: Options) -> None:
-    found = {"status": client.ask("GET", "storage", "status"), "stats": client.ask("GET", "storage", "stats")}
+    found = {"status": client.request("GET", "storage", "status"), "stats": client.request("GET", "storage", "stats")}
     if prints_json(found, options):
         return
     parts = [
@@ -127,7 +137,7 @@ def _storage(client: AdminClient, options: Options) -> None:
 def _config(client: AdminClient, options: Options) -> None:
     from bleepstore.cli.config_show import as_yaml
 
-    found = client.ask("GET", "config")
+    found = client.request("GET", "config")
     if not prints_json(found, options):
         settings = (Shown(each["name"], each["value"], each["source"] or "") for each in found["settings"])
         sys.stdout.write(as_yaml(settings))
@@ -135,17 +145,17 @@ def _config(client: AdminClient, options: Options) -> None:
 
 def _metrics(client: AdminClient, options: Options) -> None:
     if options.as_json:
-        print_json(client.ask("GET", "metrics"))
+        print_json(client.request("GET", "metrics"))
     else:
-        sys.stdout.write(client.text("GET", "metrics", accept="text/plain"))
+        sys.stdout.write(client.request_text("GET", "metrics", accept="text/plain"))
 
 
 # -- Buckets -----------------------------------------------------------------------------------------------------
 
 
 def _add_buckets(add: Add) -> None:
-    made = add("list", _list_buckets, "List buckets with their object counts and sizes.")
-    made.add_argument("--prefix", metavar="TEXT", help="list only buckets whose names start with TEXT")
+    parser = add("list", _list_buckets, "List buckets with their object counts and sizes.")
+    parser.add_argument("--prefix", metavar="TEXT", help="list only buckets whose names start with TEXT")
     named(add("show", partial(show, "buckets"), "Show a bucket.", "BUCKET"), "BUCKET")
     add_quota(add, "buckets", "a bucket", "BUCKET")
 

@@ -15,7 +15,7 @@ from bleepstore.config.kinds import Size
 from bleepstore.config.model import SIZE_MAX_BYTES
 
 Options = argparse.Namespace
-Work = Callable[[AdminClient, Options], None]  # raises AdminError
+Action = Callable[[AdminClient, Options], None]  # raises AdminError
 
 
 _NO_LIMIT: Final = -1  # the parsed value of "none"
@@ -24,7 +24,7 @@ _NO_LIMIT: Final = -1  # the parsed value of "none"
 class Add(Protocol):
     """A function that adds a command to a group. `arguments` is the positional part of the command's usage line."""
 
-    def __call__(self, name: str, work: Work, text: str, arguments: str = "") -> argparse.ArgumentParser: ...
+    def __call__(self, name: str, action: Action, text: str, arguments: str = "") -> argparse.ArgumentParser: ...
 
 
 def named(parser: argparse.ArgumentParser, what: str = "NAME") -> argparse.ArgumentParser:
@@ -32,34 +32,34 @@ def named(parser: argparse.ArgumentParser, what: str = "NAME") -> argparse.Argum
     return parser
 
 
-def add_switches(add: Add, kind: str, what: str, argument: str = "NAME") -> None:
+def add_enable_disable(add: Add, kind: str, what: str, argument: str = "NAME") -> None:
     for name, is_enabled in (("enable", True), ("disable", False)):
         named(add(name, partial(_switch, kind, is_enabled), f"{name.title()} {what}.", argument), argument)
 
 
 def _switch(kind: str, is_enabled: bool, client: AdminClient, options: Options) -> None:
-    print_one(client.ask("PATCH", kind, options.name, body={"enabled": is_enabled}), options)
+    print_one(client.request("PATCH", kind, options.name, body={"enabled": is_enabled}), options)
 
 
 def add_quota(add: Add, kind: str, what: str, argument: str = "NAME") -> None:
-    made = add("quota", partial(_quota, kind), f"Show or set the quota of {what}.", argument)
-    named(made, argument)
-    made.add_argument(
+    parser = add("quota", partial(_quota, kind), f"Show or set the quota of {what}.", argument)
+    named(parser, argument)
+    parser.add_argument(
         "--max-size", type=_size, dest="max_bytes", metavar="SIZE", help="maximum size, such as 10GiB, or none"
     )
-    made.add_argument(
+    parser.add_argument(
         "--max-objects", type=_count, dest="max_objects", metavar="N", help="maximum number of objects, or none"
     )
 
 
 def _quota(kind: str, client: AdminClient, options: Options) -> None:
     """Print the quota, after setting any limits given as options. A limit that is not given keeps its value."""
-    found = client.ask("GET", kind, options.name, "quota")
+    found = client.request("GET", kind, options.name, "quota")
     given = {name: value for name in ("max_bytes", "max_objects") if (value := getattr(options, name)) is not None}
     if given:
         limits = {name: found[name] for name in ("max_bytes", "max_objects")} | given
         body = {name: None if value == _NO_LIMIT else value for name, value in limits.items()}
-        found = client.ask("PUT", kind, options.name, "quota", body=body)
+        found = client.request("PUT", kind, options.name, "quota", body=body)
     print_one(found, options)
 
 
@@ -83,11 +83,11 @@ def list_all(kind: str, columns: Sequence[str], client: AdminClient, options: Op
 
 
 def show(kind: str, client: AdminClient, options: Options) -> None:
-    print_one(client.ask("GET", kind, options.name), options)
+    print_one(client.request("GET", kind, options.name), options)
 
 
 def remove(kind: str, client: AdminClient, options: Options) -> None:
-    client.ask("DELETE", kind, options.name)
+    client.request("DELETE", kind, options.name)
 
 
 def print_rows(rows: list[dict[str, Any]], columns: Sequence[str], options: Options) -> None:
@@ -111,6 +111,17 @@ def print_json(found: object) -> None:
 
 
 __all__ = [
-    "Add", "Options", "Work", "add_quota", "add_switches", "list_all", "named", "print_json", "print_one", "print_rows", "prints_json",
-    "remove", "show",
-]  # fmt: skip
+    "Action",
+    "Add",
+    "Options",
+    "add_enable_disable",
+    "add_quota",
+    "list_all",
+    "named",
+    "print_json",
+    "print_one",
+    "print_rows",
+    "prints_json",
+    "remove",
+    "show",
+]

@@ -7,12 +7,12 @@ import sys
 from functools import partial
 from typing import Any, Final
 
-from bleepstore.cli.admin.client import AdminClient, Refused
+from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import (
     Add,
     Options,
+    add_enable_disable,
     add_quota,
-    add_switches,
     list_all,
     named,
     print_json,
@@ -32,13 +32,13 @@ _KEY_COLUMNS: Final = ("access_key", "user", "enabled", "expires", "source", "cr
 def add_users(add: Add) -> None:
     add("list", partial(list_all, "users", _USER_COLUMNS), "List all users.")
     named(add("show", _show_user, "Show a user and their access keys.", "NAME"))
-    made = named(
+    parser = named(
         add("add", _create_user, "Add a user. Then create an access key with: admin keys create NAME.", "NAME")
     )
-    made.add_argument(
+    parser.add_argument(
         "--policy", action="append", default=[], metavar="POLICY", help="attach this policy; may be repeated"
     )
-    made.add_argument(
+    parser.add_argument(
         "--group", action="append", default=[], metavar="GROUP", help="add the user to this group; may be repeated"
     )
     named(
@@ -50,7 +50,7 @@ def add_users(add: Add) -> None:
     )
     named(add("revoke-sessions", _revoke_sessions, text, "NAME"))
     add_quota(add, "users", "a user, across all buckets")
-    add_switches(add, "users", "a user. A disabled user's keys and sessions do not work")
+    add_enable_disable(add, "users", "a user. A disabled user's keys and sessions do not work")
 
 
 def _show_user(client: AdminClient, options: Options) -> None:
@@ -59,7 +59,7 @@ def _show_user(client: AdminClient, options: Options) -> None:
         return
     try:
         keys = list(client.all("credentials", user=options.name))
-    except Refused as error:
+    except AdminError as error:
         if error.status != 403:  # 403: the caller may read users but not list their keys
             raise
         return
@@ -70,33 +70,33 @@ def _show_user(client: AdminClient, options: Options) -> None:
 
 def _create_user(client: AdminClient, options: Options) -> None:
     body = {"name": options.name, "policies": options.policy, "groups": options.group}
-    print_one(client.ask("POST", "users", body=body), options)
+    print_one(client.request("POST", "users", body=body), options)
 
 
 def _revoke_sessions(client: AdminClient, options: Options) -> None:
-    client.ask("DELETE", "users", options.name, "sessions")
+    client.request("DELETE", "users", options.name, "sessions")
 
 
 def add_keys(add: Add) -> None:
-    made = add("list", _list_keys, "List access keys.")
-    made.add_argument("--user", metavar="USER", help="list only this user's keys")
-    made = add(
+    parser = add("list", _list_keys, "List access keys.")
+    parser.add_argument("--user", metavar="USER", help="list only this user's keys")
+    parser = add(
         "create", _create_key, "Create an access key and print its secret key, which is shown only once.", "USER"
     )
-    made.add_argument("user", metavar="USER", help="the user who owns the key")
-    made.add_argument("--access-key", dest="access_key", metavar="ID", help="the access key ID; default: random")
-    _add_key_options(made)
+    parser.add_argument("user", metavar="USER", help="the user who owns the key")
+    parser.add_argument("--access-key", dest="access_key", metavar="ID", help="the access key ID; default: random")
+    _add_key_options(parser)
     named(add("show", partial(show, "credentials"), "Show an access key, without its secret.", "KEY"), "KEY")
-    made = named(add("change", _change_key, "Change an access key.", "KEY"), "KEY")
-    _add_key_options(made)
-    made.add_argument(
+    parser = named(add("change", _change_key, "Change an access key.", "KEY"), "KEY")
+    _add_key_options(parser)
+    parser.add_argument(
         "--no-policy",
         action="store_true",
         dest="no_policy",
         help="remove the key's policy and any policies that it inherited",
     )
     named(add("remove", partial(remove, "credentials"), "Remove an access key.", "KEY"), "KEY")
-    add_switches(add, "credentials", "an access key", "KEY")
+    add_enable_disable(add, "credentials", "an access key", "KEY")
 
 
 def _add_key_options(parser: argparse.ArgumentParser) -> None:
@@ -129,12 +129,12 @@ def _print_keys(keys: list[dict[str, Any]], options: Options) -> None:
 
 def _create_key(client: AdminClient, options: Options) -> None:
     body = {"user": options.user, "access_key": options.access_key, **_key_fields(options)}
-    print_one(client.ask("POST", "credentials", body=body), options)
+    print_one(client.request("POST", "credentials", body=body), options)
 
 
 def _change_key(client: AdminClient, options: Options) -> None:
     body = ({"policy": None} if options.no_policy else {}) | _key_fields(options)
-    print_one(client.ask("PATCH", "credentials", options.name, body=body), options)
+    print_one(client.request("PATCH", "credentials", options.name, body=body), options)
 
 
 def _key_fields(options: Options) -> dict[str, Any]:
@@ -160,39 +160,39 @@ def add_groups(add: Add) -> None:
         ("join", "PUT", "Add users to a group."),
         ("leave", "DELETE", "Remove users from a group."),
     ):
-        made = named(add(name, partial(_change_members, method), text, "NAME USER …"))
-        made.add_argument("users", nargs="+", metavar="USER")
-    add_switches(add, "groups", "a group. A disabled group's policies do not apply")
+        parser = named(add(name, partial(_change_members, method), text, "NAME USER …"))
+        parser.add_argument("users", nargs="+", metavar="USER")
+    add_enable_disable(add, "groups", "a group. A disabled group's policies do not apply")
 
 
 def _create_group(client: AdminClient, options: Options) -> None:
-    print_one(client.ask("POST", "groups", body={"name": options.name}), options)
+    print_one(client.request("POST", "groups", body={"name": options.name}), options)
 
 
 def _show_group(client: AdminClient, options: Options) -> None:
-    group = client.ask("GET", "groups", options.name)
+    group = client.request("GET", "groups", options.name)
     group["members"] = [each["name"] for each in client.all(f"groups/{options.name}/members")]
     print_one(group, options)
 
 
 def _change_members(method: str, client: AdminClient, options: Options) -> None:
     for user in options.users:
-        group = client.ask(method, "groups", options.name, "members", user)
+        group = client.request(method, "groups", options.name, "members", user)
     print_one(group, options)
 
 
 def add_policies(add: Add) -> None:
     add("list", _list_policies, "List all policies.")
     named(add("show", _show_policy, "Print a policy as JSON. With --json, also list where it is attached.", "NAME"))
-    made = named(add("put", _put_policy, "Add a policy, or replace it everywhere it is attached.", "NAME FILE"))
-    made.add_argument("file", metavar="FILE", help="JSON policy document; - for standard input")
+    parser = named(add("put", _put_policy, "Add a policy, or replace it everywhere it is attached.", "NAME FILE"))
+    parser.add_argument("file", metavar="FILE", help="JSON policy document; - for standard input")
     named(add("remove", partial(remove, "policies"), "Remove a policy that is not attached to anyone.", "NAME"))
     for name, method, text in (
         ("attach", "PUT", "Attach a policy to a user or group."),
         ("detach", "DELETE", "Detach a policy from a user or group."),
     ):
-        made = named(add(name, partial(_attach, method), text, "NAME (--user USER | --group GROUP)"))
-        to = made.add_mutually_exclusive_group(required=True)
+        parser = named(add(name, partial(_attach, method), text, "NAME (--user USER | --group GROUP)"))
+        to = parser.add_mutually_exclusive_group(required=True)
         to.add_argument("--user", metavar="USER")
         to.add_argument("--group", metavar="GROUP")
 
@@ -206,20 +206,20 @@ def _list_policies(client: AdminClient, options: Options) -> None:
 
 
 def _show_policy(client: AdminClient, options: Options) -> None:
-    policy = client.ask("GET", "policies", options.name)
+    policy = client.request("GET", "policies", options.name)
     if options.as_json:
-        print_json(policy | {"attachments": client.ask("GET", "policies", options.name, "attachments")})
+        print_json(policy | {"attachments": client.request("GET", "policies", options.name, "attachments")})
     else:
         print_json(policy["document"])
 
 
 def _put_policy(client: AdminClient, options: Options) -> None:
-    print_one(client.ask("PUT", "policies", options.name, body=read_file(options.file)), options)
+    print_one(client.request("PUT", "policies", options.name, body=read_file(options.file)), options)
 
 
 def _attach(method: str, client: AdminClient, options: Options) -> None:
     kind, name = ("users", options.user) if options.user else ("groups", options.group)
-    print_one(client.ask(method, kind, name, "policies", options.name), options)
+    print_one(client.request(method, kind, name, "policies", options.name), options)
 
 
 __all__ = ["add_groups", "add_keys", "add_policies", "add_users"]

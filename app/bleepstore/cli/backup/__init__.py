@@ -1,4 +1,4 @@
-"""`bleepstore backup` and `bleepstore restore`, and the two kinds of backup repository: a directory and an S3 bucket."""
+"""`bleepstore backup` and `bleepstore restore`, with backup repositories in a directory or an S3 bucket."""
 
 from typing import TYPE_CHECKING
 

@@ -25,28 +25,28 @@ if TYPE_CHECKING:
     Add = Callable[[str, Callable[[Invocation], int], str], argparse.ArgumentParser]
 
 NICE = 10  # gives priority to a server on this machine
-MARK = "restore.json"  # exists next to the metadata while a restore is in progress
+RESTORE_STATE_FILE = "restore.json"  # exists next to the metadata while a restore is in progress
 
 
 def add_commands(add: Add) -> None:
-    made = add("backup", backup, "Back up all data to a directory or an S3 bucket while the server runs.")
-    made.usage = "bleepstore backup [OPTION …] PLACE"
-    _add_place(made)
-    made.add_argument(
+    parser = add("backup", backup, "Back up all data to a directory or an S3 bucket while the server runs.")
+    parser.usage = "bleepstore backup [OPTION …] PLACE"
+    _add_repository_options(parser)
+    parser.add_argument(
         "--list", action="store_true", dest="lists", help="list the snapshots in PLACE instead of backing up"
     )
-    made.add_argument(
+    parser.add_argument(
         "--keep", type=_positive, metavar="N", help="after the backup, remove all but the newest N snapshots"
     )
-    made.add_argument(
+    parser.add_argument(
         "--skip-damaged", action="store_true", dest="skips_damaged", help="skip objects that cannot be read"
     )
-    made = add("restore", restore, "Restore a backup into an empty data directory.")
-    made.usage = "bleepstore restore [OPTION …] PLACE"
-    _add_place(made)
-    made.add_argument("--snapshot", metavar="ID", help="snapshot to restore; default: the newest")
-    made.add_argument("--verify", action="store_true", help="check that the backup is complete, without restoring it")
-    made.add_argument(
+    parser = add("restore", restore, "Restore a backup into an empty data directory.")
+    parser.usage = "bleepstore restore [OPTION …] PLACE"
+    _add_repository_options(parser)
+    parser.add_argument("--snapshot", metavar="ID", help="snapshot to restore; default: the newest")
+    parser.add_argument("--verify", action="store_true", help="check that the backup is complete, without restoring it")
+    parser.add_argument(
         "--skip-damaged",
         action="store_true",
         dest="skips_damaged",
@@ -54,7 +54,7 @@ def add_commands(add: Add) -> None:
     )
 
 
-def _add_place(parser: argparse.ArgumentParser) -> None:
+def _add_repository_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("place", metavar="PLACE", help="the backup repository: a directory, or s3://bucket/prefix")
     parser.add_argument(
         "--endpoint-url",
@@ -81,21 +81,21 @@ def backup(invocation: Invocation) -> int:
     """
     options, config = invocation.options, invocation.config
     if options.lists:
-        return _reporting(lambda: _list(options))
-    return _reporting(lambda: _back_up(options, config))
+        return _run_and_report(lambda: _list(options))
+    return _run_and_report(lambda: _back_up(options, config))
 
 
 def restore(invocation: Invocation) -> int:
     """Run `bleepstore restore`. Return 0 if the restored store (with --verify, the backup) is complete, otherwise 1."""
     options, config = invocation.options, invocation.config
-    return _reporting(lambda: _verify(options, config) if options.verify else _restore(options, config))
+    return _run_and_report(lambda: _verify(options, config) if options.verify else _restore(options, config))
 
 
 # -- Backing up, listing, verifying and restoring ----------------------------------------------------------------
 
 
 def _back_up(options: argparse.Namespace, config: Config) -> int:
-    from bleepstore.cli.backup.repo_factory import opened_target, refuse_own, scratch
+    from bleepstore.cli.backup.repo_factory import open_repository, reject_data_directory, scratch
     from bleepstore.cli.store import opened
     from bleepstore.core.backup.create import Backup
     from bleepstore.core.backup.prune import prune
@@ -103,10 +103,10 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
 
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
-        refuse_own(options.place, config)
+        reject_data_directory(options.place, config)
         needed_bytes = sum(store.metadata.file_bytes().values())
         folder = stack.enter_context(scratch(options.scratch or config.data_dir or ".", needed_bytes))
-        target = stack.enter_context(opened_target(options.place, options.endpoint_url, makes=True))
+        target = stack.enter_context(open_repository(options.place, options.endpoint_url, makes=True))
         display = stack.enter_context(Display())
         os.nice(NICE)
         run = Backup(store, target, folder, display)
@@ -131,11 +131,11 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
 
 
 def _list(options: argparse.Namespace) -> int:
-    from bleepstore.cli.backup.repo_factory import opened_target
+    from bleepstore.cli.backup.repo_factory import open_repository
     from bleepstore.core.backup import format as backup_format
     from bleepstore.core.backup.repository import BackupError
 
-    with opened_target(options.place, options.endpoint_url, makes=False) as target:
+    with open_repository(options.place, options.endpoint_url, makes=False) as target:
         snapshots = backup_format.complete(backup_format.snapshot_files(target))
         for snapshot in snapshots:
             try:
@@ -149,18 +149,18 @@ def _list(options: argparse.Namespace) -> int:
 
 def _verify(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
-    from bleepstore.cli.backup.repo_factory import opened_target, seen
+    from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository
     from bleepstore.core.backup.restore import Reader, find
 
     with ExitStack() as stack:
         display = stack.enter_context(Display())
-        target = stack.enter_context(opened_target(options.place, options.endpoint_url, makes=False))
-        renew = stack.enter_context(seen(target))
+        target = stack.enter_context(open_repository(options.place, options.endpoint_url, makes=False))
+        renew = stack.enter_context(locked_for_reading(target))
         manifest = find(target, options.snapshot)
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="bleepstore-", dir=options.scratch))
         sqlite = replace(config.metadata.sqlite, path=os.path.join(folder, "metadata.db"))
         trial = replace(config, metadata=replace(config.metadata, engine=manifest.engine, sqlite=sqlite))
-        reader = Reader(target, manifest, _both(display, renew))
+        reader = Reader(target, manifest, _progress_callback(display, renew))
         try:
             reader.check(registry.metadata_store(manifest.engine, trial))
         finally:
@@ -172,7 +172,7 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
 
 def _restore(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
-    from bleepstore.cli.backup.repo_factory import opened_target, seen
+    from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository
     from bleepstore.core.backup.restore import Restore, find
     from bleepstore.server.locks import DataLock
     from bleepstore.server.recovery import run_recovery
@@ -182,20 +182,27 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
     if config.metadata.engine == "memory" or directory is None:
         raise ConfigError("metadata.engine: memory keeps no data on disk, so nothing can be restored to it")
     metadata, storage = registry.metadata_store(config.metadata.engine, config), registry.object_storages(config)
-    lonely = [name for name, member in storage.members().items() if not member.shared]
-    if lonely and not options.metadata_only:
+    in_memory = [name for name, member in storage.members().items() if not member.shared]
+    if in_memory and not options.metadata_only:
         raise ConfigError(
-            f"storage: {', '.join(lonely)} keeps its data in the server's memory, so nothing can be restored to it"
+            f"storage: {', '.join(in_memory)} keeps its data in the server's memory, so nothing can be restored to it"
         )
     with ExitStack() as stack:
         display = stack.enter_context(Display())
-        target = stack.enter_context(opened_target(options.place, options.endpoint_url, makes=False))
-        renew = stack.enter_context(seen(target))
+        target = stack.enter_context(open_repository(options.place, options.endpoint_url, makes=False))
+        renew = stack.enter_context(locked_for_reading(target))
         manifest = find(target, options.snapshot)
         file_modes.make_directories(directory)
         stack.enter_context(DataLock(directory).exclusive(wait_ms=0))
         _require_no_metadata(config)
-        run = Restore(metadata, storage, target, manifest, os.path.join(directory, MARK), _both(display, renew))
+        run = Restore(
+            metadata,
+            storage,
+            target,
+            manifest,
+            os.path.join(directory, RESTORE_STATE_FILE),
+            _progress_callback(display, renew),
+        )
         try:
             run.run(has_objects=not options.metadata_only, skips_damaged=options.skips_damaged)
             if not options.metadata_only:
@@ -210,9 +217,9 @@ def _restore(options: argparse.Namespace, config: Config) -> int:
 # -- Helpers -----------------------------------------------------------------------------------------------------
 
 
-def _reporting(work: Callable[[], int]) -> int:
+def _run_and_report(work: Callable[[], int]) -> int:
     """Return the result of `work`. If it fails, print the reason and return 1."""
-    from bleepstore.cli.failures import tell
+    from bleepstore.cli.failures import print_error
     from bleepstore.core.backup.repository import BackupError
     from bleepstore.domain.errors import S3Error
     from bleepstore.server.locks import DataLocked
@@ -220,7 +227,7 @@ def _reporting(work: Callable[[], int]) -> int:
     try:
         return work()
     except (BackupError, DataLocked, OSError, S3Error) as error:
-        return tell(error)
+        return print_error(error)
 
 
 def _require_no_metadata(config: Config) -> None:
@@ -230,8 +237,8 @@ def _require_no_metadata(config: Config) -> None:
     path = config.metadata.path
     if path and os.path.lexists(path):
         raise BackupError(
-            f"{path} exists already. Move it away, or restore to another --data-dir. Paths that the configuration names "
-            "take precedence over --data-dir."
+            f"{path} exists already. Move it away, or restore to another --data-dir. Paths that the configuration "
+            "names take precedence over --data-dir."
         )
 
 
@@ -244,12 +251,12 @@ def _described(manifest: Manifest) -> str:
     return f"{manifest.id}: {text}{damaged}, version {manifest.version}"
 
 
-def _both(display: Display, renew: Callable[[], object]) -> Callable[[BackupReport], object]:
-    def tell(report: BackupReport) -> None:
+def _progress_callback(display: Display, renew: Callable[[], object]) -> Callable[[BackupReport], object]:
+    def on_progress(report: BackupReport) -> None:
         renew()
         display(report)
 
-    return tell
+    return on_progress
 
 
 def _removed(pruned: Pruned) -> str:

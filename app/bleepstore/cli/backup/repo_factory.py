@@ -23,7 +23,7 @@ SCRATCH: Final = "backup.tmp"
 
 
 @contextmanager
-def opened_target(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Target]:
+def open_repository(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Target]:
     """Open the backup repository at `place`, which is a directory or an s3:// URL.
 
     If `makes` is true, a missing directory is created. Raises: ConfigError, RepositoryError.
@@ -52,7 +52,7 @@ def opened_target(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Tar
 
 
 @contextmanager
-def seen(target: Target) -> Iterator[Callable[[], object]]:
+def locked_for_reading(target: Target) -> Iterator[Callable[[], object]]:
     """Lock the repository so that no backup prunes the snapshot being read.
 
     Yields a function that renews the lock. The caller must call it often.
@@ -96,7 +96,7 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
             os.rmdir(place)
 
 
-def refuse_own(place: str, config: Config) -> None:
+def reject_data_directory(place: str, config: Config) -> None:
     """Reject a backup repository that is the store's own data or objects directory. Raises: ConfigError."""
     own = {config.data_dir, config.storage.local.root_dir if config.storage.backend == "local" else None} - {None}
     if any(os.path.realpath(place) == os.path.realpath(str(each)) for each in own):

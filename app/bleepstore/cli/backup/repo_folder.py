@@ -31,8 +31,8 @@ class FolderTarget(Target):
         """
         self.place = path
         self._known: set[str] = set()  # directories known to exist
-        self._unsettled: set[str] = set()  # directories that still need an fsync
-        with self._explained(path):
+        self._unsynced: set[str] = set()  # directories that still need an fsync
+        with self._translating_errors(path):
             if makes and not os.path.isdir(path):
                 file_modes.make_directory(path)
             self._mode = file_modes.file_mode(path)
@@ -45,7 +45,7 @@ class FolderTarget(Target):
     def put(self, name: str, pieces: Iterable[bytes], size_bytes: int) -> None:
         folder = os.path.dirname(name)
         temporary = f"running/{secrets.token_hex(8)}.partial"
-        with self._explained(name):
+        with self._translating_errors(name):
             self._make_folder("running")
             self._make_folder(folder)
             file = os.open(
@@ -53,39 +53,39 @@ class FolderTarget(Target):
             )
         try:
             try:
-                self._give(file)
-                for piece in pieces:
-                    with self._explained(name):
-                        _write(file, piece)
-                with self._explained(name):
+                self._set_owner(file)
+                for chunk in pieces:
+                    with self._translating_errors(name):
+                        _write(file, chunk)
+                with self._translating_errors(name):
                     os.fsync(file)
             finally:
                 os.close(file)
-            with self._explained(name):
+            with self._translating_errors(name):
                 os.rename(temporary, name, src_dir_fd=self._root, dst_dir_fd=self._root)
         except BaseException:
             with suppress(OSError):
                 os.unlink(temporary, dir_fd=self._root)
             raise
-        self._unsettled.add(folder)
+        self._unsynced.add(folder)
 
     def get(self, name: str) -> Iterator[bytes]:
-        with self._explained(name):
+        with self._translating_errors(name):
             file = os.open(name, os.O_RDONLY | os.O_CLOEXEC, dir_fd=self._root)
-        return self._pieces(name, file)
+        return self._chunks(name, file)
 
-    def _pieces(self, name: str, file: int) -> Iterator[bytes]:
+    def _chunks(self, name: str, file: int) -> Iterator[bytes]:
         with open(file, "rb", buffering=0) as opened:
             while True:
-                with self._explained(name):
-                    piece = opened.read(READ_BYTES)
-                if not piece:
+                with self._translating_errors(name):
+                    chunk = opened.read(READ_BYTES)
+                if not chunk:
                     return
-                yield piece
+                yield chunk
 
     def list(self, prefix: str) -> Iterator[Entry]:
         assert prefix.endswith("/"), "a directory"
-        with self._explained(prefix):
+        with self._translating_errors(prefix):
             try:
                 folder = os.open(prefix, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=self._root)
             except FileNotFoundError:
@@ -101,26 +101,26 @@ class FolderTarget(Target):
             if name.endswith("/"):
                 yield from self.list(prefix + name)
             else:
-                with self._explained(prefix + name), suppress(FileNotFoundError):
+                with self._translating_errors(prefix + name), suppress(FileNotFoundError):
                     status = os.stat(prefix + name, dir_fd=self._root, follow_symlinks=False)
                     yield Entry(prefix + name, status.st_size, status.st_mtime_ns // 1_000_000)
 
     def delete(self, name: str) -> None:
-        with self._explained(name), suppress(FileNotFoundError):
+        with self._translating_errors(name), suppress(FileNotFoundError):
             os.unlink(name, dir_fd=self._root)
         folder = os.path.dirname(name)
-        self._unsettled.add(folder)
+        self._unsynced.add(folder)
         if folder != "running":
             with suppress(OSError):  # the directory is not empty
                 os.rmdir(folder, dir_fd=self._root)
                 self._known.discard(folder)
-                self._unsettled.discard(folder)
-                self._unsettled.add(os.path.dirname(folder))
+                self._unsynced.discard(folder)
+                self._unsynced.add(os.path.dirname(folder))
 
     def settle(self) -> None:
-        while self._unsettled:
-            folder = self._unsettled.pop()
-            with self._explained(folder), suppress(FileNotFoundError):
+        while self._unsynced:
+            folder = self._unsynced.pop()
+            with self._translating_errors(folder), suppress(FileNotFoundError):
                 opened = os.open(folder or ".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=self._root)
                 try:
                     os.fsync(opened)
@@ -142,17 +142,17 @@ class FolderTarget(Target):
         self._make_folder(parent)
         with suppress(FileExistsError):
             os.mkdir(folder, self._folder_mode, dir_fd=self._root)
-            self._give(folder)
-            self._unsettled.add(parent)
+            self._set_owner(folder)
+            self._unsynced.add(parent)
         self._known.add(folder)
 
-    def _give(self, made: int | str) -> None:
+    def _set_owner(self, entry: int | str) -> None:
         if self._owner is not None:
             with suppress(OSError):  # the file system does not support ownership
-                os.chown(made, *self._owner, dir_fd=None if isinstance(made, int) else self._root)
+                os.chown(entry, *self._owner, dir_fd=None if isinstance(entry, int) else self._root)
 
     @contextmanager
-    def _explained(self, name: str) -> Iterator[None]:
+    def _translating_errors(self, name: str) -> Iterator[None]:
         try:
             yield
         except FileNotFoundError as error:
@@ -164,7 +164,7 @@ class FolderTarget(Target):
             raise TargetError(f"{self.place}: {name}: {os.strerror(error.errno or 0)}", may_pass=may_pass) from error
 
 
-def _write(file: int, piece: bytes) -> None:
-    left = memoryview(piece)
+def _write(file: int, chunk: bytes) -> None:
+    left = memoryview(chunk)
     while left:
         left = left[os.write(file, left) :]

@@ -37,38 +37,38 @@ class BucketTarget(Target):
         self._memory = PartMemory((1 + S3Upstream.flights_max) * AT_ONCE * CAPACITY_BYTES)
 
     def put(self, name: str, pieces: Iterable[bytes], size_bytes: int) -> None:
-        with self._explained(name):
+        with self._translating_errors(name):
             ref = BlobRef(name)
             writer = RemoteWriter(self._calls, self._upstream, self._memory, ref, self._prefix + name, size_bytes)
         with writer:
-            for piece in pieces:
-                with self._explained(name):
-                    writer.write(piece)
-            with self._explained(name):
+            for chunk in pieces:
+                with self._translating_errors(name):
+                    writer.write(chunk)
+            with self._translating_errors(name):
                 writer.commit()
 
     def get(self, name: str) -> Iterator[bytes]:
-        with self._explained(name):
+        with self._translating_errors(name):
             body = RemoteBody(
                 self._calls, lambda start, end: self._upstream.get(self._prefix + name, start, end), 0, None
             )
-        return self._pieces(name, body)
+        return self._chunks(name, body)
 
-    def _pieces(self, name: str, body: RemoteBody) -> Iterator[bytes]:
+    def _chunks(self, name: str, body: RemoteBody) -> Iterator[bytes]:
         try:
             while True:
-                with self._explained(name):
-                    piece = next(body, b"")
-                if not piece:
+                with self._translating_errors(name):
+                    chunk = next(body, b"")
+                if not chunk:
                     return
-                yield piece
+                yield chunk
         finally:
             body.close()
 
     def list(self, prefix: str) -> Iterator[Entry]:
         cursor: str | None = None
         for _ in range(PAGES_MAX):
-            with self._explained(prefix):
+            with self._translating_errors(prefix):
                 page = self._calls.run("list", self._upstream.page, self._prefix + prefix, cursor)
             for entry in page.entries:
                 yield Entry(entry.name.removeprefix(self._prefix), entry.size_bytes, entry.modified_ms)
@@ -78,7 +78,7 @@ class BucketTarget(Target):
         raise TargetError(f"{self.place}: the listing of {prefix} has no end")
 
     def delete(self, name: str) -> None:
-        with self._explained(name):
+        with self._translating_errors(name):
             try:
                 self._calls.run("delete", self._upstream.delete, self._prefix + name)
             except BlobMissing:
@@ -94,7 +94,7 @@ class BucketTarget(Target):
         def is_ours(key: str) -> bool:
             return backup_format.is_large(key.removeprefix(self._prefix))
 
-        with self._explained("multipart uploads"):
+        with self._translating_errors("multipart uploads"):
             for upload in abandoned(self._calls, client, where, is_ours, ABANDONED_AFTER_S):
                 self._calls.run("abort", abort, client, upload)
 
@@ -102,17 +102,17 @@ class BucketTarget(Target):
         self._upstream.close()
 
     @contextmanager
-    def _explained(self, name: str) -> Iterator[None]:
+    def _translating_errors(self, name: str) -> Iterator[None]:
         try:
             yield
         except BlobMissing as error:
             raise FileMissing(f"{name} is missing in {self.place}") from error
         except S3Error as error:
-            may_pass = isinstance(error, _Passing | SlowDown)
+            may_pass = isinstance(error, _TransientError | SlowDown)
             raise TargetError(f"{self.place}: {name}: {error.message}", may_pass=may_pass) from error
 
 
-class _Passing(ServiceUnavailable):
+class _TransientError(ServiceUnavailable):
     """The service is unavailable or throttling requests. A retry may succeed."""
 
 
@@ -122,5 +122,5 @@ class _Calls(Calls):
     def refuse(self, op: str, trouble: Trouble, attempts: int) -> NoReturn:
         if trouble.kind is Kind.MISSING:
             raise BlobMissing(str(trouble))
-        made = _Passing if trouble.kind in (Kind.AWAY, Kind.THROTTLED) else ServiceUnavailable
-        raise made(str(trouble))
+        error_type = _TransientError if trouble.kind in (Kind.AWAY, Kind.THROTTLED) else ServiceUnavailable
+        raise error_type(str(trouble))
