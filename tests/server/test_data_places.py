@@ -213,7 +213,7 @@ def test_a_folder_that_may_not_be_written_is_named_with_what_to_do(conf: Path, t
     assert said.startswith(f"bleepstore: cannot start: Permission denied: {conf} belongs to user ")
     for remedy in (f"install -d -o {os.geteuid()} {conf}/data", "--data-dir", "BLEEPSTORE_DATA_DIR", "metadata.sqlite"):
         assert remedy in said
-    assert f"; chown {os.geteuid()} {conf}; or name" in refusal("--data-dir", str(conf), folder=tmp_path)
+    assert f"; chown {os.geteuid()} {conf}; or choose" in refusal("--data-dir", str(conf), folder=tmp_path)
 
 
 @pytest.mark.full
