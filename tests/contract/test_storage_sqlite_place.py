@@ -15,8 +15,8 @@ import pytest
 
 from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.storage.base import PlaceGone
-from bleepstore.storage.sqlite import open_files
 from bleepstore.storage.sqlite.backend import SqliteStorage
+from bleepstore.util import sqlite_files
 from tests import ROOT
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
 from tests.support.components import require_root
@@ -110,7 +110,7 @@ def test_nothing_is_acknowledged_into_a_file_that_was_removed(storage: SqliteSto
 def test_a_name_that_changes_late_is_noticed_too(
     storage: SqliteStorage, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(open_files, "TICK_MAX_S", 0.0)
+    monkeypatch.setattr(sqlite_files, "TICK_MAX_S", 0.0)
     for _ in range(3):
         put(storage, SHORT)
     os.unlink(f"{path}-wal")
@@ -162,7 +162,7 @@ def test_the_log_of_a_killed_server_is_not_replayed_onto_a_backup(path: Path) ->
     killed = {each: each.read_bytes() for each in path.parent.iterdir() if each.is_file()}
     path.write_bytes(backup)
     for _ in range(2):
-        with pytest.raises(ServiceUnavailable, match="replaced, and .*-wal continues"):
+        with pytest.raises(ServiceUnavailable, match="was replaced: .*-wal belongs to the previous file"):
             blobs_in(path)
         with pytest.raises(ServiceUnavailable, match="replaced"):
             SqliteStorage(str(path)).read_mark()

@@ -15,7 +15,6 @@ finds another process at work leaves the work to it.
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Callable
 from typing import Final
@@ -26,6 +25,7 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Health
 from bleepstore.metadata.sqlite.checkpoint_thread import Beside
 from bleepstore.metadata.sqlite.space import Bounds
+from bleepstore.util.sqlite_files import file_size
 
 RESTART_WAIT_MS: Final = 50
 RESTART_EVERY_S: Final = 1.0
@@ -81,10 +81,7 @@ class WalKeeper:
         return self.is_over_limit or self._used_bytes - self._checkpointed_bytes >= due_bytes
 
     def file_bytes(self) -> int:
-        try:
-            return os.stat(self._wal).st_size
-        except FileNotFoundError:
-            return 0
+        return file_size(self._wal)
 
     def health(self) -> Health:
         if self.is_over_limit:

@@ -19,7 +19,7 @@ from bleepstore.metadata.sqlite import checksums, rewrite_checksums, wal_check
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, check_schema, schema_version
 from bleepstore.metadata.sqlite.open_files import OURS, SQLITES
 from bleepstore.metadata.sqlite.state import Record, State
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, sqlite_files
 
 
 def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None:
@@ -90,18 +90,11 @@ def _begin_epoch(connection: apsw.Connection, state: State) -> None:
 def _note_check(path: str, state: State) -> None:
     """Request a check of the rows before the next search for orphans, unless the last server shut down cleanly."""
     is_new = not os.path.exists(path)
-    was_ended = state.read(Record.CONTENT) is not None and not _size(f"{os.path.realpath(path)}-wal")
+    was_ended = state.read(Record.CONTENT) is not None and not sqlite_files.has_log(path)
     if is_new:
         state.write(Record.CHECK, None)
     elif not was_ended or wal_check.difference(path, state) is not None:
         state.write(Record.CHECK, {"check": "due"})
-
-
-def _size(path: str) -> int:
-    try:
-        return os.stat(path).st_size
-    except FileNotFoundError:
-        return 0
 
 
 def end_leases(path: str) -> None:

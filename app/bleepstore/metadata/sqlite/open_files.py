@@ -23,12 +23,10 @@ from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite import wal_check
 from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.util.sqlite_files import MISSING, FileWatch, identity_or_missing
 
 SQLITES: Final = ("", "-wal", "-shm")
 OURS: Final = (".slots", ".next", ".turn", ".state")
-# Two changes of a directory within one tick of the file system's clock look like one. So for this time after a change,
-# every check compares the files themselves.
-TICK_MAX_S: Final = 2.0
 ENTER_MAX_S: Final = 5.0
 ENTER_NAP_S: Final = 0.005
 
@@ -60,9 +58,7 @@ class OpenFiles:
         self._directories = sorted({os.path.dirname(os.path.abspath(path)), os.path.dirname(real)})
         self.state = State(path)
         self._is_first = False
-        self._expected: dict[str, str] = {}
-        self._seen: object = None  # the state of the directories at the last successful comparison
-        self._changed_s = 0.0  # when they were seen to have changed; 0 after TICK_MAX_S
+        self._watch: FileWatch  # set by `note`
         self._content: tuple[int, int] | None = None  # time and size of the database file when it was last checked
 
     def enter(self) -> None:
@@ -83,27 +79,21 @@ class OpenFiles:
     def note(self) -> None:
         """Record which files are open, or read what the first process recorded. Call it after opening the database."""
         noted = None if self._is_first else self.state.read(Record.FILES)
-        self._expected = noted or {end: _identity(name) for end, name in self._names.items()}
+        expected = noted or {end: identity_or_missing(name) for end, name in self._names.items()}
+        opened = {name: expected.get(end) for end, name in self._names.items()}
+        self._watch = FileWatch(self._database, opened, self._directories, self._clock_s, compares_after_tick=True)
         if self._is_first:
-            self.state.write(Record.FILES, self._expected)
+            self.state.write(Record.FILES, expected)
             fcntl.flock(self.state.fd, fcntl.LOCK_SH)
 
     def look(self) -> None:
         """Check that the files are still in place. Raises: Replaced."""
         try:
-            seen = [(found.st_dev, found.st_ino, found.st_mtime_ns) for found in map(os.stat, self._directories)]
+            _raise_if_changed(self._watch.check())
             database = os.stat(self._database)
         except OSError as error:
-            self._compare_names()
+            _raise_if_changed(self._watch.check_all())
             raise Replaced(f"{error.filename} cannot be checked: {error.strerror}") from None
-        now_s = self._clock_s()
-        if seen != self._seen:
-            self._changed_s = now_s
-        if seen != self._seen or self._changed_s:
-            self._compare_names()
-            self._seen = seen
-            if now_s - self._changed_s > TICK_MAX_S:
-                self._changed_s = 0.0
         if (database.st_mtime_ns, database.st_size) != self._content:
             # While a checkpoint changes the file, this costs each transaction 0.2 ms. With fewer checks, acknowledged
             # writes could be lost.
@@ -114,11 +104,7 @@ class OpenFiles:
 
     def lost_log(self) -> bool:
         """Return whether only SQLite's log files were deleted, and there are no new ones. Then the log can be saved."""
-        missing = {end for end, name in self._names.items() if _identity(name) == ""}
-        others = [
-            end for end in self._names if end not in missing and _identity(self._names[end]) != self._expected[end]
-        ]
-        return bool(missing) and missing <= {"-wal", "-shm"} and not others
+        return self._watch.is_log_deleted() and self._watch.can_save_log()
 
     def leave(self) -> None:
         """Give up the lock, before the database is closed.
@@ -138,23 +124,11 @@ class OpenFiles:
             return False
         return True
 
-    def _compare_names(self) -> None:
-        for end, name in self._names.items():
-            found = _identity(name)
-            if found != self._expected[end]:
-                self._seen = None
-                raise Replaced(
-                    f"{name} was {'replaced' if found else 'deleted'} while the server was running. {_ADVICE}"
-                )
-
 
 _ADVICE: Final = "The server refuses all writes. Put the right files in place, and restart the server."
 
 
-def _identity(path: str) -> str:
-    """Return the device and inode of a file, or "" if there is none."""
-    try:
-        found = os.stat(path)
-    except OSError:
-        return ""
-    return f"{found.st_dev}:{found.st_ino}"
+def _raise_if_changed(path: str | None) -> None:
+    if path is not None:
+        how = "deleted" if identity_or_missing(path) == MISSING else "replaced"
+        raise Replaced(f"{path} was {how} while the server was running. {_ADVICE}")

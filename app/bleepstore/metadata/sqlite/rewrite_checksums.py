@@ -13,14 +13,14 @@ import os
 from contextlib import closing
 from logging import getLogger
 from typing import Final
-from urllib.parse import quote
 
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums
 from bleepstore.metadata.sqlite.state import Record, State
-from bleepstore.metadata.sqlite.wal_check import Content, content_of
+from bleepstore.metadata.sqlite.wal_check import Content, content_of, open_without_log
+from bleepstore.util import sqlite_files
 
 PROBLEMS_SHOWN: Final = 3
 
@@ -72,15 +72,11 @@ def _was_written_elsewhere(path: str, state: State) -> bool:
     Then another program has copied the log into the file, or somebody has replaced the file by a copy.
     """
     noted = state.read(Record.CONTENT)
-    if not os.path.exists(path) or not noted or _size(f"{os.path.realpath(path)}-wal"):
+    if not os.path.exists(path) or not noted or sqlite_files.has_log(path):
         return False
     try:
         # SQLite's own file layer, "unix", does not compare checksums.
-        name, flags = (
-            f"file:{quote(os.path.abspath(path))}?immutable=1",
-            apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI,
-        )
-        with closing(apsw.Connection(name, flags=flags, vfs="unix")) as connection:
+        with closing(open_without_log(path, vfs="unix")) as connection:
             return content_of(connection) != Content(**noted)
     except (apsw.Error, TypeError):
         return False  # opening the database will report what is wrong
@@ -96,10 +92,3 @@ def _is_sealed(path: str) -> bool:
         if checksums.is_mismatch(error):
             return False
         raise
-
-
-def _size(path: str) -> int:
-    try:
-        return os.stat(path).st_size
-    except FileNotFoundError:
-        return 0

@@ -13,7 +13,6 @@ import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final
-from urllib.parse import quote
 
 import apsw
 
@@ -28,8 +27,10 @@ from bleepstore.metadata.sql.verify import problems
 from bleepstore.metadata.sqlite import checksums
 from bleepstore.metadata.sqlite.connections import open_reader, patiently
 from bleepstore.metadata.sqlite.migrate import migrate
+from bleepstore.metadata.sqlite.wal_check import open_without_log
 from bleepstore.metadata.sqlite.write_lock import Turnstile
 from bleepstore.util import file_modes
+from bleepstore.util.sqlite_files import file_size
 
 STEP_PAGES: Final = 1_024
 STEP_INSTRUCTIONS: Final = 1_000_000  # of SQLite's virtual machine: a few milliseconds
@@ -80,9 +81,7 @@ class SqliteCopy(MetadataCopy):
         self._path = path
         self.size_bytes = os.stat(path).st_size
         # Nobody changes the copy any more. Without `immutable`, SQLite would create a log beside it.
-        self._connection = apsw.Connection(
-            f"file:{quote(path)}?immutable=1", flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI
-        )
+        self._connection = open_without_log(path)
 
         def go_on() -> bool:
             progress(1.0)
@@ -203,7 +202,7 @@ class _Log:
 
     def __init__(self, path: str, limit_bytes: int) -> None:
         self._path = f"{path}-wal"
-        self._began_bytes = _size(self._path)
+        self._began_bytes = file_size(self._path)
         self._room_bytes = max(limit_bytes - self._began_bytes, 0) * 3 // 4
 
     def is_ahead_of(self, backup: apsw.Backup) -> bool:
@@ -214,7 +213,7 @@ class _Log:
         return self._grown_bytes() > self._room_bytes
 
     def _grown_bytes(self) -> int:
-        return _size(self._path) - self._began_bytes
+        return file_size(self._path) - self._began_bytes
 
 
 def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
@@ -261,20 +260,13 @@ def _put_right(path: str, edit_notes: EditNotes) -> None:
         connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
     finally:
         connection.close()
-    if _size(f"{path}-wal"):
+    if file_size(f"{path}-wal"):
         raise ServiceUnavailable(f"{path}-wal could not be emptied.")
 
 
 def _beside(path: str) -> list[str]:
     """Return the paths of the files that exist beside a database while it is in use."""
     return [f"{path}{end}" for end in ("-wal", "-shm", "-journal", ".slots", ".next", ".turn", ".state", ".ballast")]
-
-
-def _size(path: str) -> int:
-    try:
-        return os.stat(path).st_size
-    except FileNotFoundError:
-        return 0
 
 
 def _sync(path: str) -> None:

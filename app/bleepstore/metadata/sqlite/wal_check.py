@@ -12,16 +12,15 @@ whatever the state of the other pages.
 
 from __future__ import annotations
 
-import os
 import secrets
 from typing import Final, NamedTuple
-from urllib.parse import quote
 
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums
 from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.util import sqlite_files
 
 _UNREADABLE: Final = (apsw.NotADBError, apsw.CantOpenError)
 
@@ -53,6 +52,12 @@ def note_complete(state: State, connection: apsw.Connection) -> None:
     state.write(Record.CONTENT, content_of(connection)._asdict())
 
 
+def open_without_log(path: str, vfs: str | None = None) -> apsw.Connection:
+    """Open the database file for reading, and ignore its log."""
+    flags = apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI
+    return apsw.Connection(sqlite_files.uri_without_log(path), flags=flags, vfs=vfs)
+
+
 def difference(path: str, state: State) -> str | None:
     """Describe how the database file differs from the expected one. Return None if it does not, or if nobody can tell.
 
@@ -68,9 +73,7 @@ def difference(path: str, state: State) -> str | None:
         return None
     checksums.load()
     try:
-        connection = apsw.Connection(
-            f"file:{quote(os.path.abspath(path))}?immutable=1", flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI
-        )
+        connection = open_without_log(path)
     except _UNREADABLE:
         return "it cannot be opened"
     try:
@@ -85,17 +88,9 @@ def difference(path: str, state: State) -> str | None:
 
 def require_own_log(path: str, state: State) -> None:
     """Check the log before SQLite opens the database and replays it. Raises: ForeignLog."""
-    wal = f"{os.path.realpath(path)}-wal"
-    if not os.path.exists(wal) or os.stat(wal).st_size == 0:
-        return
-    found = difference(path, state)
-    if found is not None:
-        raise ForeignLog(
-            f"{path} was replaced: {found}. The log {wal} belongs to the previous file. Nothing was changed. "
-            f"To use {path} as it is now, move {wal} and the file -shm beside it away; what only they hold is lost. "
-            f"To keep what they hold, put the former database file back. If {wal} was restored together with the "
-            f"database, delete {path}.state."
-        )
+    message = sqlite_files.foreign_log_message(path, f"{path}.state", lambda: difference(path, state))
+    if message is not None:
+        raise ForeignLog(message)
 
 
 def _difference(connection: apsw.Connection, expected: Content) -> str | None:

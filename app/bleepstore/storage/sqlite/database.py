@@ -261,7 +261,7 @@ class Database:
     def _save_log(self, writer: apsw.Connection) -> None:
         """Copy a deleted log into the database, unless another process has begun a new one."""
         names = self._names
-        if names is not None and names.has_database() and not names.are_others_there():
+        if names is not None and names.can_save_log():
             with suppress(apsw.Error):
                 writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_FULL)
 

@@ -17,12 +17,11 @@ import os
 import secrets
 from contextlib import closing, suppress
 from typing import Any
-from urllib.parse import quote
 
 import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.util import file_modes
+from bleepstore.util import file_modes, sqlite_files
 
 _TABLE = (
     "CREATE TABLE IF NOT EXISTS checkpoints (id INTEGER PRIMARY KEY, history TEXT NOT NULL, number INTEGER NOT NULL)"
@@ -37,7 +36,6 @@ class OwnLog:
 
     def __init__(self, path: str) -> None:
         self._database = os.path.realpath(path)  # SQLite follows links, and puts its files beside the real one
-        self._log = f"{self._database}-wal"
         self._state = f"{self._database}.state"
         self._is_due = False  # the number has grown, and the checkpoint is not complete
 
@@ -47,16 +45,13 @@ class OwnLog:
         Raises: ServiceUnavailable if the log belongs to another file; OSError.
         """
         noted = self._noted()
-        if noted is None or not self._has_log():
-            return
-        found = self._of_the_file()
-        if found is None or found[0] != noted[0] or found[1] < noted[1]:
-            raise ServiceUnavailable(
-                f"{self._database} was replaced, and {self._log} continues the file that was there before. Nothing was changed. "
-                f"To use {self._database} as it is now, move {self._log} and the file -shm beside it away; what only they hold is "
-                f"lost. To keep what they hold, put the former file back. If {self._log} was restored together with the "
-                f"database, delete {self._state}."
-            )
+        if noted is None or not sqlite_files.has_bytes(self._database):
+            return  # SQLite discards the log of an empty file
+        message = sqlite_files.foreign_log_message(
+            self._database, self._state, lambda: _difference(self._of_the_file(), noted)
+        )
+        if message is not None:
+            raise ServiceUnavailable(message)
 
     def begin(self) -> None:
         """Check the log before the database is opened for writing. Raises: the same as `require`."""
@@ -80,7 +75,7 @@ class OwnLog:
 
     def _has_log(self) -> bool:
         """Return whether there is a log that SQLite would replay. It drops the log of an empty file."""
-        return _has_bytes(self._log) and _has_bytes(self._database)
+        return sqlite_files.has_log(self._database) and sqlite_files.has_bytes(self._database)
 
     def _noted(self) -> Point | None:
         try:
@@ -114,9 +109,9 @@ class OwnLog:
 
         If a checkpoint makes that unreadable, return the noted one.
         """
-        if not _has_bytes(self._database):
+        if not sqlite_files.has_bytes(self._database):
             return None
-        uri = f"file:{quote(self._database)}?mode=ro&immutable=1"
+        uri = sqlite_files.uri_without_log(self._database)
         try:
             with closing(apsw.Connection(uri, flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI)) as connection:
                 return _point(connection)
@@ -124,8 +119,12 @@ class OwnLog:
             return self._noted()
 
 
-def _has_bytes(path: str) -> bool:
-    return os.path.exists(path) and os.path.getsize(path) > 0
+def _difference(found: Point | None, expected: Point) -> str | None:
+    if found is None or found[0] != expected[0]:
+        return "it is an old copy, or belongs to another store"
+    if found[1] < expected[1]:
+        return f"it ends with checkpoint {found[1]}, but should contain at least checkpoint {expected[1]}"
+    return None
 
 
 def _point(connection: apsw.Connection) -> Point | None:

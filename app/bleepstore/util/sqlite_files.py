@@ -1,0 +1,165 @@
+"""Detects changes that other programs make to the files of a SQLite database, and that would lose data.
+
+The SQLite metadata engine and the SQLite storage backend both guard against two such changes:
+
+* **A foreign log** (`foreign_log_message`). SQLite replays a write-ahead log onto any file with the database's name. If
+  a backup is copied over the database of a killed server, the result is a mixture of both. So a state file records how
+  far the database file had advanced at the last complete checkpoint, and a file that does not match gets no log.
+* **A deleted or replaced file** (`FileWatch`). A process keeps writing to a file that has lost its name, and the next
+  start finds none of those writes.
+
+Each caller has its own format for the state file, in its `wal_check.py`.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Final
+from urllib.parse import quote
+
+# Two changes to a directory within one tick of the file system's clock have the same modification time. So for this
+# long after a change, every check compares the files themselves.
+TICK_MAX_S: Final = 2.0
+MISSING: Final = ""  # the identity of a file that does not exist
+
+
+def log_files(database: str) -> tuple[str, str]:
+    """Return the paths of the write-ahead log and its index. SQLite puts them next to the target of a symlink."""
+    real = os.path.realpath(database)
+    return f"{real}-wal", f"{real}-shm"
+
+
+def has_log(database: str) -> bool:
+    """Return whether the database has a write-ahead log that is not empty."""
+    return has_bytes(log_files(database)[0])
+
+
+def has_bytes(path: str) -> bool:
+    return os.path.exists(path) and os.path.getsize(path) > 0
+
+
+def file_size(path: str) -> int:
+    """Return the size of a file in bytes, or 0 if it does not exist."""
+    try:
+        return os.stat(path).st_size
+    except FileNotFoundError:
+        return 0
+
+
+def uri_without_log(database: str) -> str:
+    """Return a URI with which SQLite reads only the database file. It then neither replays nor creates a log."""
+    return f"file:{quote(os.path.abspath(database))}?immutable=1"
+
+
+def foreign_log_message(database: str, state_file: str, difference: Callable[[], str | None]) -> str | None:
+    """Return an error message if the log belongs to another database file, or None if SQLite may replay it.
+
+    `difference` describes how the database file differs from the state file's record, or returns None if they match.
+    """
+    found = difference() if has_log(database) else None
+    if found is None:
+        return None
+    wal, shm = log_files(database)
+    return (
+        f"{database} was replaced: {found}. The log {wal} belongs to the previous file. Nothing was changed. "
+        f"To use {database} as it is now, move {wal} and {shm} away; changes that exist only in the log are lost. "
+        f"To keep those changes, put the previous database file back. If {wal} was restored together with the "
+        f"database, delete {state_file}."
+    )
+
+
+def identity(path: str) -> str:
+    """Return "device:inode" for a file. Raises: OSError."""
+    status = os.stat(path)
+    return f"{status.st_dev}:{status.st_ino}"
+
+
+def identity_or_missing(path: str) -> str:
+    try:
+        return identity(path)
+    except OSError:
+        return MISSING
+
+
+class FileWatch:
+    """Checks that the paths of an open database still lead to the files that were opened.
+
+    SQLite never replaces its files while a connection is open, so a different inode means outside interference.
+    On newer kernels, a stat of the log slows down its next sync. The watch therefore checks the modification times of
+    the directories, and compares the files themselves only for TICK_MAX_S after a directory has changed.
+
+    Use it in one thread at a time. A concurrent thread may notice a change late.
+    """
+
+    def __init__(
+        self,
+        database: str,
+        opened: Mapping[str, str | None],
+        directories: Sequence[str],
+        clock_s: Callable[[], float],
+        *,
+        always_compared: Sequence[str] = (),
+        compares_after_tick: bool = False,
+    ) -> None:
+        """`opened` maps each path to the `identity` that it must have.
+
+        The paths in `always_compared` are compared in every check. With `compares_after_tick`, the first check after
+        TICK_MAX_S has passed still compares all files.
+        """
+        self._log_files = log_files(database)
+        self._opened = opened
+        self._directories = directories
+        self._clock_s = clock_s
+        self._always_compared = always_compared
+        self._compares_after_tick = compares_after_tick
+        self._seen: object = None  # the state of the directories at the last check that passed
+        self._changed_s = 0.0  # when a change to a directory was last noticed
+        self._is_comparison_due = False
+
+    def check(self) -> str | None:
+        """Return the path of a file that was deleted or replaced, or None. Cheap enough for every transaction.
+
+        Raises: OSError if a directory cannot be inspected.
+        """
+        try:
+            seen = [(found.st_dev, found.st_ino, found.st_mtime_ns) for found in map(os.stat, self._directories)]
+        except OSError:
+            self._seen = None
+            raise
+        now_s = self._clock_s()
+        if seen != self._seen:
+            self._changed_s = now_s
+        is_recent = now_s - self._changed_s <= TICK_MAX_S
+        changed = self._first_changed(self._opened if is_recent or self._is_comparison_due else self._always_compared)
+        if changed is None:
+            self._seen, self._is_comparison_due = seen, is_recent and self._compares_after_tick
+        return changed
+
+    def check_all(self) -> str | None:
+        """Like `check`, but compare every file whether or not a directory has changed."""
+        return self._first_changed(self._opened)
+
+    def is_in_place(self, path: str) -> bool:
+        return identity_or_missing(path) == self._opened[path]
+
+    def is_log_deleted(self) -> bool:
+        """Return whether the write-ahead log or its index is missing."""
+        return MISSING in map(identity_or_missing, self._log_files)
+
+    def can_save_log(self) -> bool:
+        """Return whether it is safe to checkpoint the open log: all files are in place, except for deleted log files.
+
+        If a log file was replaced rather than deleted, another process may have written to the new one.
+        """
+        found = {path: identity_or_missing(path) for path in self._opened}
+        return all(
+            path in self._log_files if each == MISSING else each == self._opened[path] for path, each in found.items()
+        )
+
+    def _first_changed(self, paths: Iterable[str]) -> str | None:
+        for path in paths:
+            if not self.is_in_place(path):
+                self._seen = None
+                return path
+        return None
