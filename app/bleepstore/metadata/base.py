@@ -1,12 +1,16 @@
-"""The contract of a metadata engine.
+"""The interface that every metadata engine implements: `MetadataStore`, with its errors and limits.
 
-An engine keeps rows: buckets with their documents, versions, uploads and their parts, garbage, the change log, leases.
-Every method is one atomic step that checks its own preconditions (I3, I7) and is safe to repeat with the same `op_id`.
-An S3 error is a certain refusal: nothing has changed. `OutcomeUnknown` means that the change may or may not have
-happened (I9). Methods may block; an engine that runs under gevent must itself keep the hub free (I8). Every result is
-ordered by the UTF-8 bytes of its keys (I6). Every read sees all commits that were acknowledged before it began.
+An engine stores buckets and their configuration documents, object versions, multipart uploads and their parts, garbage
+records, the change log and leases. These rules apply to all of its methods:
 
-The shared tests in tests/contract/ check every engine against this contract.
+ * Each method is one atomic step that checks its own preconditions (I3, I7). It is safe to repeat with the same `op_id`.
+ * An S3 error means that nothing has changed. The exception is `OutcomeUnknown`: the change may have happened (I9).
+ * Methods may block, but an engine that runs under gevent must not block the gevent hub (I8).
+ * Results are ordered by the UTF-8 bytes of their keys (I6).
+ * A read sees every commit that was acknowledged before the read began.
+
+`MetadataStore` inherits required methods from `interface/` and optional ones from `features/`. The tests in
+tests/contract/ check every engine against the whole interface.
 """
 
 from __future__ import annotations
@@ -57,23 +61,26 @@ from bleepstore.metadata.features.quotas import Quotas
 from bleepstore.metadata.features.rename import Renaming
 from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
 
-GARBAGE_SLICE_MAX = 100  # rows that one step of the sweep may touch
+GARBAGE_SLICE_MAX = 100  # rows that one batch of the sweep may touch
 CHANGES_PAGE_MAX = 1_000
-RACES_MAX = 100  # that one caller may lose in a row (`attempts_at`)
-STORE_NOTE = "store"  # the note that holds the store's id
+RACES_MAX = 100  # consecutive races that a caller may lose (`attempts_at`)
+STORE_NOTE = "store"  # the system property that holds the store's id
 STORE_ID_BYTES = 16  # random bytes, written as hexadecimal digits
 EditNotes = Callable[[Mapping[str, str]], Mapping[str, str]]
 
 
 class OutcomeUnknown(ServiceUnavailable):
-    """The commit may or may not have happened: keep the bytes and let the sweep decide (I9)."""
+    """The commit may or may not have happened. The caller must keep the blob and leave its fate to the sweep (I9)."""
 
     default = "The metadata server did not answer. The outcome is unknown."
 
 
 @contextmanager
 def after_commit() -> Iterator[None]:
-    """Turn S3 errors into OutcomeUnknown. Callers take any other for a refusal, and delete the bytes of the write."""
+    """Convert S3 errors that are raised after a commit into OutcomeUnknown.
+
+    Callers treat any other S3 error as a rejected write, and would delete the blob that was just published.
+    """
     try:
         yield
     except S3Error as error:
@@ -81,16 +88,16 @@ def after_commit() -> Iterator[None]:
 
 
 def attempts_at(what: str) -> Iterator[int]:
-    """Bound a loop that begins again when another process has changed `what` since it was read.
+    """Yield attempt numbers for a loop that retries whenever another process has changed `what` concurrently.
 
-    Raises: SlowDown, in place of another attempt after RACES_MAX.
+    Raises: SlowDown after RACES_MAX attempts.
     """
     yield from range(RACES_MAX)
     raise SlowDown(f"Other requests or servers keep changing {what}. Please try again.")
 
 
 class MetadataUnavailable(ServiceUnavailable):
-    """The engine cannot read or write at present, and nothing has changed. `advice` tells the operator why."""
+    """The engine cannot read or write at the moment, and nothing has changed. `advice` tells the operator why."""
 
     def __init__(self, advice: str) -> None:
         super().__init__("The metadata cannot be used at the moment. Please try again.")
@@ -98,27 +105,32 @@ class MetadataUnavailable(ServiceUnavailable):
 
 
 class MetadataDenied(MetadataUnavailable):
-    """The database server answers, but refuses the configured user, password or database."""
+    """The database server is reachable, but rejects the configured user, password or database."""
 
 
 class MetadataMissing(MetadataUnavailable):
-    """The database server has no store yet. The first start creates it."""
+    """The database server does not contain a store yet. BleepStore creates one at its first start."""
 
 
 class BlobCondemned(ServiceUnavailable):
-    """The sweep has condemned the blob that was to be published (I3). The client may try again."""
+    """The blob cannot be published because the sweep has already condemned it (I3). The client may try again."""
 
 
 class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming, ABC):
-    """A metadata engine.
+    """The base class of all metadata engines. An engine describes its capabilities with these attributes:
 
-    `shared`: several processes may use the same data. `inline_max_bytes`: the largest body that a row may carry.
-    `is_volatile`: the rows are lost when the process ends. `keeps_notes`: `note`, `put_note`, `progress` and
-    `some_blobs` work; without them the store cannot recognise the places that hold its blobs. `doubts_copies`:
-    `move_blob` and `move_part` take `sure_until_s`; with other engines, a move makes a separate copy of a blob for each
-    row. `is_remote`: the data are on a server, which may be away for a while. `migrate` needs it, and `open` does not.
-    `writes_at_once`: how many writes one request may begin before the first of them has ended. `backup_advice`: how to
-    back up the data of an engine without `copy`.
+    * `shared`: several processes may use the same data.
+    * `inline_max_bytes`: the largest object body that can be stored in a row.
+    * `is_volatile`: the rows are lost when the process ends.
+    * `keeps_notes`: `note`, `put_note`, `progress` and `some_blobs` work. Without them, the store cannot check that it
+      owns its storage locations.
+    * `doubts_copies`: `move_blob` and `move_part` accept `sure_until_s`. Without it, a move copies a blob separately
+      for each row that refers to it.
+    * `locks`: the engine enforces Object Lock.
+    * `is_remote`: the data is on a server that may be temporarily unavailable. `migrate` needs that server, but `open`
+      does not.
+    * `writes_at_once`: how many concurrent writes one request may have in progress.
+    * `backup_advice`: tells the operator how to back up an engine that does not implement `copy`.
     """
 
     name: str
@@ -134,11 +146,11 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
 
     # -- lifecycle -----------------------------------------------------------------------------------------------
 
-    def migrate(self) -> None:  # an engine without a layout on disk has nothing to do
-        """Bring the stored data to this version's layout.
+    def migrate(self) -> None:  # a no-op for engines without a stored format
+        """Convert the stored data to the format of this release.
 
         Called once at each start, while no other process uses the data. Safe to repeat, and safe to kill at any moment.
-        Raises: ServiceUnavailable if the layout is newer than this version.
+        Raises: ServiceUnavailable if a newer release wrote the data.
         """
 
     @abstractmethod
@@ -149,43 +161,43 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
         """
 
     def open_existing(self) -> None:
-        """As `open`, but begin no store on a database server. Raises: MetadataMissing if it has none."""
+        """Like `open`, but never create a store on a database server. Raises: MetadataMissing if there is none."""
         self.open()
 
     @abstractmethod
     def close(self) -> None:
-        """Release what `open` acquired. Safety never depends on this call."""
+        """Release the resources that `open` acquired. Data safety never depends on this call."""
 
     @contextmanager
     def standing_aside(self) -> Iterator[None]:
-        """Return a context in which no other process waits for this one, so that this process may be suspended.
+        """Return a context in which this process holds no lock that others need, so that it can safely be suspended.
 
-        Entering blocks until that is so.
+        Entering the context blocks until those locks are released.
         """
         yield
 
-    def settle(self, max_s: float) -> None:  # most engines have nothing to do
-        """Bring the data files into a state in which a copy of them is complete, within `max_s`.
+    def settle(self, max_s: float) -> None:  # a no-op for most engines
+        """Flush the data files so that a plain copy of them is complete. Take at most `max_s` seconds.
 
-        Called after an orderly shutdown, when no process has the engine open. Nothing depends on this call, and the
-        process may be killed during it. Raises: ServiceUnavailable, OSError.
+        Called after a clean shutdown, when no process has the engine open. Correctness does not depend on this call,
+        and the process may be killed during it. Raises: ServiceUnavailable, OSError.
         """
 
     def trouble(self) -> str:
-        """Return why writes fail at present, for the log; empty if they do not. Does no I/O and never waits."""
+        """Return why writes are currently failing, for the log, or "" if they work. Does no I/O and never blocks."""
         return ""
 
     @abstractmethod
     def check(self) -> Health:
-        """Return whether a write would be accepted now. Answers within a second."""
+        """Report whether a write would be accepted now. Returns within a second."""
 
     # -- buckets -------------------------------------------------------------------------------------------------
 
     @abstractmethod
     def create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
-        """Create a bucket. Engines without `locks` may ignore `new.versioning`.
+        """Create a bucket. Engines without Object Lock (`locks`) may ignore `new.versioning`.
 
-        Raises: BucketAlreadyOwnedByYou, BucketAlreadyExists (it has another owner).
+        Raises: BucketAlreadyOwnedByYou, BucketAlreadyExists (the bucket has another owner).
         """
 
     @abstractmethod
@@ -197,7 +209,7 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
 
     @abstractmethod
     def bucket(self, name: str) -> Bucket:
-        """Raises: NoSuchBucket."""
+        """Return the bucket with this name. Raises: NoSuchBucket."""
 
     @abstractmethod
     def list_buckets(self, query: BucketQuery) -> Page[Bucket]:
@@ -205,30 +217,31 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
 
     @abstractmethod
     def set_versioning(self, name: str, versioning: Versioning, op_id: str) -> None:
-        """Raises: NoSuchBucket."""
+        """Set the bucket's versioning state. Raises: NoSuchBucket."""
 
     @abstractmethod
     def put_document(self, name: str, kind: str, body: str | None, op_id: str, generation: int | None = None) -> None:
-        """Set one of the bucket's documents, or delete it if `body` is None.
+        """Set one of the bucket's configuration documents, or delete it if `body` is None.
 
-        Deleting a document that does not exist is no error. With `generation`, nothing changes unless the bucket still
-        has it, so that a document can be edited. Raises: NoSuchBucket, ConditionalRequestConflict (another generation).
+        Deleting a missing document is not an error. If `generation` is given, the change applies only while the bucket
+        still has that generation, which makes read-modify-write safe. Raises: NoSuchBucket, ConditionalRequestConflict
+        (the generation has changed).
         """
 
     # -- objects -------------------------------------------------------------------------------------------------
 
     @abstractmethod
     def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:
-        """Return the bucket with the current version of `key`, or with the one that has the given id.
+        """Return the bucket and the version `version_id` of `key`, or the current version if no id is given.
 
         The current version may be a delete marker. With `inline`, an inline version includes its bytes, read from the
         same snapshot. Raises: NoSuchBucket.
         """
 
     def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
-        """Return what `look_up` would return now if this process has it in memory, else None. Never waits.
+        """Return the result of `look_up` from this process's cache, or None if it is not cached. Never blocks.
 
-        Returns the same object each time, as long as nothing about it has changed.
+        The same object is returned on every call for as long as the cached result is valid.
         """
         return None
 
@@ -236,21 +249,22 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
     def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
         """Make a version visible in one commit (I3).
 
-        The version that was current becomes noncurrent. If the new version replaces the "null" version, that one
-        becomes garbage. `modified_ms` is `new.created_ms`, but never earlier than that of the key's newest version.
+        The previous current version becomes noncurrent. If the new version replaces the "null" version, the old "null"
+        version becomes garbage. `modified_ms` is `new.created_ms`, but never earlier than that of the key's newest
+        version.
 
-        With `new.completes`, the same commit completes the upload, and its parts outside the manifest become garbage.
-        If the upload is already completed, this raises NoSuchUpload; if its part list has changed,
-        ConditionalRequestConflict.
+        With `new.completes`, the same commit completes the multipart upload, and parts that are not in the manifest
+        become garbage. This raises NoSuchUpload if the upload is already completed, and ConditionalRequestConflict if
+        its part list has changed.
 
         Raises: NoSuchBucket, PreconditionFailed, NoSuchKey (`if_match` without a current object), NoSuchUpload,
         ConditionalRequestConflict, BlobCondemned.
         """
 
     def publish_all(self, versions: Sequence[NewVersion]) -> None:
-        """Call `publish` for each version in this order, without a condition. An engine may do many at a lower cost.
+        """Publish each version in order, unconditionally. An engine may override this to batch the work.
 
-        Raises: the refusal of the first version that is refused. Later ones may be published all the same.
+        Raises: the error of the first version that is rejected. Later versions may still have been published.
         """
         for new in versions:
             self.publish(new, None, secrets.token_hex(16))
@@ -259,9 +273,10 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
     def update_version(
         self, bucket: str, key: str, version_id: str | None, change: VersionChange, op_id: str
     ) -> Version:
-        """Change the tags, the ACL, the lock or the attributes of the current version or of the one with the given id.
+        """Change the tags, ACL, lock or attributes of a version, and return the changed version.
 
-        Return the changed version. Raises: ConditionalRequestConflict (the lock is not `change.lock.seen`), NoSuchBucket, NoSuchKey, NoSuchVersion (also if the row's sequence is not
+        Without `version_id`, the current version is changed. Raises: ConditionalRequestConflict (the lock differs from
+        `change.lock.seen`), NoSuchBucket, NoSuchKey, NoSuchVersion (also if the row's sequence is not
         `change.sequence`), MethodNotAllowed (the id names a delete marker).
         """
 
@@ -269,27 +284,30 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
     def remove(self, removal: Removal, condition: Condition | None, op_id: str) -> Removed:
         """Delete the current object or one version.
 
-        With `version_id`, that version is deleted, and the newest remaining one becomes current. If it does not exist,
-        nothing is written and no error is raised. Without `version_id`, the bucket's versioning decides:
+        With `version_id`, that version is deleted, and the newest remaining one becomes current. If the version does
+        not exist, nothing is written and no error is raised. Without `version_id`, the bucket's versioning state
+        decides:
 
-        * Unversioned: the "null" version is deleted.
-        * Enabled: a delete marker is added.
-        * Suspended: a delete marker with the id "null" replaces the "null" version.
+         * Unversioned: the "null" version is deleted.
+         * Enabled: a delete marker is added.
+         * Suspended: a delete marker with the id "null" replaces the "null" version.
 
-        The condition applies to the current object, or to the version that `version_id` names. A delete marker named by
-        its id fails every condition that compares.
+        The condition applies to the current object, or to the version that `version_id` names. If that version is a
+        delete marker, every condition that compares a value fails.
 
-        An engine that `ages` also checks `removal.newest`. One that `locks` refuses to delete a version whose lock
-        protects it at `removal.created_ms`, and so does `publish` at `new.created_ms`. See also `checks_premises`.
+        An engine with lifecycle support (`ages`) also checks `removal.newest`; see also `checks_premises`. An engine
+        with Object Lock (`locks`) does not delete a version that is protected at `removal.created_ms`. `publish`
+        applies the same rule at `new.created_ms`.
+
         Raises: NoSuchBucket, PreconditionFailed, ObjectLocked; NoSuchKey or NoSuchVersion if the condition needs an
         object and there is none.
         """
 
     def remove_all(self, removals: Sequence[tuple[Removal, Condition | None, str]]) -> Sequence[Removed | S3Error]:
-        """Call `remove` for each removal, with its condition and op id.
+        """Call `remove` for each (removal, condition, op id), and return the results or S3 errors in the same order.
 
-        Return the results or S3 errors in the same order. Each removal is an atomic step of its own. An engine should
-        override this if it can do many at a lower cost than one by one. Raises: errors that are not S3 errors.
+        Each removal is a separate atomic step. An engine should override this if it can batch the work. Raises: only
+        errors that are not S3 errors.
         """
 
         def outcome(removal: Removal, condition: Condition | None, op_id: str) -> Removed | S3Error:
@@ -306,7 +324,9 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
     def list_current(self, query: ListQuery, *, brief: Literal[True]) -> Page[Listed]: ...
     @abstractmethod
     def list_current(self, query: ListQuery, *, brief: bool = False) -> Page[Version] | Page[Listed]:
-        """Return a page of current objects: whole rows, or with `brief` only what a listing shows, which is cheaper.
+        """Return a page of current objects.
+
+        With `brief`, return only the fields that a listing shows, which is cheaper.
 
         Raises: NoSuchBucket.
         """
@@ -327,7 +347,7 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
 
     @abstractmethod
     def create_upload(self, upload: Upload, op_id: str) -> None:
-        """Raises: NoSuchBucket."""
+        """Record a new multipart upload. Raises: NoSuchBucket."""
 
     @abstractmethod
     def upload(self, bucket: str, key: str, upload_id: str) -> Upload:
@@ -369,31 +389,31 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
         """Return the garbage that was recorded before `before_ms`, oldest first."""
 
     def spare(self, piece: Garbage) -> bool:
-        """Compare a piece of garbage with the live rows, at a bounded cost. The sweep calls this before `condemn`.
+        """Check a garbage record against the live rows, at a bounded cost. The sweep calls this before `condemn`.
 
-        Return True if `condemn` would have given up bytes that a row needs, which means that the engine's bookkeeping
-        was wrong. It is corrected then, so that `condemn` keeps these bytes.
+        Return True if `condemn` would have released a blob that a row still needs, which means that the engine's
+        bookkeeping was wrong. In that case, also correct the bookkeeping so that `condemn` keeps the blob.
         """
         return False
 
     @abstractmethod
     def condemn(self, garbage_id: int, now_ms: int) -> Sequence[BlobRef]:
-        """Condemn up to GARBAGE_SLICE_MAX blobs of one piece of garbage and return them.
+        """Condemn up to GARBAGE_SLICE_MAX blobs of one garbage record, and return them for the caller to delete.
 
-        The caller may now delete them. From here on no publish accepts these blobs. Blobs to which a row refers again
-        are dropped from the garbage instead. Repeated calls return the same blobs until `forget`. An empty result means
-        that this piece of garbage is finished.
+        A condemned blob can never be published. Blobs that a row refers to again are removed from the garbage instead.
+        Repeated calls return the same blobs until `forget` is called. An empty result means that the record is
+        finished.
         """
 
     @abstractmethod
     def forget(self, garbage_id: int, blobs: Sequence[BlobRef]) -> None:
-        """Drop the rows that led to these blobs, which the caller has deleted."""
+        """Delete the rows that track these condemned blobs. Call it after deleting the blobs from storage."""
 
     @abstractmethod
     def condemn_orphans(self, blobs: Sequence[BlobRef], now_ms: int) -> Sequence[BlobRef]:
-        """Condemn those of the given blobs to which neither a row nor garbage refers, and return them.
+        """Condemn and return those of `blobs` that no row and no garbage record refers to.
 
-        Takes at most GARBAGE_SLICE_MAX blobs.
+        Accepts at most GARBAGE_SLICE_MAX blobs.
         """
 
     @abstractmethod
@@ -402,106 +422,98 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
 
     @abstractmethod
     def expire_condemned(self, before_ms: int, limit: int) -> int:
-        """Forget blobs that were condemned before `before_ms`, at most `limit`, and return how many.
+        """Delete up to `limit` records of blobs that were condemned before `before_ms`, and return their number.
 
-        `before_ms` must be so long ago that no publish of such a blob can still be under way.
+        `before_ms` must be so long ago that no attempt to publish such a blob can still be in progress.
         """
 
-    # -- moving bytes between back ends --------------------------------------------------------------------------
+    # -- moving blobs between backends ---------------------------------------------------------------------------
 
     @abstractmethod
     def move_blob(self, version: Version, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        """Make a row refer to a copy of its blob; the old blob becomes garbage.
+        """Point a version's row at `new`, a copy of its blob, and return whether the row now refers to the copy.
 
-        Return whether the row now refers to the copy. `version` is the row as it was read. If the row is gone or refers
-        to yet another blob, nothing changes and the result is False. The row's other fields and its place in every
-        order stay the same, and the change feed does not record the move. Safe to repeat.
+        The old blob becomes garbage. `version` is the row as the caller read it. If the row is gone or refers to a
+        third blob, nothing changes and the result is False. The row keeps its other fields and its position in every
+        ordering, and the change feed does not record the move. Safe to repeat.
 
-        After `sure_until_s`, on this machine's monotonic clock, the copy may have been swept so long ago that no record
-        of it is left. It is then accepted only if a row already refers to it, which the same commit checks; an engine
-        may consider only the rows of the same bucket. Raises: BlobCondemned.
+        `sure_until_s` is a deadline on this machine's monotonic clock. After it, the sweep may have deleted the copy so
+        long ago that no record of it remains. The commit then accepts the copy only if some row already refers to it.
+        An engine may limit that check to the rows of the same bucket. Raises: BlobCondemned.
         """
 
     @abstractmethod
     def move_part(self, upload_id: str, part: Part, new: BlobRef, now_ms: int, *, sure_until_s: float = inf) -> bool:
-        """Do the same as `move_blob` for a part of an upload.
+        """Like `move_blob`, but for a part of a multipart upload.
 
-        `part` is the part as it was read. The change holds for the upload and for every object that has its parts as
-        content. Also returns False if the upload was aborted. A CompleteMultipartUpload that is under way is not
-        disturbed.
+        `part` is the part as the caller read it. The change applies to the upload and to every object that consists of
+        its parts. Also returns False if the upload was aborted. A concurrent CompleteMultipartUpload is not affected.
         """
 
     @abstractmethod
     def remember_backend(self, name: str) -> None:
-        """Add a name to those that `backends` returns. It is never removed. Safe to repeat."""
+        """Add a name permanently to the list that `backends` returns. Safe to repeat."""
 
     @abstractmethod
     def backends(self) -> Sequence[str]:
-        """Return the names of all back ends that this store has ever had besides its main one, ascending."""
+        """Return the sorted names of all backends that this store has ever had, except the main one."""
 
-    # -- notes of the store about itself -------------------------------------------------------------------------
+    # -- system properties ("notes") -----------------------------------------------------------------------------
 
     def note(self, name: str) -> str | None:
-        """Return the text that was last stored under a name, or None.
+        """Return the value of a system property (a "note": a named string about the store itself), or None.
 
-        In an engine that keeps notes, STORE_NOTE exists from the first `open` on. It holds this store's unique id.
+        In an engine with `keeps_notes`, STORE_NOTE exists from the first `open` on. It holds this store's unique id.
         """
         return None
 
     def put_note(self, name: str, text: str, expected: str | None) -> bool:
-        """Store a text if the present one is `expected` (None: there is none yet). Return whether it was stored."""
+        """Set a system property if its current value is `expected` (None means unset). Return whether it was set."""
         return False
 
     def progress(self) -> int:
-        """Return a number that grows with every change of an object. It falls only when older metadata are restored.
+        """Return a counter that grows with every change to an object, and falls only when older metadata is restored.
 
-        An engine without such a number always returns 0.
+        An engine without such a counter always returns 0.
         """
         return 0
 
     def some_blobs(self, backend: str | None, limit: int) -> Sequence[BlobRef]:
-        """Return up to `limit` blobs to which rows refer, in any order.
-
-        They are those of a named back end, or of the main one if `backend` is None.
-        """
+        """Return up to `limit` referenced blobs of a backend, in any order. None selects the main backend."""
         return ()
 
     # -- for fsck, export and the change feed --------------------------------------------------------------------
 
     @abstractmethod
     def scan_versions(self, after_sequence: int, limit: int, *, inline: bool = False) -> Sequence[Version]:
-        """Return the rows of all buckets, ordered by sequence, from the first one after `after_sequence`."""
+        """Return the versions of all buckets in sequence order, starting after `after_sequence`."""
 
     @abstractmethod
     def scan_parts(self, after: tuple[str, int], limit: int) -> Sequence[tuple[str, Part]]:
-        """Return the parts of all uploads in order of (upload id, number), from the first one after `after`.
-
-        Each part comes with its upload id.
+        """Return (upload id, part) for the parts of all uploads, ordered by upload id and number, starting after
+        `after`.
         """
 
     @abstractmethod
     def verify(self) -> Sequence[str]:
-        """Return the problems that the engine finds in its own data, one sentence each.
-
-        An empty result means sound data.
-        """
+        """Check the engine's data for consistency, and return one sentence for each problem found."""
 
     def recheck(self) -> Sequence[str]:
-        """Verify the data if the last server did not shut down in good order and nobody has checked them since.
+        """Verify the data if the last shutdown was not clean and the data has not been checked since.
 
-        Returns problems as `verify` does; an empty result means that nothing is wrong or that no check is due. Call
-        this before looking for orphans: if rows are missing, their blobs look like orphans. It takes minutes for
-        millions of objects, so call it in a scan thread; requests continue meanwhile. Raises: ServiceUnavailable if the
+        Returns problems as `verify` does. An empty result means that nothing is wrong or that no check is due. Call
+        this before searching for orphans, because the blobs of lost rows look like orphans. It takes minutes for
+        millions of objects, so call it in a scan thread while requests continue. Raises: ServiceUnavailable if the
         check was interrupted and must be repeated later.
         """
         return ()
 
     @abstractmethod
     def usage(self, largest: int) -> Usage:
-        """Return what all buckets hold, and details of the `largest` buckets with the most bytes.
+        """Return the total usage of all buckets, with details for the `largest` biggest buckets by bytes.
 
-        Includes every acknowledged commit. An engine may read counters or count rows, so callers should keep a result
-        for longer than it took to get.
+        The result includes every acknowledged commit. An engine may have to count rows, so callers should cache the
+        result for longer than the call took.
         """
 
     def file_bytes(self) -> Mapping[str, int]:
@@ -513,9 +525,9 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
 
     @abstractmethod
     def register_consumer(self, name: str) -> int:
-        """Keep changes for this consumer from now on, and return the sequence after which its changes begin.
+        """Start retaining changes for this consumer, and return the sequence after which its changes begin.
 
-        For a consumer that is already registered, return its present mark.
+        If the consumer is already registered, return its current position.
         """
 
     @abstractmethod
@@ -527,27 +539,26 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
 
     @abstractmethod
     def acknowledge(self, consumer: str, sequence: int) -> None:
-        """Record that the consumer has received everything up to `sequence`.
+        """Record that the consumer has received all changes up to `sequence`.
 
-        What all consumers have received is deleted later.
+        Changes that all consumers have received are deleted later.
         """
 
     # -- backups -------------------------------------------------------------------------------------------------
 
     def copy(self, path: str, progress: Callable[[float], object]) -> MetadataCopy:
-        """Copy all data, as of one moment, to the new file `path`. Others may write meanwhile.
+        """Write a consistent snapshot of all data to the new file `path`, while other processes may keep writing.
 
-        `progress` is called often, with the fraction that is done. Raises: ServiceUnavailable if the engine cannot be
-        copied.
+        `progress` is called often, with the fraction that is done. Raises: ServiceUnavailable if the engine does not
+        support copying.
         """
         raise ServiceUnavailable(f"The metadata engine {self.name} cannot be copied. {self.backup_advice}")
 
     def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
-        """Load the bytes of a `copy` into an engine that has no data, completely or not at all.
+        """Load the bytes of a `copy` into an empty engine, completely or not at all. Call this before `open`.
 
-        The copy may be from this version or an older one. Call this before `open`. Leases are not restored.
-        `edit_notes` receives all notes by name and returns those that the restored store is to have. Raises:
-        ServiceUnavailable.
+        The copy may come from this release or an older one. Leases are not restored. `edit_notes` receives all system
+        properties by name, and returns those that the restored store should have. Raises: ServiceUnavailable.
         """
         raise ServiceUnavailable(f"The metadata engine {self.name} cannot be restored from a copy.")
 
@@ -555,10 +566,10 @@ class MetadataStore(Aging, Annotations, Appending, Identities, Quotas, Renaming,
 
     @abstractmethod
     def lease(self, name: str, holder: str, now_ms: int, ttl_ms: int) -> bool:
-        """Take or renew a lease. Return False while another holder's lease is in force.
+        """Acquire or renew a lease for `holder`. Return False while another holder has a valid lease.
 
-        A `ttl_ms` of 0 gives the lease up. A lease that ends more than twice `ttl_ms` from now was written while a
-        clock was wrong, and is not in force.
+        A `ttl_ms` of 0 releases the lease. A lease that expires more than twice `ttl_ms` from now was written with a
+        wrong clock, and is not valid.
         """
 
 

@@ -1,8 +1,8 @@
-"""A number that several machines share, and that each of them knows without asking.
+"""A local copy of a generation counter that several machines share through a database server.
 
-While somebody asks for the number, the process reads it again every REFRESH_S. It trusts what it has read for LIFETIME_S
-from the beginning of the read. A change of the number is acknowledged only after LIFETIME_S, when no process
-still trusts the old one. Only the length of that time counts, so the machines' clocks need not agree.
+While the counter is in use, each process polls it every REFRESH_S. A value is trusted for LIFETIME_S from the start of
+the read. A change is acknowledged only after LIFETIME_S, when no process trusts the old value any more. Only durations
+matter, so the machines' clocks need not agree.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from bleepstore import runtime
 
 REFRESH_S: Final = 0.25
 LIFETIME_S: Final = 1.0
-IDLE_S: Final = 10.0  # without a question for so long, the process stops reading
-STOP_MAX_S: Final = 1.0  # how long a stop waits for a read that is under way
-UNKNOWN: Final = 1  # odd: what was read must not be cached (`MetadataStore.identities_generation`)
+IDLE_S: Final = 10.0  # polling stops when `value` has not been called for this long
+STOP_MAX_S: Final = 1.0  # how long `stop` waits for a read in progress
+UNKNOWN: Final = 1  # an odd generation forbids caching (`MetadataStore.identities_generation`)
 
 
 class Watched:
-    """`read` returns the number. It may wait, and is called in a thread of its own, which `value` starts."""
+    """Polls a shared counter. `read` fetches it and may block, so it runs in a thread that `value` starts."""
 
     def __init__(self, read: Callable[[], int], monotonic: Callable[[], float] = time.monotonic) -> None:
         self._read = read
@@ -36,14 +36,14 @@ class Watched:
         self._reading = Lock()
 
     def value(self) -> int:
-        """Return twice the number, or UNKNOWN if it may have changed. Never waits."""
+        """Return the counter times two (always even), or UNKNOWN if the local copy has expired. Never blocks."""
         now_s = self._asked_s = self._monotonic()
         if not self._is_running:
             self._start()
         return self._number if now_s < self._until_s else UNKNOWN
 
     def change(self, commit: Callable[[], bool]) -> bool:
-        """Call `commit`, which changes the number, and return its result when every process has noticed."""
+        """Call `commit`, which changes the counter, and return its result once every process has noticed the change."""
         self._until_s = self._monotonic()
         is_done = commit()
         if is_done:
@@ -51,9 +51,9 @@ class Watched:
         return is_done
 
     def stop(self) -> None:
-        """Stop reading, so that the caller can close the connections. The number stays unknown from now on.
+        """Stop polling, so that the caller can close its connections. From then on, `value` returns UNKNOWN.
 
-        Waits up to STOP_MAX_S for a read that is under way.
+        Waits up to STOP_MAX_S for a read in progress.
         """
         self._stopped.set()
         if self._reading.acquire(timeout=STOP_MAX_S):
@@ -68,7 +68,7 @@ class Watched:
 
     def _watch(self) -> None:
         while not self._stopped.is_set() and self._monotonic() - self._asked_s < IDLE_S:
-            with self._reading, suppress(Exception):  # the server is away: nothing is trusted until it answers
+            with self._reading, suppress(Exception):  # if the server is unavailable, the local copy expires
                 self._refresh()
             self._stopped.wait(REFRESH_S)
         self._is_running = False

@@ -1,4 +1,4 @@
-"""For engines whose calls wait: their methods run in native threads, so the hub stays free (I8)."""
+"""Runs the methods of blocking metadata engines in native threads, so that they do not block the gevent hub (I8)."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from typing import Any, Final, TypeVar
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.runtime import Threads
 
-THREADS_MAX: Final = 32  # of one process: more requests wait until one of them is free
+THREADS_MAX: Final = 32  # per process; further calls wait for a free thread
 WAIT_MAX_S: Final = 10.0
-WRITES_AT_ONCE: Final = 16  # of one request, which must leave threads for others and not wait for its own
+WRITES_AT_ONCE: Final = 16  # per request, so that it leaves threads for others and does not queue behind itself
 
-# These never wait, or are called in a thread or before the hub runs.
+# These methods are not offloaded. They never block, or are called from a thread or before the hub starts.
 _DIRECT: Final = frozenset(
     {
         "close",
@@ -34,10 +34,10 @@ S = TypeVar("S", bound=type[MetadataStore])
 
 
 def in_threads(*, except_for: Collection[str] = ()) -> Callable[[S], S]:
-    """Return a decorator that lets the methods of an engine run in threads of its own.
+    """Return a class decorator that runs an engine's public methods in a dedicated thread pool.
 
-    It leaves out `except_for`, and what the engine inherits from the contract itself: that calls other methods, several
-    at a time. Called in a thread, all methods run there.
+    It skips the methods in `except_for`. It also skips default implementations inherited from `MetadataStore`, because
+    those call other methods, several at a time. A method that is called from a thread runs directly in that thread.
     """
 
     def decorated(engine: S) -> S:

@@ -1,4 +1,4 @@
-"""What a metadata engine does to append to objects."""
+"""The engine interface for appending to objects."""
 
 from __future__ import annotations
 
@@ -12,18 +12,20 @@ if TYPE_CHECKING:
 
 
 class Appending:
-    """The optional part of the contract for appends. `appends` says whether the engine has it."""
+    """The optional engine method for appends. An engine that implements it sets `appends`."""
 
     appends = False
 
     def append(self, append: Append, op_id: str) -> Published:
-        """Add a part to an upload, and publish a version whose content is the upload's parts.
+        """Add a part to an upload, and publish a version that consists of the upload's parts.
 
-        The new version has the attributes, tags, ACL, lock and annotations that the current object has at the commit. It
-        replaces or supersedes that object as `publish` does. The upload is open, or was completed by an earlier append.
+        The new version inherits the attributes, tags, ACL, lock and annotations that the current object has at commit
+        time. It replaces or supersedes that object as in `publish`. The upload must be open, or completed by an earlier
+        append.
 
-        Raises: NoSuchBucket, NoSuchKey, PreconditionFailed, ObjectLocked, BlobCondemned; ConditionalRequestConflict if
-        the current object is not `seen`, or the upload has ended or has a part of this number or a later one.
+        Raises: NoSuchBucket, NoSuchKey, PreconditionFailed, ObjectLocked, BlobCondemned. Raises
+        ConditionalRequestConflict if the current object differs from `append.seen`, if the upload has ended, or if it
+        already has a part with this number or a higher one.
         """
         raise S3NotImplemented("This server's metadata engine cannot append to objects.")
 

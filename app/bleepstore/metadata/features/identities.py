@@ -1,4 +1,4 @@
-"""What a metadata engine does for identities: it keeps their records, and tells when any of them has changed."""
+"""The engine interface for storing IAM records, such as users and policies, and for detecting changes to them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ IDENTITY_EDITS_MAX = 50  # records that one commit may change
 
 
 class IdentityEdit(NamedTuple):
-    """Sets a record to `text`, provided that it is `expected`. None stands for no record."""
+    """A compare-and-set of one record: set it to `text` if its value is `expected`. None means an absent record."""
 
     kind: str
     name: str
@@ -20,9 +20,9 @@ class IdentityEdit(NamedTuple):
 
 
 class Identities:
-    """The optional part of the contract for users and what belongs to them. `keeps_identities`: the engine has it.
+    """Optional engine methods for IAM records. An engine that implements them sets `keeps_identities`.
 
-    A record is a text, which has a kind and a name. The engine does not look into it.
+    A record is an opaque string, identified by its kind and name.
     """
 
     keeps_identities = False
@@ -32,17 +32,20 @@ class Identities:
         return None
 
     def identities(self, kind: str, after: str, limit: int) -> Sequence[tuple[str, str]]:
-        """Return the names and texts of records, ordered by name, from the first one after `after`."""
+        """Return (name, text) for the records of one kind, in name order, starting after `after`."""
         return ()
 
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:
-        """Make up to IDENTITY_EDITS_MAX edits in one commit. Return False, and change nothing, if one does not fit."""
+        """Apply up to IDENTITY_EDITS_MAX edits in one commit.
+
+        If any record differs from its `expected` value, change nothing and return False.
+        """
         raise S3NotImplemented("This server's metadata engine keeps no users.")
 
     def identities_generation(self) -> int:
-        """Return a number that is another one as soon as a change of any record is acknowledged, in every process.
+        """Return a counter that has changed in every process by the time a change to any record is acknowledged.
 
-        While it is odd, a change may be under way, and what is read must not be cached. Never waits.
+        An odd value means that a change may be in progress, so records must not be cached. Never blocks.
         """
         return 0
 

@@ -1,4 +1,4 @@
-"""What a metadata engine does for quotas: it counts in each commit, and refuses writes that would pass a limit."""
+"""The engine interface for quotas. Each commit updates the usage counters, and rejects a write that exceeds a limit."""
 
 from __future__ import annotations
 
@@ -10,30 +10,28 @@ NO_QUOTAS = "This server's metadata engine has no quotas."
 
 
 class Quotas:
-    """The optional part of the contract for quotas. `has_quotas` says whether the engine has it.
+    """Optional engine methods for quotas. An engine that implements them sets `has_quotas`.
 
-    The limits of a bucket are its document of kind "quota" (domain/quotas.py). A commit that publishes, completes, appends
-    or renames raises QuotaExceeded if it makes the bytes or the objects of a bucket or user grow beyond a limit. What only
-    deletes is never refused.
+    A bucket's limits are stored in its "quota" document (domain/quotas.py). A commit that publishes, completes, appends
+    or renames raises QuotaExceeded if it increases the bytes or objects of a bucket or user beyond a limit. A commit
+    that only deletes is never rejected. Quotas are exact, even for a user who writes to several buckets concurrently.
 
-    Quotas are exact, also for a user who writes to several buckets at the same moment.
-
-    What counts for a user is what he has written, whoever owns it: `writer` of a version, or else its owner. Root has no
-    quota.
+    A version counts against the user who wrote it (`writer`), whoever owns it. A version without a `writer` counts
+    against its owner. The root user has no quota.
     """
 
     has_quotas = False
 
     def bucket_quota(self, bucket: Bucket) -> Quota:
-        """Return the limits of a bucket and what counts towards them, every acknowledged commit included."""
+        """Return a bucket's limits and current usage, including every acknowledged commit."""
         raise S3NotImplemented(NO_QUOTAS)
 
     def user_quota(self, user_id: str) -> Quota:
-        """Return the same for a user. One who has written nothing and has no limits is no error."""
+        """Return a user's limits and current usage. A user without writes or limits is not an error."""
         raise S3NotImplemented(NO_QUOTAS)
 
     def limit_user(self, user_id: str, limits: Limits) -> None:
-        """Set the limits of a user. They hold for the next commit."""
+        """Set a user's limits. They apply from the next commit."""
         raise S3NotImplemented(NO_QUOTAS)
 
 

@@ -1,4 +1,4 @@
-"""What a metadata engine does to rename objects."""
+"""The engine interface for renaming objects."""
 
 from __future__ import annotations
 
@@ -13,27 +13,27 @@ if TYPE_CHECKING:
 
 
 class Renaming:
-    """The optional part of the contract for RenameObject. `renames_max` is how many objects one commit can rename.
+    """The optional engine method for RenameObject.
 
-    0 means that the engine cannot rename.
+    `renames_max` is the number of objects that one commit can rename, or 0 if the engine cannot rename.
     """
 
     renames_max = 0
 
     def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
-        """Rename up to `renames_max` objects of one bucket in one commit: all of them, or none.
+        """Rename up to `renames_max` objects of one bucket atomically, in one commit.
 
-        If the bucket has never had versioning, the row itself gets the new key. Everything else about it stays, the
-        date of its last change included. The object that was there is replaced.
+        If the bucket has never had versioning, the row itself gets the new key and replaces any object at that key. Its
+        other fields, including the modification time, stay the same. In other buckets, the new key gets a new version
+        with the same content, attributes, tags, ACL and encryption, and the source is deleted as by `remove` without a
+        version id.
 
-        In other buckets the key gets a new version with the same content, attributes, tags, ACL and encryption, and the
-        source is deleted as by `remove` without a version id. The change log has a "publish" of the key and a "remove"
-        of the source in both cases. If the bucket has lifecycle rules, they are reminded of the key.
+        In both cases, the change log records a "publish" of the new key and a "remove" of the source. If the bucket has
+        lifecycle rules, a recheck of the new key is scheduled. A rename with an already used idempotency token changes
+        nothing and returns the original result.
 
-        A rename whose token is known does nothing, and gives the same result as the first one.
-
-        Raises: NoSuchBucket, NoSuchKey (no current object at the source, or `condition` needs one at the key),
-        PreconditionFailed, ObjectLocked, ConditionalRequestConflict (the source is not `seen`),
+        Raises: NoSuchBucket, NoSuchKey (the source has no current object, or `condition` needs one at the new key),
+        PreconditionFailed, ObjectLocked, ConditionalRequestConflict (the source differs from `seen`),
         IdempotencyParameterMismatch (the token was used for another request).
         """
         raise S3NotImplemented("This server's metadata engine cannot rename objects.")

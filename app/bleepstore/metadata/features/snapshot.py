@@ -1,4 +1,4 @@
-"""A copy of all that a metadata engine holds, as of one moment: what a backup is made from."""
+"""The interface of a metadata snapshot: a consistent copy of an engine's data, from which a backup is made."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ from bleepstore.domain.types import BlobRef
 
 
 class CopiedBlob(NamedTuple):
-    """A blob to which a row of the copy refers, with the size of the stored bytes.
+    """A blob that a row of the snapshot refers to, with its size in storage.
 
-    `digest` is their MD5 if it has the form of one, or `CRC64NVME:` with that checksum for encrypted bytes.
+    `digest` is the MD5 of the stored bytes if it looks like an MD5. For an encrypted blob, it is `CRC64NVME:` followed
+    by that checksum.
     """
 
     ref: BlobRef
@@ -22,23 +23,23 @@ class CopiedBlob(NamedTuple):
 
 
 class MetadataCopy(ABC):
-    """A copy as a sequence of bytes. `MetadataStore.restore` accepts it in this version and in later ones."""
+    """A metadata snapshot, readable as bytes. `MetadataStore.restore` accepts it in this release and in later ones."""
 
     size_bytes: int
 
     @abstractmethod
     def blobs(self, backend: str | None) -> Iterator[CopiedBlob]:
-        """Return the blobs that the copy needs from one back end, ordered by reference. None is the main back end."""
+        """Return the blobs that the snapshot needs from one backend, ordered by reference. None is the main backend."""
 
     @abstractmethod
     def backends(self) -> Sequence[str]:
-        """Return the names that blob references in the copy may begin with; see `MetadataStore.backends`."""
+        """Return the backend names that may prefix the snapshot's blob references; see `MetadataStore.backends`."""
 
     @abstractmethod
     def total(self) -> tuple[int, int]:
-        """Return the approximate number of blobs and of their bytes.
+        """Return the approximate number of blobs and their total size in bytes.
 
-        A blob that several rows share is counted for each of them.
+        A blob that several rows share is counted once for each row.
         """
 
     @abstractmethod
@@ -47,11 +48,11 @@ class MetadataCopy(ABC):
 
     @abstractmethod
     def pieces(self, piece_bytes: int) -> Iterator[bytes]:
-        """Return the copy's bytes in pieces of this size; the last one may be shorter."""
+        """Return the snapshot's bytes in chunks of `piece_bytes`. The last chunk may be shorter."""
 
     @abstractmethod
     def close(self) -> None:
-        """Remove the copy."""
+        """Delete the snapshot."""
 
     def __enter__(self) -> Self:
         return self

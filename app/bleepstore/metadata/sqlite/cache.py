@@ -1,7 +1,8 @@
-"""A cache of point reads: buckets, and current versions with the bytes of small objects.
+"""A per-process cache of point reads: buckets, and current versions with the bytes of small objects.
 
-Versions are bounded in bytes, and the least recently used one is dropped first. Each entry keeps the slots on which it
-depends, with their values from before the read (metadata/sql/generations.py). It is used only while the slots still have these values.
+The version cache is limited in bytes and evicts the least recently used entry. Each entry records the shared generation
+counters ("slots", metadata/sql/generations.py) that it depends on, with their values from before the read. The entry is
+valid only while the counters still have those values.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ class _Entry(NamedTuple):
 
 
 class Stamp(NamedTuple):
-    """The slots on which a read depends, with their values from before it."""
+    """The generation counters that a read depends on, with their values from before the read."""
 
     key_slot: int
     key_generation: int
@@ -46,7 +47,7 @@ class PointCache:
         self.size_bytes = 0
 
     def get(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
-        """Return what a read would find now, or None if only the database can tell."""
+        """Return the cached lookup if it is still valid, or None if the caller must read the database."""
         found = self._entries.get((bucket, key))
         if found is None:
             return None
@@ -61,12 +62,15 @@ class PointCache:
         return lookup
 
     def stamp(self, bucket: str, key: str) -> Stamp:
-        """Return the current values of the slots. Call this before a read, and pass the result to `keep`."""
+        """Return the current generations of the key and its bucket.
+
+        Call this before a read, and pass the result to `keep`.
+        """
         key_slot, bucket_slot = slot_of_key(bucket, key), slot_of_bucket(bucket)
         return Stamp(key_slot, self._values[key_slot], bucket_slot, self._values[bucket_slot])
 
     def keep(self, bucket: str, key: str, lookup: Lookup, stamp: Stamp, *, inline: bool) -> None:
-        """Cache what was read after `stamp` was taken, unless a commit was under way at that time."""
+        """Cache a lookup that was read after `stamp` was taken, unless a commit was in progress at that time."""
         if lookup.version is None or (stamp.key_generation | stamp.bucket_generation) & 1:
             return
         size_bytes = _size_of(lookup)

@@ -1,16 +1,16 @@
-"""Keep the WAL short. The writer does this in its write turn, after it has answered the requests.
+"""Checkpoints that keep the write-ahead log (WAL) short. The writer runs them after completing a group of requests.
 
-    over wal_checkpoint_bytes   PASSIVE in two steps, each time that so many bytes were added
-    over wal_restart_bytes      RESTART as the second step, at most once a second, and waiting at most 50 ms for readers
-    over wal_limit_bytes        interrupt long reads, try TRUNCATE, and refuse writes until it succeeds
+    over wal_checkpoint_bytes   PASSIVE in two steps, each time the WAL has grown by that amount
+    over wal_restart_bytes      RESTART as the second step, at most once a second, waiting at most 50 ms for readers
+    over wal_limit_bytes        interrupt long reads, try TRUNCATE, and reject writes until it succeeds
 
-The first step does nearly all of the work. It runs in the background, without the write turn (checkpoint_thread.py). The second
-step runs in the write turn and copies what was written meanwhile, so that the file can restart from its beginning. A
-thread that made checkpoints at any time would never find the moment for that. If the WAL grows by another half of
+The first step does nearly all of the work. It runs in the background without the write lock (checkpoint_thread.py). The
+second step holds the write lock and copies the frames written in the meantime, so that the WAL can restart from its
+beginning. A background thread alone would never catch up with the writers. If the WAL grows by another half of
 wal_checkpoint_bytes during the first step, the writer waits for that step.
 
-Checkpoints of two processes do not run at the same time. The second step needs the write turn, and a first step that
-finds another process at work leaves the work to it.
+Two processes never checkpoint at the same time. The second step needs the write lock, and a first step gives up if
+another process is already checkpointing.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ _FRAME_HEADER_BYTES: Final = 24
 
 
 class WalKeeper:
-    """Decides when a checkpoint is due, and makes it.
+    """Decides when a checkpoint is due, and runs it.
 
-    `interrupt(older_than_s)` ends this process's long reads. Without `beside`, both steps run in the write turn.
-    `note_complete` is called in the write turn when the database file contains everything that the log contains.
+    `interrupt(older_than_s)` aborts this process's long reads. Without `background`, both steps run under the write
+    lock. `record_content` is called under the write lock once the whole WAL has been copied into the database file.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class WalKeeper:
         self._was_busy = False
 
     def watch(self, connection: apsw.Connection) -> None:
-        """Read from each commit of the connection how full the WAL is, including the frames of other processes."""
+        """Install a hook that records the WAL's length after each commit, including the frames of other processes."""
         self._frame_bytes = int(connection.execute("PRAGMA page_size").get) + _FRAME_HEADER_BYTES
         connection.set_wal_hook(self._note)
 
@@ -96,17 +96,18 @@ class WalKeeper:
     def look(self) -> None:
         """Compare the size of the WAL with its limit. Call it before each group of writes.
 
-        A stat of the file is made only if the last commit was near the limit, or there was none. From Linux 6.13 on, a
-        write after a stat stores a new time, and the next sync must write the inode too, which takes a third longer.
+        This calls stat only if the last commit was near the limit, or if there has been no commit yet. Since Linux
+        6.13, a write after a stat updates the file's timestamp. The next sync must then write the inode too, and takes
+        a third longer.
         """
         limit_bytes = self._bounds.wal_limit_bytes
         is_near = self.is_over_limit or not 0 < self._used_bytes <= limit_bytes // 2
         self.is_over_limit = is_near and self.file_bytes() > limit_bytes
 
     def checkpoint(self, connection: apsw.Connection) -> None:
-        """Do the step that is due. Call it in the write turn, outside a transaction.
+        """Run the checkpoint step that is due. Call it under the write lock, outside a transaction.
 
-        An error is counted and not raised, and the step is tried again later.
+        Errors are counted rather than raised, and the step is retried later.
         """
         self._steps_s, self._was_busy = [], False
         if self._beside is not None and not self._beside.is_begun and not self.is_over_limit:
@@ -121,22 +122,25 @@ class WalKeeper:
             self._failures = 0
             self._steps_s.append(self._clock_s() - began_s)
         except apsw.BusyError:
-            self._was_busy = True  # by readers, another process's checkpoint or another program: try again next time
+            self._was_busy = True  # blocked by readers, another checkpoint or another program: retry next time
         except (apsw.Error, ServiceUnavailable, OSError):
             self._failures += 1
         self._checkpointed_bytes = self._used_bytes
 
     def told(self) -> tuple[list[float], bool]:
-        """Return the seconds that each step completed by the last `checkpoint` took, and whether SQLite was busy."""
+        """Return the durations of the steps that the last `checkpoint` call completed, and whether SQLite was busy."""
         return self._steps_s, self._was_busy
 
     def wait(self) -> None:
-        """Wait for a first step under way, in the write turn. The second step is then up to the caller."""
+        """Wait for a running background checkpoint, under the write lock.
+
+        The caller is responsible for the second step.
+        """
         if self._beside is not None and self._beside.is_begun:
             self._beside.wait()
 
     def close(self) -> None:
-        """Wait for a first step under way. Call it before the write connection is closed."""
+        """Wait for a running background checkpoint. Call it before closing the write connection."""
         if self._beside is not None:
             self._beside.close()
 

@@ -1,8 +1,8 @@
-"""Checkpoints in the background: in their own thread, on their own connection, and without the write turn.
+"""Background checkpoints, which run in their own thread, on their own connection, and without the write lock.
 
-Because writers continue, such a checkpoint never reaches the end of the WAL. Only one with the write turn held does,
-after which the file restarts from its beginning. But the one in the background leaves it so little to do that the turn
-stays short (checkpoint.py).
+Writers continue in the meantime, so a background checkpoint never reaches the end of the WAL. That takes a second
+checkpoint under the write lock (checkpoint.py), after which the WAL restarts from its beginning. The background
+checkpoint leaves so little work that the lock is held only briefly.
 """
 
 from __future__ import annotations
@@ -18,20 +18,20 @@ import apsw
 
 from bleepstore import runtime
 
-PASSES: Final = 2  # the second copies what was written during the first, which takes much longer
+PASSES: Final = 2  # the second pass copies the frames written during the first, much longer pass
 BUSY_NAPS: Final = 5
 BUSY_NAP_S: Final = 0.002
 
 
 class Beside:
-    """Runs background checkpoints for the writer of one process. `connect` opens a write connection, which is kept."""
+    """Runs background checkpoints for one process's writer. `connect` opens a write connection, which is reused."""
 
     def __init__(self, connect: Callable[[], apsw.Connection]) -> None:
         self._connect = connect
         self._connection: apsw.Connection | None = None
         self._outcomes: _queue.SimpleQueue[BaseException | None] = _queue.SimpleQueue()
-        self.is_begun = False  # a checkpoint was begun, and nobody has waited for it yet
-        self.gate = threading.Lock()  # held during a checkpoint, while no other process can do one
+        self.is_begun = False  # a checkpoint was started and has not been waited for yet
+        self.gate = threading.Lock()  # held during a checkpoint, which keeps other processes from running one
         self.seconds = 0.0  # duration of the last checkpoint, once it is done
 
     def begin(self) -> None:
@@ -45,7 +45,7 @@ class Beside:
         return not self._outcomes.empty()
 
     def end(self) -> None:
-        """Wait for the checkpoint. Raises: BusyError if another process is doing one; any other error that it had."""
+        """Wait for the checkpoint. Raises: the checkpoint's error, such as BusyError if another process is running one."""
         error = self.wait()
         if error is not None:
             raise error
@@ -62,7 +62,7 @@ class Beside:
         self._forget()
 
     def _run(self) -> None:
-        """Run in the thread, and always report an outcome, so that `wait` ends."""
+        """Run the checkpoint thread. It always reports an outcome, so that `wait` cannot hang."""
         began_s = time.monotonic()
         with self.gate:
             outcome = self._attempt()
@@ -90,9 +90,9 @@ class Beside:
 
 
 def _checkpoint(connection: apsw.Connection) -> None:
-    """Copy what is in the WAL. Raises: BusyError if another process is doing a checkpoint.
+    """Run a PASSIVE checkpoint. Raises: BusyError if another process is running a checkpoint.
 
-    SQLite is also busy while a commit changes the header of the log. That takes only a moment, so this tries again.
+    SQLite also reports busy while a commit updates the WAL header. That takes only a moment, so this function retries.
     """
     for naps_left in reversed(range(BUSY_NAPS + 1)):
         try:

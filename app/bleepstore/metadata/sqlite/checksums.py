@@ -1,10 +1,9 @@
-"""A checksum on every page of the database file, so that a flipped bit causes an error and not a wrong answer (R-15).
+"""Page checksums for the database file, so that a flipped bit causes an error instead of a wrong result (R-15).
 
-SQLite itself keeps no checksums in the database file. Its extension cksumvfs stores one in the last eight bytes of each
-page, and compares it whenever a page is read, from the file or from the WAL. The extension comes with apsw's wheels.
-Where it is available, new files get checksums. Such a file can then be opened only with the extension, because pages
-written without it would seem damaged.
-Source: "The Checksum VFS Shim", sqlite.org.
+SQLite itself keeps no checksums in the database file. Its cksumvfs extension stores one in the last eight bytes of each
+page, and verifies it whenever the page is read from the file or the WAL. The extension ships with apsw's wheels. If it
+is available, new files get checksums. Such a file can then be opened only with the extension, because pages written
+without it would appear damaged. Source: "The Checksum VFS Shim", sqlite.org.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ RESERVED_BYTES: Final = 8  # per page; exactly this number tells the extension t
 
 
 def load() -> bool:
-    """Load the extension, which becomes SQLite's default file layer. Return whether it is available."""
+    """Load the checksum extension, which becomes SQLite's default VFS. Return whether it is available."""
     if VFS in apsw.vfs_names():
         return True
     folder = os.path.join(os.path.dirname(apsw.__file__), "sqlite_extra_binaries")
@@ -45,7 +44,7 @@ def _extensions(folder: str) -> list[str]:
 
 
 def require(path: str, connection: apsw.Connection) -> None:
-    """Raises: ServiceUnavailable if the file has checksums and the extension is missing."""
+    """Check that the extension is loaded if the file has checksums. Raises: ServiceUnavailable."""
     if has_checksums(connection) and VFS not in apsw.vfs_names():
         raise ServiceUnavailable(
             f"{path} has a checksum on every page, and this build of apsw cannot keep them: install apsw's wheel from PyPI."

@@ -22,25 +22,25 @@ PAGE_SIZE_BYTES: Final = 4_096  # of new database files
 POINT_CACHE_KIB: Final = 8_192
 OTHER_CACHE_KIB: Final = 2_048
 IDLE_READERS_MAX: Final = 4
-STATEMENTS_MAX: Final = 256  # prepared statements that a connection keeps: enough for all that we use
+STATEMENTS_MAX: Final = 256  # prepared statements cached per connection: enough for all of ours
 OPEN_WAIT_MS: Final = 5_000
 BUSY_TRIES_MAX: Final = 200
 BUSY_NAP_S: Final = 0.01
 
 
 class SchemaMismatch(ServiceUnavailable):
-    """The file has another schema: it was not migrated, or was migrated by a newer version of this program."""
+    """The file's schema version is not the current one: it was not migrated, or a newer release migrated it."""
 
 
 class SchemaOutdated(SchemaMismatch):
-    """The file has an older schema, which the server's start converts."""
+    """The file has an older schema. Starting the server migrates it."""
 
 
 def open_writer(path: str, synchronous: str, vfs: str | None = None) -> apsw.Connection:
-    """Return a write connection, which never waits for a lock (the turnstile does) and never checkpoints by itself.
+    """Return a write connection that has no busy timeout and no automatic checkpoints.
 
-    `synchronous` is "full" or "normal". `vfs` names a file layer other than the default one.
-    Raises: SchemaMismatch, apsw.Error.
+    Writers wait for each other in `FairWriteLock` instead. `synchronous` is "full" or "normal". `vfs` selects a VFS
+    other than the default. Raises: SchemaMismatch, apsw.Error.
     """
     connection = _open(path, OTHER_CACHE_KIB, vfs)
     connection.execute("PRAGMA wal_autocheckpoint = 0")
@@ -49,11 +49,11 @@ def open_writer(path: str, synchronous: str, vfs: str | None = None) -> apsw.Con
 
 
 def sync_log(connection: apsw.Connection) -> None:
-    """Sync all commits so far, on a write connection that does not sync each one. Call it outside a transaction."""
+    """Make all earlier commits durable, on a connection with `synchronous = NORMAL`. Call it outside a transaction."""
     connection.execute("PRAGMA synchronous = FULL")
     try:
-        # A commit that writes a page syncs the log up to that page. SQLite writes no page if nothing changes, so this
-        # changes a column that nobody reads after the mutation that has set it.
+        # A commit that writes a page syncs the log up to that page. SQLite writes no page if nothing changes, so change
+        # a scratch column, which is never read after the mutation that set it.
         connection.execute("BEGIN IMMEDIATE")
         connection.execute("UPDATE plan SET modified_ms = ifnull(modified_ms, 0) + 1")
         connection.execute("COMMIT")
@@ -77,11 +77,11 @@ def _open(path: str, cache_kib: int, vfs: str | None = None) -> apsw.Connection:
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE, vfs=vfs, statementcachesize=STATEMENTS_MAX)
     # After a crash the first of several workers recovers the WAL, and the others wait for it here.
     connection.set_busy_timeout(OPEN_WAIT_MS)
-    # Without this setting, a SQLite build with STAT4 plans a statement again for every bound value on which the use of
-    # a partial index might depend. A point read then takes 22 µs instead of 5, and a publish's plan statement 141 µs
-    # instead of 9.
+    # Without this setting, a SQLite build with STAT4 replans a statement for every bound value that might affect the
+    # use of a partial index. A point read then takes 22 µs instead of 5, and the plan statement of a publish takes 141
+    # µs instead of 9.
     connection.config(apsw.SQLITE_DBCONFIG_ENABLE_QPSG, 1)
-    # The file is not mapped into memory: a page that a failing disk cannot read would cause SIGBUS instead of an error.
+    # Do not use mmap: an unreadable page on a failing disk would cause SIGBUS instead of an error.
     for pragma in ("mmap_size = 0", "temp_store = MEMORY", "foreign_keys = OFF", "trusted_schema = OFF"):
         connection.execute(f"PRAGMA {pragma}")
     connection.execute(f"PRAGMA cache_size = -{cache_kib}")
@@ -96,7 +96,7 @@ def schema_version(connection: apsw.Connection) -> int:
 
 
 def check_schema(path: str, version: int) -> None:
-    """Raises: SchemaMismatch."""
+    """Check that `version` is the current schema version. Raises: SchemaMismatch."""
     if version > SCHEMA_VERSION:
         raise SchemaMismatch(
             f"{path} was written by a newer BleepStore (schema {version}; this one knows {SCHEMA_VERSION}). "
@@ -109,7 +109,7 @@ def check_schema(path: str, version: int) -> None:
 
 
 def patiently(read: Callable[[], Any]) -> Any:
-    """Return the result of `read`, and repeat it while another process recovers the WAL. Blocks up to two seconds."""
+    """Call `read`, and retry for up to two seconds while another process recovers the WAL."""
     for attempt in range(BUSY_TRIES_MAX):
         try:
             return read()
@@ -121,9 +121,10 @@ def patiently(read: Callable[[], Any]) -> Any:
 
 
 class Readers:
-    """A pool of read connections, each used by one thread at a time. Every read fetches all of its rows (I8).
+    """A pool of read connections, each used by one thread at a time.
 
-    An open cursor would hold an old snapshot. After a finished statement, the next one sees every later commit.
+    Every read must fetch all of its rows (I8), because an open cursor would pin an old snapshot. Once a statement has
+    finished, the next one sees all commits made since.
     """
 
     def __init__(self, path: str, cache_kib: int) -> None:
@@ -133,9 +134,9 @@ class Readers:
         self._long: dict[apsw.Connection, float] = {}
 
     def borrow(self) -> apsw.Connection:
-        """Return a connection for short reads. The caller must always give it back, even after an error."""
+        """Return a connection for short reads. The caller must always pass it to `give_back`, even after an error."""
         try:
-            return self._idle.pop()  # atomic; takes the connection given back last, whose cache is warm
+            return self._idle.pop()  # atomic; the most recently used connection has a warm cache
         except IndexError:
             return open_reader(self._path, self._cache_kib)
 
@@ -147,7 +148,7 @@ class Readers:
 
     @contextmanager
     def long(self) -> Iterator[apsw.Connection]:
-        """Provide a connection for a long read, which `interrupt` can end."""
+        """Yield a connection for a long read, which `interrupt` can abort."""
         connection = self.borrow()
         self._long[connection] = time.monotonic()
         try:
@@ -157,7 +158,7 @@ class Readers:
             self.give_back(connection)
 
     def interrupt(self, older_than_s: float) -> int:
-        """End the long reads that began more than `older_than_s` ago. Return their number. Callable from any thread."""
+        """Abort the long reads that began more than `older_than_s` ago, and return their number. Thread-safe."""
         now, count = time.monotonic(), 0
         for connection, began in list(self._long.items()):
             if now - began > older_than_s:

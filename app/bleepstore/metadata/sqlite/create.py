@@ -1,4 +1,4 @@
-"""Create or migrate the database file. On a full disk, use the ballast's space; on other errors, explain the reason."""
+"""Runs the migration at start-up, recovers from a full disk, and turns SQLite's errors into advice for the operator."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def make(path: str, ballast: str) -> None:
 
 
 def unusable(path: str, error: apsw.Error) -> ServiceUnavailable:
-    """Return the refusal for one of the UNUSABLE errors, which says what to do."""
+    """Convert one of the UNUSABLE errors into an error that tells the operator what to do."""
     if isinstance(error, apsw.NotADBError | apsw.CorruptError):
         return ServiceUnavailable(
             f"{path} is damaged, or is not a database ({error}). Check the path, or restore a backup into an empty folder."

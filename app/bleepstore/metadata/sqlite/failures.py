@@ -1,4 +1,4 @@
-"""The errors with which requests are answered when their transaction failed."""
+"""Converts the failure of a transaction into errors for the requests that were part of it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Ticket = runtime.Ticket[Request, Any]
 
 
 class Lost(Exception):
-    """The transaction ended without a commit, so nothing of it happened."""
+    """The transaction ended without a commit, so none of its changes took effect."""
 
     def __init__(self, error: Exception) -> None:
         super().__init__(str(error))
@@ -24,7 +24,7 @@ class Lost(Exception):
 
 
 def fail(tickets: list[Ticket], error: Exception) -> None:
-    """Give each ticket its own copy of the error: one exception raised in many places would mix up the tracebacks."""
+    """Give each ticket its own copy of the error, because raising one instance in many places mixes up tracebacks."""
     for ticket in tickets:
         ticket.error = copy.copy(error)
 

@@ -1,7 +1,7 @@
-"""Move everything from the write-ahead log into the database file at a clean shutdown.
+"""The final checkpoint of a clean shutdown, which copies the whole write-ahead log into the database file.
 
-Nothing depends on this, because a start replays the log. But people copy only the database file, which should be
-complete.
+Correctness does not depend on it, because the next start replays the log. It exists because operators often copy only
+the database file, and expect that copy to be complete.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from bleepstore.metadata.sqlite.state import State
 
 
 def settle(path: str, max_s: float) -> None:
-    """Copy the log into the database file and remove it, within `max_s`. Nobody else may have the database open.
+    """Copy the log into the database file and remove the log, within `max_s`. The database must not be open elsewhere.
 
-    After an error the log stays. Raises: ForeignLog if the log belongs to another file; SchemaMismatch; apsw.Error;
-    OSError.
+    After an error, the log stays in place. Raises: ForeignLog if the log belongs to another file; SchemaMismatch;
+    apsw.Error; OSError.
     """
     state = State(path)
     try:
@@ -33,7 +33,7 @@ def settle(path: str, max_s: float) -> None:
             connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
             wal_check.note_complete(state, connection)
         except BaseException:
-            # Closing the connection would start another checkpoint, which nobody could interrupt.
+            # Closing the connection would start another checkpoint, which could not be interrupted.
             connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
             raise
         finally:

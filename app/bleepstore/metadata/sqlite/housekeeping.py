@@ -1,4 +1,4 @@
-"""Housekeeping in the write turn: restore the ballast, and give free pages back to the file system."""
+"""Housekeeping under the write lock: restores the ballast file, and returns free pages to the file system."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ import apsw
 from bleepstore.metadata.sqlite.space import DiskSpace
 
 EVERY_S: Final = 5.0
-VACUUM_PAGES: Final = 200  # per turn
-VACUUM_ABOVE_SHARE: Final = 0.2  # of the file's pages must be free
+VACUUM_PAGES: Final = 200  # pages freed each time the write lock is held
+VACUUM_ABOVE_SHARE: Final = 0.2  # vacuum only if more than this share of the pages is free
 
 
 class Upkeep:
-    """Works every EVERY_S at most, but in every turn while disk space is short or a vacuum is unfinished.
+    """Runs housekeeping at most every EVERY_S, or after every group of writes during a space shortage or a vacuum.
 
-    Call its methods in the write turn, outside a transaction.
+    Call its methods under the write lock, outside a transaction.
     """
 
     def __init__(self, space: DiskSpace, clock_s: Callable[[], float] = time.monotonic) -> None:
@@ -29,9 +29,10 @@ class Upkeep:
         self._is_short = False
 
     def shortage(self) -> str | None:
-        """Return why this turn refuses requests that need disk space, or None.
+        """Return why requests that need disk space must be rejected now, or None if there is enough space.
 
-        They are also refused until the ballast is restored, because deletes need it when the disk is full.
+        Such requests are also rejected until the ballast is restored, because deletes depend on it when the disk is
+        full.
         """
         shortage = self._space.shortage()
         if shortage is None and not self._space.has_ballast() and not self._space.restore_ballast():
@@ -52,10 +53,10 @@ class Upkeep:
             else:
                 self._is_vacuuming = is_idle and self._vacuum(connection)
         except apsw.Error:
-            self._is_vacuuming = False  # the disk is full, or a reader is in the way: try again later
+            self._is_vacuuming = False  # the disk is full, or a reader is blocking the work: retry later
 
     def _vacuum(self, connection: apsw.Connection) -> bool:
-        """Give some free pages back to the file system. Return whether there may be more."""
+        """Release a batch of free pages to the file system. Return whether there may be more."""
         free = int(connection.execute("PRAGMA freelist_count").get)
         pages = int(connection.execute("PRAGMA page_count").get)
         if free <= pages * VACUUM_ABOVE_SHARE or free < VACUUM_PAGES:
@@ -64,7 +65,7 @@ class Upkeep:
         return True
 
     def _give_back(self, connection: apsw.Connection) -> None:
-        """Shorten the file by its free pages. Until then, the space that deletes have freed in it is of no use."""
+        """Shrink the database file and the log, so that the space freed by deletes counts as free disk space."""
         if int(connection.execute("PRAGMA freelist_count").get) > 0:
             connection.execute(f"PRAGMA incremental_vacuum({VACUUM_PAGES})").fetchall()
         connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)

@@ -1,6 +1,6 @@
-"""Create and migrate the database file, with the caller's exclusive data lock held.
+"""Creates the database file and migrates its schema. The caller must hold the exclusive data lock.
 
-The process may be killed at any point: the next start repeats the work.
+The process may be killed at any point, because the next start repeats the work.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: State) -> No
         connection.execute("PRAGMA journal_mode = WAL").fetchall()
         connection.execute("PRAGMA synchronous = FULL")
         checksums.require(path, connection)
-        # Until the last checkpoint is complete, the file matches neither its old record nor the new one.
+        # Until the final checkpoint completes, the file matches neither the old content record nor the new one.
         state.write(Record.CONTENT, None)
         state.sync()
         _apply(connection, migrations)
@@ -76,9 +76,9 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: State) -> No
 
 
 def _begin_epoch(connection: apsw.Connection, state: State) -> None:
-    """Give the file a new epoch and record its content, for the comparisons of wal_check.py.
+    """Give the file a new epoch and record its content, so that wal_check.py can detect a replaced file.
 
-    If the disk is full or another program is reading the database, the server runs without these comparisons.
+    If the disk is full or another program is reading the database, the server runs without that check.
     """
     with suppress(apsw.FullError, apsw.BusyError):
         wal_check.begin_epoch(connection)
@@ -98,7 +98,7 @@ def _note_check(path: str, state: State) -> None:
 
 
 def end_leases(path: str) -> None:
-    """Delete all leases. At a start nobody else uses the data, so their holders are gone."""
+    """Delete all leases. No other process uses the data during start-up, so their holders are gone."""
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)
     try:
         connection.set_busy_timeout(5_000)

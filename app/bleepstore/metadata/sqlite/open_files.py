@@ -1,14 +1,11 @@
-"""Checks whether the files that this process has open are still the ones in the file system.
+"""Checks that the metadata database's files were not deleted, replaced or overwritten while they are open.
 
-If a file is deleted or replaced, the process goes on writing into the old one, and the next start finds none of that.
-So the names are checked before each transaction, and again before its requests are answered.
+The writer runs the check before each transaction, and again before it acknowledges the requests. `FileWatch`
+(util/sqlite_files.py) detects deleted and replaced files. A database file that was overwritten in place keeps its
+inode, so its content is also checked whenever its time or size changes. Normally only checkpoints write to it.
 
-On newer kernels, a stat of the log would make each sync of it slower (checkpoint.py). So the check looks at the
-directory, whose time changes when a name in it changes, and at the database file, which only checkpoints write. Only
-after a change does it compare the files themselves.
-
-All processes that use a database hold a shared lock on its state file, and the first of them records which files it has
-opened. So a later process notices if its files are different, for example because somebody has deleted `-shm`.
+All processes that use a database hold a shared lock on its state file, and the first one records which files it has
+opened. A later process can then notice that it has opened different files, for example because `-shm` was deleted.
 """
 
 from __future__ import annotations
@@ -42,29 +39,29 @@ class Replaced(ServiceUnavailable):
 
 
 class OpenFiles:
-    """Checks the files of one process.
+    """Checks the database files that one process has open.
 
-    Call `enter`, open the database, and call `note`. From then on, call `look` in the writer's thread. At the end call
-    `leave`, close the database, and call `close`.
+    Call `enter`, open the database, and call `record_files`. From then on, call `check` in the writer's thread. To
+    finish, call `leave`, close the database, and call `close`.
     """
 
     def __init__(self, path: str, clock_s: Callable[[], float] = time.monotonic) -> None:
-        """Raises: OSError."""
+        """Open the state file. Raises: OSError."""
         self._path = path
         self._clock_s = clock_s
-        real = os.path.realpath(path)  # SQLite puts its files beside the target of a symbolic link
+        real = os.path.realpath(path)  # SQLite puts its files next to the target of a symlink
         self._names = {end: real + end for end in SQLITES} | {end: path + end for end in OURS}
         self._database = real
         self._directories = sorted({os.path.dirname(os.path.abspath(path)), os.path.dirname(real)})
         self.state = State(path)
         self._is_first = False
-        self._watch: FileWatch  # set by `note`
+        self._watch: FileWatch  # set by `record_files`
         self._content: tuple[int, int] | None = None  # time and size of the database file when it was last checked
 
     def enter(self) -> None:
-        """Take the lock, before the database is opened.
+        """Lock the state file. Call it before opening the database.
 
-        Raises: ForeignLog if nobody else has the database open and its log belongs to another file; ServiceUnavailable.
+        Raises: ForeignLog if this is the first process and the log belongs to another file; ServiceUnavailable.
         """
         until_s = self._clock_s() + ENTER_MAX_S
         while not self._try_lock(fcntl.LOCK_EX):
@@ -87,7 +84,7 @@ class OpenFiles:
             fcntl.flock(self.state.fd, fcntl.LOCK_SH)
 
     def look(self) -> None:
-        """Check that the files are still in place. Raises: Replaced."""
+        """Check that the files are still in place. Raises: FilesReplaced."""
         try:
             _raise_if_changed(self._watch.check())
             database = os.stat(self._database)
@@ -95,21 +92,21 @@ class OpenFiles:
             _raise_if_changed(self._watch.check_all())
             raise Replaced(f"{error.filename} cannot be checked: {error.strerror}") from None
         if (database.st_mtime_ns, database.st_size) != self._content:
-            # While a checkpoint changes the file, this costs each transaction 0.2 ms. With fewer checks, acknowledged
-            # writes could be lost.
+            # While a checkpoint is changing the file, this costs each transaction 0.2 ms. Checking less often could
+            # lose acknowledged writes.
             difference = wal_check.difference(self._path, self.state)
             if difference is not None:
                 raise Replaced(f"{self._path} was overwritten: {difference}. {_ADVICE}")
             self._content = (database.st_mtime_ns, database.st_size)
 
     def lost_log(self) -> bool:
-        """Return whether only SQLite's log files were deleted, and there are no new ones. Then the log can be saved."""
+        """Return whether SQLite's log files were deleted and nothing else changed, so that the open log can be saved."""
         return self._watch.is_log_deleted() and self._watch.can_save_log()
 
     def leave(self) -> None:
-        """Give up the lock, before the database is closed.
+        """Unlock the state file. Call it before closing the database.
 
-        The last process to close the database removes the log, so the next one must not rely on what was recorded.
+        The last process to close the database removes the log, so the next process must not rely on the recorded files.
         """
         fcntl.flock(self.state.fd, fcntl.LOCK_UN)
 

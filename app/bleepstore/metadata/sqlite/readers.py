@@ -1,4 +1,4 @@
-"""Point reads of a bucket, or of a version with its bucket, and scans.
+"""The read side of the SQLite engine: point reads (a bucket, or a version with its bucket) and scans.
 
 A point read is usually one statement, on a connection that never waits for a lock.
 """
@@ -76,7 +76,7 @@ class Reader:
     # -- points --------------------------------------------------------------------------------------------------
 
     def look_up(self, bucket: str, key: str, version_id: str | None, inline: bool) -> Lookup:
-        """Raises: NoSuchBucket."""
+        """Return a bucket and one version, from the cache if possible. Raises: NoSuchBucket."""
         cache = self._cache
         if cache is None or version_id is not None:
             return self._point(_look_up, self, bucket, key, version_id, inline)
@@ -91,7 +91,7 @@ class Reader:
         return None if self._cache is None else self._cache.get(bucket, key, inline=inline)
 
     def bucket(self, name: str) -> Bucket:
-        """Raises: NoSuchBucket."""
+        """Return a bucket, from the cache if possible. Raises: NoSuchBucket."""
         cache = self._cache
         if cache is None:
             return self._point(_bucket, self, name)
@@ -103,7 +103,7 @@ class Reader:
         return found
 
     def rows(self, sql: str, params: Params) -> list[Any]:
-        """Return all rows of a statement that reads only a few."""
+        """Run a statement that reads only a few rows in the calling thread, and return them."""
         return self._point(_fetch, sql, params)
 
     def kept(self, id_: int, generation: int) -> Bucket | None:
@@ -125,7 +125,7 @@ class Reader:
             raise _failure(error) from error
         finally:
             self.points.give_back(connection)
-        # Another process is recovering the WAL, which takes a moment: wait for it in a thread and not on the hub.
+        # Another process is recovering the WAL. Wait for it in a thread, so that the hub is not blocked.
         result: R = runtime.offload(self._wait, function, args)
         return result
 
@@ -140,15 +140,15 @@ class Reader:
     # -- scans ---------------------------------------------------------------------------------------------------
 
     def scan_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Return all rows of one statement, run in the scan pool. The caller should convert them in its own thread.
+        """Run one statement in the scan pool and return its raw rows. The caller should convert them in its own thread.
 
-        Python code in a second thread would compete with the hub for the GIL, and each would often wait for the other.
+        Converting them in the pool would make that thread and the hub contend for the GIL.
         """
         rows: Sequence[Any] = self.scan(_all_rows, sql, params)
         return rows
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Do as `scan_rows` for the statement of a listing. A short one runs in the calling thread."""
+        """Like `scan_rows`, but for a listing statement, which runs in the calling thread if it is short."""
         try:
             found = self._short_scans.rows(sql, params)
         except (apsw.Error, UnicodeDecodeError) as error:
@@ -178,7 +178,7 @@ def _all_rows(read: Callable[[str, Params], Sequence[Any]], sql: str, params: Pa
 
 
 def _failure(error: apsw.Error | UnicodeDecodeError) -> S3Error:
-    """Return the S3 error for a failed read. Clients get an error, and never an answer that might be wrong."""
+    """Return the S3 error for a failed read. Clients get an error rather than a result that might be wrong."""
     if isinstance(error, apsw.InterruptError):
         return SlowDown("The listing took too long while much was written. Please reduce your request rate.")
     if isinstance(error, apsw.CorruptError | apsw.NotADBError | UnicodeDecodeError) or checksums.is_mismatch(error):
@@ -196,8 +196,8 @@ def _look_up(
     row = _look_up_row(connection, bucket, key, version_id, inline)
     kept = reader.kept(row[0], row[1])
     if kept is None:
-        # This process has not read the bucket since its last change. If the generation read now is the same as in the
-        # row, the bucket has not changed since the row's snapshot.
+        # This process has not read the bucket since it last changed. If the generation read now matches the row's, the
+        # bucket has not changed since the row was read.
         kept = _read_bucket(connection, bucket)
         if (kept.id, kept.generation) != (row[0], row[1]):
             row, kept = _look_up_both(connection, bucket, key, version_id, inline)
@@ -212,7 +212,7 @@ def _look_up(
 def _look_up_both(
     connection: apsw.Connection, bucket: str, key: str, version_id: str | None, inline: bool
 ) -> tuple[tuple[Any, ...], Bucket]:
-    """Return the row and the bucket from one snapshot, for a bucket that has changed between two reads."""
+    """Read the row and the bucket in one transaction. Used when the bucket changed between two separate reads."""
     connection.execute("BEGIN")
     try:
         return _look_up_row(connection, bucket, key, version_id, inline), _read_bucket(connection, bucket)

@@ -1,10 +1,11 @@
-"""Renew the checksums of pages that another program has written.
+"""Recomputes the page checksums after another program has written to the database.
 
-Programs such as sqlite3 do not maintain the checksums on our pages (checksums.py). When somebody opens the database of
-a killed server with one of them, it also copies the log into the database file, and those pages then seem damaged.
-Copies made by such a program seem damaged too. If the file shows that this has happened, a start checks the whole file
-and renews the checksums of all pages. Wrong checksums without this explanation are damage, until the operator says
-otherwise.
+Programs such as sqlite3 do not maintain our page checksums (checksums.py). If such a program opens the database of a
+killed server, it copies the log into the database file, and those pages then appear damaged. So do copies that it
+makes.
+
+If the file shows signs of this, the server checks the whole file at start-up and recomputes all checksums. Any other
+checksum mismatch is treated as damage, unless the operator runs `bleepstore fsck --renew-checksums`.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ _log = getLogger("bleepstore.metadata")
 
 
 def reseal_where_explained(path: str, state: State) -> None:
-    """Renew the checksums if another program has written the file. Call it at a start, before anything is read.
+    """Renew the checksums if another program has written the file. Call it at start-up, before any read.
 
     Raises: ServiceUnavailable, apsw.Error.
     """
@@ -37,7 +38,7 @@ def reseal_where_explained(path: str, state: State) -> None:
 
 
 def reseal_as_told(path: str) -> None:
-    """Renew the checksums of a file if some are wrong. The operator knows that another program has written it."""
+    """Renew the checksums if any are wrong. Used when the operator confirms that another program wrote the file."""
     state = State(path)
     try:
         if not _is_sealed(path):
@@ -47,9 +48,10 @@ def reseal_as_told(path: str) -> None:
 
 
 def reseal(path: str, state: State) -> None:
-    """Check the file and rewrite it with a checksum on each page. Nobody else may use it meanwhile.
+    """Check the file's integrity and rewrite it with a checksum on each page. The file must not be in use.
 
-    This needs as much free space as the database takes. Raises: ServiceUnavailable if the file is damaged; apsw.Error.
+    This needs as much free space as the database occupies. Raises: ServiceUnavailable if the file is damaged;
+    apsw.Error.
     """
     checksums.load()
     state.write(Record.CONTENT, None)
@@ -67,15 +69,15 @@ def reseal(path: str, state: State) -> None:
 
 
 def _was_written_elsewhere(path: str, state: State) -> bool:
-    """Return whether the file has no log, and its content differs from what we recorded.
+    """Return whether the file has no log and differs from the content that the state file records.
 
-    Then another program has copied the log into the file, or somebody has replaced the file by a copy.
+    In that case, another program has copied the log into the file, or the file was replaced by a copy.
     """
     noted = state.read(Record.CONTENT)
     if not os.path.exists(path) or not noted or sqlite_files.has_log(path):
         return False
     try:
-        # SQLite's own file layer, "unix", does not compare checksums.
+        # SQLite's standard VFS, "unix", does not verify checksums.
         with closing(open_without_log(path, vfs="unix")) as connection:
             return content_of(connection) != Content(**noted)
     except (apsw.Error, TypeError):

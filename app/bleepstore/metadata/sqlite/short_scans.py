@@ -1,7 +1,7 @@
-"""Short scans. They run in the calling thread, because going to the scan pool and back takes longer than they do.
+"""Runs short scans in the calling thread, where they take less time than a round trip to the scan pool.
 
-How long a scan is shows only while it runs. One that exceeds the bounds is ended, and belongs in the scan pool. So do
-others like it for a while, without an attempt here.
+The length of a scan is not known in advance. A scan that exceeds the limits is aborted and rerun in the scan pool. For
+LONG_FOR_S afterwards, scans with the same statement, bucket and prefix go straight to the pool.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ import apsw
 from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sqlite.connections import Readers
 
-STEPS_MAX: Final = 4_000  # of SQLite's virtual machine: about 70 µs, or 100 entries
+STEPS_MAX: Final = 4_000  # SQLite virtual machine steps: about 70 µs, or 100 entries
 STEPS_BETWEEN_LOOKS: Final = 500
-PAGES_MAX: Final = 24  # read from the file, where each may have to wait for the disk
+PAGES_MAX: Final = 24  # page cache misses, each of which may wait for the disk
 LONG_FOR_S: Final = 1.0
 LONG_ONES_MAX: Final = 1_024
 
@@ -28,7 +28,7 @@ class ShortScans:
     def __init__(self, readers: Readers, clock_s: Callable[[], float] = time.monotonic) -> None:
         self._readers = readers
         self._clock_s = clock_s
-        self._long: dict[tuple[str, object, object], float] = {}  # statement, bucket and prefix -> when it was ended
+        self._long: dict[tuple[str, object, object], float] = {}  # (statement, bucket, prefix) -> time of abort
 
     def rows(self, sql: str, params: Params) -> list[Any] | None:
         """Return all rows of a statement, or None if it has to run in the scan pool. Raises: apsw.Error."""
@@ -53,7 +53,7 @@ class ShortScans:
 
 
 def _bounds(connection: apsw.Connection) -> Callable[[], bool]:
-    """Return a progress handler that ends a statement beyond the bounds."""
+    """Return a progress handler that aborts a statement once it exceeds STEPS_MAX or PAGES_MAX."""
     looks, pages = 0, _pages_read(connection)
 
     def is_over() -> bool:

@@ -1,10 +1,11 @@
-"""Copy the database file while writers are running, and restore such a copy.
+"""Copies the database file while writers are running, and restores such a copy.
 
-The copy is made page by page in one read transaction, so it shows the database at one moment. Unchanged pages have the
-same places in every copy. Writers continue meanwhile, but SQLite cannot restart its write-ahead log before the read
-transaction ends, and the writer refuses requests when the log becomes too long. So if the log grows faster than the
-copy, the copy takes the write turn now and then, for at most TURN_MAX_S. This slows writers down for a while, but
-refuses none.
+The copy is made page by page in one read transaction, so it is a consistent snapshot. Unchanged pages have the same
+offsets in every copy.
+
+Writers continue in the meantime, but SQLite cannot restart its write-ahead log until the read transaction ends, and the
+writer rejects requests when the log becomes too long. So if the log grows faster than the copy advances, the copy
+periodically takes the write lock, for at most LOCK_MAX_S. This slows writers down, but rejects none of their requests.
 """
 
 from __future__ import annotations
@@ -33,10 +34,10 @@ from bleepstore.util import file_modes
 from bleepstore.util.sqlite_files import file_size
 
 STEP_PAGES: Final = 1_024
-STEP_INSTRUCTIONS: Final = 1_000_000  # of SQLite's virtual machine: a few milliseconds
+STEP_INSTRUCTIONS: Final = 1_000_000  # SQLite virtual machine steps: a few milliseconds
 TRIES_MAX: Final = 3
 TURN_MAX_S: Final = 0.25
-# How much of its room the log may use before writers are slowed down, at the beginning and at the end of the copy.
+# The share of its headroom that the log may use before writers are slowed down, at the start and the end of the copy.
 FIRST_SHARE: Final = 0.25
 LAST_SHARE: Final = 0.75
 CACHE_KIB: Final = 2_048
@@ -80,7 +81,7 @@ class SqliteCopy(MetadataCopy):
         """Open the copy at `path`. `progress` is called during every long statement."""
         self._path = path
         self.size_bytes = os.stat(path).st_size
-        # Nobody changes the copy any more. Without `immutable`, SQLite would create a log beside it.
+        # The copy is never changed again. Without `immutable`, SQLite would create a log next to it.
         self._connection = open_without_log(path)
 
         def go_on() -> bool:
@@ -113,7 +114,7 @@ class SqliteCopy(MetadataCopy):
                 yield piece
 
     def check(self) -> None:
-        """Raises: ServiceUnavailable."""
+        """Run SQLite's quick integrity check on the copy. Raises: ServiceUnavailable."""
         found = self._connection.execute("PRAGMA quick_check(1)").get
         if found != "ok":
             raise ServiceUnavailable(f"The metadata are damaged: {found}. `bleepstore fsck` says more.")
@@ -124,7 +125,7 @@ class SqliteCopy(MetadataCopy):
 
 
 def copy(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], object]) -> SqliteCopy:
-    """Copy the database at `path` to the new file `to`. `progress` is called with the share that is done, up to 1.
+    """Copy the database at `path` to the new file `to`. `progress` is called with the fraction done, up to 1.
 
     Raises: ServiceUnavailable.
     """
@@ -160,13 +161,13 @@ def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[fl
             _begin_with_checksums(target, int(source.execute("PRAGMA page_size").get))
         log = _Log(path, wal_limit_bytes)
         source.execute("BEGIN")
-        patiently(lambda: source.execute("SELECT sequence FROM plan").fetchall())  # the copy shows this moment
+        patiently(lambda: source.execute("SELECT sequence FROM plan").fetchall())  # starts the snapshot
         with target.backup("main", source, "main") as backup:
             while not backup.done:
                 backup.step(STEP_PAGES)
                 if log.is_ahead_of(backup):
                     _catch_up(backup, log, turnstile)
-                progress(1 - backup.remaining / max(backup.page_count, 1))  # not in the write turn: it may write
+                progress(1 - backup.remaining / max(backup.page_count, 1))  # may write, so never under the write lock
                 if log.is_too_long():
                     return False
         return True
@@ -177,9 +178,9 @@ def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[fl
 
 
 def _begin_with_checksums(target: apsw.Connection, page_size: int) -> None:
-    """Write a first page that asks for checksums, so that the file layer computes them for all pages of the copy.
+    """Write a first page that enables checksums, so that the VFS computes them for all pages of the copy.
 
-    Pages that come from the write-ahead log have no correct checksums yet, and the copy may write the first page last.
+    Pages from the write-ahead log have no correct checksums yet, and the backup may write the real first page last.
     """
     target.reserve_bytes(reserve=checksums.RESERVED_BYTES)
     target.execute(f"PRAGMA page_size = {page_size}").fetchall()
@@ -187,7 +188,7 @@ def _begin_with_checksums(target: apsw.Connection, page_size: int) -> None:
 
 
 def _catch_up(backup: apsw.Backup, log: _Log, turnstile: Turnstile) -> None:
-    """Continue the copy with the write turn held, so that the log does not grow."""
+    """Continue the copy while holding the write lock, so that the log does not grow."""
     turnstile.enter()
     try:
         until_s = time.monotonic() + TURN_MAX_S
@@ -217,10 +218,10 @@ class _Log:
 
 
 def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
-    """Restore a copy to `path`, where there must be no database. Afterwards it is complete and durable, or not there.
+    """Restore a copy to `path`, atomically and durably. No database may exist there yet.
 
-    Leases are dropped, because their holders are gone. `edit_notes` is as for `MetadataStore.restore`.
-    Raises: SchemaMismatch if a newer version made the copy; ServiceUnavailable.
+    Leases are dropped, because their holders are gone. `edit_notes` is described in `MetadataStore.restore`. Raises:
+    SchemaMismatch if a newer release made the copy; ServiceUnavailable.
     """
     for each in (path, f"{path}-wal", f"{path}-journal"):
         if os.path.lexists(each):
@@ -228,7 +229,7 @@ def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
     unfinished = f"{path}.restoring"
     try:
         file_modes.make_directories(os.path.dirname(path) or ".")
-        # Files that an earlier database left behind are of no use to this one.
+        # Remove the auxiliary files that an earlier database may have left behind.
         for each in (*_beside(path), unfinished, *_beside(unfinished)):
             _remove(each)
         with open(file_modes.open_file(unfinished, os.O_WRONLY | os.O_EXCL), "wb") as file:
@@ -265,7 +266,7 @@ def _put_right(path: str, edit_notes: EditNotes) -> None:
 
 
 def _beside(path: str) -> list[str]:
-    """Return the paths of the files that exist beside a database while it is in use."""
+    """Return the paths of the auxiliary files that exist next to a database while it is in use."""
     return [f"{path}{end}" for end in ("-wal", "-shm", "-journal", ".slots", ".next", ".turn", ".state", ".ballast")]
 
 

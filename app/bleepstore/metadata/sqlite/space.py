@@ -1,8 +1,8 @@
-"""Free space on the database's disk: the reserve, which uploads may not use, and the ballast, whose space deletes use.
+"""Manages free space on the database's disk, so that deletes still work when the disk fills up.
 
-SQLite needs space even to delete, because the WAL grows, and a checkpoint may grow the database file. So requests that
-grow the store are refused while less than the reserve is free. If the disk becomes full all the same, the ballast file
-is deleted, and its space lets deletes succeed until there is enough room again.
+SQLite needs space even to delete, because the WAL grows and a checkpoint may grow the database file. Requests that grow
+the store are therefore rejected while free space is below a *reserve*. If the disk fills up anyway, a preallocated
+*ballast* file is deleted. Its space lets deletes succeed until there is enough room again.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ _WAL_LIMIT_MIN_BYTES: Final = 8 * MIB
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """Limits that follow from the size of a disk.
+    """The reserve, the ballast size and the WAL limits for a disk of a given size.
 
-    Unless it is configured, the reserve is at least twice the WAL's limit, except on disks below 64 MiB.
+    The default reserve is at least twice the WAL's limit, except on disks below 64 MiB.
     """
 
     reserve_bytes: int
@@ -39,9 +39,9 @@ class Bounds:
 
 
 def bounds_for(disk_bytes: int, reserve_bytes: int | str) -> Bounds:
-    """Return the limits for a disk. `reserve_bytes` is the setting: a number, or "auto".
+    """Return the limits for a disk. `reserve_bytes` is the configured value: a number, or "auto".
 
-    "auto" means 5 % of the disk, but at most 1 GiB, and at least 64 MiB or a quarter of the disk, whichever is less.
+    "auto" means 5 % of the disk, but at most 1 GiB. Its minimum is 64 MiB or a quarter of the disk, whichever is less.
     """
     if isinstance(reserve_bytes, str):
         least = min(_SMALL_RESERVE_BYTES, disk_bytes // 4)
@@ -63,7 +63,7 @@ def ballast_of(path: str) -> str:
 
 
 class DiskSpace:
-    """The disk that holds the database at `path`. The writer uses this in its write turn."""
+    """Tracks free space and the ballast on the database's disk. The writer calls it under the write lock."""
 
     def __init__(self, path: str, reserve_bytes: int | str) -> None:
         self._directory = os.path.dirname(path) or "."
@@ -76,7 +76,7 @@ class DiskSpace:
         return status.f_bavail * status.f_frsize
 
     def shortage(self) -> str | None:
-        """Return why requests that need disk space are refused now, for the operator, or None while there is room."""
+        """Return a message for the operator if free space is below the reserve, or None if there is enough."""
         free_bytes = self.free_bytes()
         if free_bytes < self.bounds.reserve_bytes:
             return (
@@ -92,7 +92,7 @@ class DiskSpace:
             return False
 
     def drop_ballast(self) -> bool:
-        """Delete the ballast. Return whether there was any."""
+        """Delete the ballast file. Return whether it existed."""
         try:
             os.unlink(self._ballast)
         except OSError:

@@ -1,11 +1,11 @@
-"""A small file beside the database, `<database>.state`, which records what the database's files should be.
+"""The state file, `<database>.state`, which records the expected state of the database's files.
 
-    offset 0     {"epoch": …, "schema": …, "sequence": …}   what the database file alone contains at least
+    offset 0     {"epoch": …, "schema": …, "sequence": …}   the minimum content of the database file, without its log
     offset 512   {"-wal": "device:inode", …}                the files that all processes using the database have open
     offset 1024  {"check": "due"}                           the rows must be checked before the next search for orphans
 
-Each record is replaced in place by one write, and commits do not wait until it is on the disk. If a record is missing
-or damaged, one check is skipped, and SQLite recovers as it would without this file.
+Each record is replaced in place by one write, and commits do not wait for it to be synced. If a record is missing or
+damaged, the check that needs it is skipped, and SQLite recovers as it would without this file.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class State:
         try:
             os.pwrite(self.fd, text.ljust(RECORD_BYTES - 1) + b"\n", record * RECORD_BYTES)
         except OSError:
-            os.ftruncate(self.fd, 0)  # on a full disk: no records are better than outdated ones
+            os.ftruncate(self.fd, 0)  # the disk is full: missing records are safer than outdated ones
 
     def sync(self) -> None:
         os.fsync(self.fd)

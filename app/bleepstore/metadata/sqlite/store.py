@@ -1,4 +1,4 @@
-"""The metadata engine on embedded SQLite: one database file, and a writer thread per process. Processes take turns."""
+"""The metadata engine on embedded SQLite: one database file, and one writer thread in each process."""
 
 from __future__ import annotations
 
@@ -59,10 +59,10 @@ class SqliteStore(SqlStore):
         wait_max_s: float = runtime.QUEUE_WAIT_MAX_S,
         cache_max_bytes: int = 0,
     ) -> None:
-        """Keep the settings. Nothing is opened before `open`.
+        """Store the settings. No file is opened before `open` is called.
 
-        `reserve_bytes` is a number or "auto" (space.py). `wait_max_s` is how long a write may wait until it begins.
-        `cache_max_bytes` bounds the memory for small objects; 0 means no cache. With a cache, only one thread may call
+        `reserve_bytes` is a number or "auto" (space.py). `wait_max_s` is how long a write may wait before it starts.
+        `cache_max_bytes` limits the cache of small objects, and 0 disables it. With a cache, only one thread may call
         `look_up` and `bucket`.
         """
         self.path = path
@@ -83,7 +83,7 @@ class SqliteStore(SqlStore):
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
-        """Raises: ConfigError if the SQLite library is too old, or unsafe for the configured number of workers."""
+        """Create the engine. Raises: ConfigError if SQLite is too old, or unsafe for the configured number of workers."""
         workers = config.server.workers
         check_library(apsw.sqlite_lib_version(), workers if isinstance(workers, int) else 1)
         sqlite, storage = config.metadata.sqlite, config.storage
@@ -98,7 +98,7 @@ class SqliteStore(SqlStore):
     def from_path(cls, path: str | os.PathLike[str], *, cache_max_bytes: int = 0) -> Self:
         return cls(os.fspath(path), cache_max_bytes=cache_max_bytes)
 
-    # -- life ----------------------------------------------------------------------------------------------------
+    # -- opening and closing -------------------------------------------------------------------------------------
 
     def migrate(self) -> None:
         """Create the database file, or migrate it to the current schema. The caller holds the exclusive data lock.
@@ -202,10 +202,10 @@ class SqliteStore(SqlStore):
         return "" if health is None or health.ok else health.detail
 
     def queue_depth(self) -> int:
-        """Return about how many writes wait for this process's writer."""
+        """Return the approximate number of writes queued for this process's writer."""
         return 0 if self._writer is None else self._writer.depth()
 
-    # -- the two ways in -----------------------------------------------------------------------------------------
+    # -- access to the writer and the readers --------------------------------------------------------------------
 
     @property
     def _opened_writer(self) -> Writer:
@@ -235,7 +235,7 @@ class SqliteStore(SqlStore):
     def progress(self) -> int:
         found = int(self._read(notes.READ_PROGRESS, {})[0][0])
         if self._synchronous == "normal":
-            self.write(notes.SYNC, {})  # callers record the number elsewhere, so a power cut must not undo it
+            self.write(notes.SYNC, {})  # callers record the counter elsewhere, so it must survive a power cut
         return found
 
     # -- the files -----------------------------------------------------------------------------------------------
@@ -284,7 +284,7 @@ def _enter(path: str) -> OpenFiles:
 
 
 def _open_slots(path: str, space: DiskSpace) -> Slots:
-    """Open the slots file. On a full disk, drop the ballast for it, because deletes must work there too.
+    """Open the file of generation counters. On a full disk, delete the ballast to make room, so that deletes work.
 
     Raises: ServiceUnavailable.
     """

@@ -1,8 +1,7 @@
-"""Checks of SQLite's version: is it new enough, and may several processes write with it?
+"""Checks that the SQLite library is new enough, and whether it is safe for several writing processes.
 
-SQLite 3.7.0 to 3.51.2 can corrupt a database when one process restarts the WAL file while another one commits, which
-several workers do all the time.
-Source: the release notes of SQLite 3.51.3.
+SQLite 3.7.0 to 3.51.2 can corrupt a database when one process restarts the WAL while another commits, which multiple
+workers do all the time. Source: the release notes of SQLite 3.51.3.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ def is_safe_for_several(version: str) -> bool:
 
 
 def check_library(version: str, workers: int) -> None:
-    """Raises: ConfigError if the library is too old, or unsafe for this number of workers."""
+    """Check that the library is new enough, and safe for this number of workers. Raises: ConfigError."""
     if _parts(version) < OLDEST_VERSION:
         raise ConfigError(f"metadata.engine: SQLite {version} is too old; {_text(OLDEST_VERSION)} or newer is needed")
     if workers > 1 and not is_safe_for_several(version):

@@ -1,12 +1,10 @@
-"""Checks whether the write-ahead log belongs to the database file beside it.
+"""Checks that the write-ahead log belongs to the metadata database file (see util/sqlite_files.py).
 
-The log holds whole pages, and SQLite replays it onto any file with the right name. A backup that is copied over the
-database of a killed server would become a mixture of both. So each start gives the database file a new epoch,
-and each complete checkpoint records the last sequence that the file then contains (state.py). A file with another epoch
-or a lower sequence is another file or an older copy. A copy made by VACUUM or by SQLite's backup also has another
-schema number.
+Each start gives the database file a new random epoch, and each complete checkpoint records the file's last sequence in
+the state file (state.py). A file with a different epoch or a lower sequence is a foreign file or an older copy. A copy
+made by VACUUM or by SQLite's backup API also has a different schema number.
 
-The epoch is stored as SQLite's application id. It is on the first page, like the schema number, so it can be read
+The epoch is stored as SQLite's application id. Like the schema number, it is on the first page, so it can be read
 whatever the state of the other pages.
 """
 
@@ -26,7 +24,7 @@ _UNREADABLE: Final = (apsw.NotADBError, apsw.CantOpenError)
 
 
 class ForeignLog(ServiceUnavailable):
-    """The write-ahead log does not belong to the database file beside it."""
+    """The write-ahead log belongs to a different database file than the one next to it."""
 
 
 class Content(NamedTuple):
@@ -45,9 +43,10 @@ def content_of(connection: apsw.Connection) -> Content:
 
 
 def note_complete(state: State, connection: apsw.Connection) -> None:
-    """Record what the database file contains. Call it after a complete checkpoint, while nobody else writes.
+    """Record the database file's epoch, schema number and sequence in the state file.
 
-    The file alone then contains everything that the connection sees.
+    Call it after a complete checkpoint, while no other process writes. Only then does the file contain everything that
+    the connection sees.
     """
     state.write(Record.CONTENT, content_of(connection)._asdict())
 
@@ -59,10 +58,10 @@ def open_without_log(path: str, vfs: str | None = None) -> apsw.Connection:
 
 
 def difference(path: str, state: State) -> str | None:
-    """Describe how the database file differs from the expected one. Return None if it does not, or if nobody can tell.
+    """Describe how the database file differs from the state file's record. Return None if no difference is found.
 
-    This reads the file alone, without its log. A checkpoint may be changing the file, or a crash may have interrupted
-    one, so unreadable content does not count as a difference.
+    This reads the file without its log. A checkpoint may be changing the file, or a crash may have interrupted one, so
+    unreadable content does not count as a difference.
     """
     noted = state.read(Record.CONTENT)
     try:

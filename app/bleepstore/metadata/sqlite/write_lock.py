@@ -1,10 +1,10 @@
-"""The write turn: two file locks decide which process may write to the database.
+"""A fair lock between processes for writing to the database, built from two file locks.
 
     lock `next`; lock `turn`; unlock `next`; write; unlock `turn`
 
-A process that has just written must get `next` again, which a waiting process holds. So no process writes twice in a
-row while another one waits. SQLite's busy handler would poll instead, and with a single lock the last writer could win
-again and again.
+A process that has just written must acquire `next` again, and a waiting process already holds it. So no process writes
+twice in a row while another one waits. SQLite's busy handler would poll instead, and with a single lock the last writer
+could win repeatedly.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ from bleepstore.util import file_modes, procinfo
 
 
 class Turnstile:
-    """Takes and gives up the write turn for one process. Create it after fork. The locks end with their process."""
+    """One process's handle on the write lock. Create it after the fork. The lock is released if the process dies."""
 
     def __init__(self, path: str) -> None:
         self._next = file_modes.open_file(f"{path}.next", os.O_RDWR)
         self._turn = file_modes.open_file(f"{path}.turn", os.O_RDWR)
         self.is_held = False
-        self.gate = threading.Lock()  # held from `enter` to `leave`; others hold it to keep this process out
+        self.gate = threading.Lock()  # held from `enter` to `leave`; acquire it to keep this process from writing
 
     def enter(self) -> None:
-        """Wait for the write turn, without a time limit."""
+        """Acquire the write lock, waiting without a time limit."""
         assert not self.is_held
         self.gate.acquire()
         try:
@@ -47,7 +47,7 @@ class Turnstile:
             self.gate.release()
 
     def holder(self) -> str | None:
-        """Describe the other process that holds the write turn, or return None if the system does not tell."""
+        """Describe the other process that holds the write lock, or return None if the system does not report one."""
         for lock in (self._turn, self._next):
             others = [pid for pid in procinfo.lock_holders(os.fstat(lock).st_ino) if pid != os.getpid()]
             if others:

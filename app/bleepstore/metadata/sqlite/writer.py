@@ -1,12 +1,14 @@
-"""The writer: one thread per process that commits the queued requests in groups.
+"""The writer: one thread in each process that commits queued requests in groups (group commit).
 
-It waits for the write turn (write_lock.py), executes the queued requests in one transaction, and answers them only after
-COMMIT (I9). The changes of a group become visible together. A refused request undoes only its own changes, because each
-request runs in its own savepoint, or by the short way (simple_writes.py), which refuses before it changes anything.
+It waits for the write lock (write_lock.py), executes the queued requests in one transaction, and completes them only
+after COMMIT (I9). The changes of a group become visible together. A rejected request does not affect the others. It
+runs either in its own savepoint, or as a simple write (simple_writes.py), which is rejected before it changes anything.
 
-There are three kinds of failure. If a request fails and SQLite is still in the transaction, only this request fails. If
-SQLite has left the transaction, or BEGIN failed, nothing of the group happened, and all of it is refused. If COMMIT
-failed, the outcome is unknown, unless the disk was full: that is a refusal.
+There are three kinds of failure:
+
+ * A request fails and SQLite is still in the transaction. Only that request fails.
+ * SQLite has left the transaction, or BEGIN failed. Nothing took effect, and the whole group is rejected.
+ * COMMIT failed. The outcome is unknown, unless the disk was full, in which case the group is rejected.
 """
 
 from __future__ import annotations
@@ -34,8 +36,8 @@ from bleepstore.metadata.sqlite.simple_writes import Lane
 from bleepstore.metadata.sqlite.space import DiskSpace
 from bleepstore.metadata.sqlite.write_lock import Turnstile
 
-# A write turn takes at most GROUP_ROWS_MAX requests. When one of the other two limits is reached, the transaction is
-# committed, and the next one begins in the same turn.
+# A group has at most GROUP_ROWS_MAX requests. When one of the other two limits is reached, the writer commits and
+# begins the next transaction without releasing the write lock.
 GROUP_ROWS_MAX: Final = 256
 GROUP_BYTES_MAX: Final = 4 << 20
 GROUP_MS_MAX: Final = 20
@@ -46,17 +48,17 @@ class Watch(Protocol):
     """Receives the writer's measurements, in the writer's thread."""
 
     def committed(self, writes: int, seconds: float) -> None:
-        """Count a COMMIT of `writes` requests, and how long it took."""
+        """Record a COMMIT of `writes` requests and its duration."""
 
     def busy(self) -> None:
         """Count an attempt that found SQLite busy."""
 
     def checkpointed(self, seconds: float) -> None:
-        """Count a step of a checkpoint, and how long it took."""
+        """Record one step of a checkpoint and its duration."""
 
 
 class Writer:
-    """Runs the writer's thread. Create it after fork.
+    """Runs the writer's thread. Create it after the fork.
 
     `connect` opens the write connection. It is called again after an error that may have left the connection unusable.
     """
@@ -75,7 +77,7 @@ class Writer:
         files: OpenFiles | None = None,
         is_lazy: bool = False,
     ) -> None:
-        """`files` are checked before and after each transaction. `is_lazy`: the connections do not sync each commit."""
+        """`files` is checked before and after each transaction. Set `is_lazy` if commits are not synced by default."""
         self._watch = watch
         self._files = files
         self._is_lazy = is_lazy
@@ -88,8 +90,8 @@ class Writer:
         self._now_ms = now_ms
         self._wait_max_s = wait_max_s
         self._connection: apsw.Connection | None = None
-        self._refused: Exception | None = None  # why this turn refuses every request
-        self._shortage: str | None = None  # why this turn refuses requests that need disk space
+        self._refused: Exception | None = None  # if set, every request of this group fails with it
+        self._shortage: str | None = None  # if set, why requests that need disk space are rejected
         self._is_logging = False
         self._sequence = 0  # the last sequence number assigned before this transaction
         self._busy_since_s: float | None = None
@@ -100,7 +102,7 @@ class Writer:
         )
 
     def start(self) -> None:
-        """Raises: whatever `connect` raises."""
+        """Open the write connection and start the thread. Raises: any error of `connect`."""
         self._open()
         self._thread.start()
 
@@ -112,9 +114,9 @@ class Writer:
             self._connection = None
 
     def submit(self, request: Request) -> Any:
-        """Return the result of a request after its commit.
+        """Queue a request, and return its result after the commit.
 
-        Raises: the refusal; SlowDown if the request did not begin in time; ServiceUnavailable; OutcomeUnknown.
+        Raises: the request's own S3 error; SlowDown if it did not start in time; ServiceUnavailable; OutcomeUnknown.
         """
         return self._thread.submit(request, self._wait_max_s)
 
@@ -132,11 +134,11 @@ class Writer:
         return Health(False, "the metadata writer is busy") if health.ok and not is_done else health
 
     def depth(self) -> int:
-        """Return about how many requests are waiting."""
+        """Return the approximate number of queued requests."""
         return self._thread.depth()
 
     def health(self) -> Health:
-        """Report what is known from the last turn. Only `probe` finds out whether the next one would work."""
+        """Report the writer's health as of its last transaction. Only `probe` tests whether a new one would succeed."""
         since_s = self._busy_since_s
         if since_s is not None and time.monotonic() - since_s > 1:
             holder = self._turnstile.holder()
@@ -151,7 +153,7 @@ class Writer:
     # -- in the thread -------------------------------------------------------------------------------------------
 
     def _prepare(self) -> None:
-        """Wait for the write turn and begin a transaction. Submitters can still withdraw their requests meanwhile."""
+        """Acquire the write lock and begin a transaction. Until then, submitters can still withdraw their requests."""
         self._busy_since_s = time.monotonic()
         try:
             self._turnstile.enter()
@@ -163,7 +165,7 @@ class Writer:
             self._refused = refusal_of(error)
 
     def _begin(self) -> Exception | None:
-        """Begin a transaction. Return None, or the error with which to refuse the requests: none of them has begun."""
+        """Begin a transaction. Return None on success, or the error with which to reject the waiting requests."""
         self._are_replaced = False
         try:
             if self._files is not None:
@@ -189,8 +191,8 @@ class Writer:
                 connection.execute("BEGIN IMMEDIATE")
                 break
             except apsw.BusyError:
-                # This process holds the write turn, so no other server process is writing. It must be another program,
-                # for example a tool with which an operator has opened the file.
+                # This process holds the write lock, so no other server process is writing. Another program must have
+                # locked the database, for example a tool that an operator has opened it with.
                 if self._watch is not None:
                     self._watch.busy()
                 if time.monotonic() > until_s:
@@ -224,7 +226,8 @@ class Writer:
                 if left:
                     self._refused = self._begin()
         except BaseException as error:
-            # Every ticket needs an answer, or its submitter would wait forever. These may have been committed or not.
+            # Every ticket needs an outcome, or its submitter would wait forever. It is unknown whether the remaining
+            # requests were committed.
             fail([ticket for ticket in tickets if ticket.result is None and ticket.error is None], unknown(error))
             self._reopen()
         self._rest()
@@ -232,7 +235,7 @@ class Writer:
     def _transaction(
         self, tickets: list[Ticket], *, has_savepoints: bool = False, may_retry: bool = True
     ) -> list[Ticket]:
-        """Execute as many requests as fit into the transaction that has begun, and commit. Return the other tickets."""
+        """Execute as many requests as fit into the open transaction, and commit. Return the remaining tickets."""
         connection = self._connection
         assert connection is not None
         now_ms, until_s, size_bytes = self._now_ms(), time.monotonic() + GROUP_MS_MAX / 1000, 0
@@ -252,7 +255,7 @@ class Writer:
         except Exception as error:
             if isinstance(error, apsw.FullError) or not connection.in_transaction:
                 return self._start_over(tickets, error, may_retry)
-            # A request failed on the short way, which has no savepoints: repeat the whole group with them.
+            # A simple write failed, and it has no savepoint to roll back to. Repeat the whole group with savepoints.
             connection.execute("ROLLBACK")
             self._refused = self._begin()
             if self._refused is None:
@@ -262,7 +265,7 @@ class Writer:
         return self._commit(connection, tickets, outcomes, may_retry=may_retry)
 
     def _do(self, connection: apsw.Connection, lane: Lane | None, request: Request, now_ms: int) -> object:
-        """Execute a request and return its result or its error. Raises: Lost; whatever the short way raises."""
+        """Execute a request and return its result or error. Raises: TransactionLost; any error of a simple write."""
         if self._shortage is not None and request.mutation.grows:
             return SlowDown(self._shortage)
         if lane is not None:
@@ -283,18 +286,19 @@ class Writer:
     def _commit(
         self, connection: apsw.Connection, tickets: list[Ticket], outcomes: list[object], *, may_retry: bool
     ) -> list[Ticket]:
-        """Commit, and answer the requests that were executed. Return the other tickets, which have no answer yet."""
+        """Commit, and set the outcomes of the executed requests. Return the tickets that have not been executed."""
         done, rest = tickets[: len(outcomes)], tickets[len(outcomes) :]
         slots = _slots_of(done, outcomes)
         if self._slots.values[IDENTITIES_SLOT] & 1:
-            # A writer has died in its commit. Users change so seldom that the slot could stay odd for long.
+            # A writer died during its commit. Identities change so rarely that their generation counter could stay odd,
+            # and disable caching, for a long time.
             slots.append(IDENTITIES_SLOT)
         self._slots.begin(slots)
         began_s = time.perf_counter()
         try:
             connection.execute("COMMIT")
         except apsw.FullError as error:
-            # A commit takes effect with its last page, and that did not fit: this is a refusal, not an unknown outcome.
+            # A commit takes effect with its last page, which did not fit on the disk. So the commit certainly failed.
             self._slots.end(slots)
             return self._start_over(tickets, error, may_retry)
         except apsw.Error as error:
@@ -321,9 +325,9 @@ class Writer:
         return rest
 
     def _make_sure(self, connection: apsw.Connection, done: list[Ticket]) -> None:
-        """Sync a lazy commit if blobs may be deleted because of it. Then check that its files are still in place.
+        """Sync an unsynced commit if it allows blobs to be deleted. Then check that the files are still in place.
 
-        Raises: Replaced, apsw.Error.
+        Raises: FilesReplaced, apsw.Error.
         """
         if self._is_lazy and any(ticket.item.mutation.frees for ticket in done):
             sync_log(connection)
@@ -331,9 +335,9 @@ class Writer:
             self._files.look()
 
     def _start_over(self, tickets: list[Ticket], error: Exception, may_retry: bool) -> list[Ticket]:
-        """Handle a transaction that was lost and changed nothing. Return the tickets that are still without an answer.
+        """Handle a transaction that failed without changing anything. Return the tickets that still have no outcome.
 
-        On a full disk, drop the ballast and try once more, so that deletes succeed. Otherwise refuse all tickets.
+        On a full disk, delete the ballast and retry once, so that deletes succeed. Otherwise reject all tickets.
         """
         self._trouble = f"a transaction failed: {error}"
         self._reopen()
@@ -346,7 +350,7 @@ class Writer:
         return []
 
     def _rest(self) -> None:
-        """End a transaction that is still open, and give up the write turn unless housekeeping is due."""
+        """Roll back any open transaction, and release the write lock unless a checkpoint or housekeeping is due."""
         connection = self._connection
         try:
             if connection is not None and connection.in_transaction:
@@ -357,7 +361,7 @@ class Writer:
             self._leave()
 
     def _settle(self) -> None:
-        """Do the housekeeping that is due, after the requests were answered and before the write turn ends."""
+        """Run any checkpoint and housekeeping that are due after a group has completed, then release the write lock."""
         connection = self._connection
         try:
             if self._turnstile.is_held and connection is not None:
@@ -402,9 +406,9 @@ class Writer:
 
 
 def _in_doubt(done: list[Ticket], rest: list[Ticket], error: Exception) -> list[Ticket]:
-    """Answer `done` with an unknown outcome and refuse `rest`, which did not happen. Return no tickets: none is left.
+    """Fail `done` with OutcomeUnknown, and reject `rest`, which was never executed. Return an empty list of tickets.
 
-    The slots stay odd, so that all processes read these keys and buckets from the database and not from their caches.
+    The generation counters stay odd, so all processes bypass their caches for the affected keys and buckets.
     """
     fail(done, unknown(error))
     fail(rest, refusal_of(error))
@@ -412,7 +416,7 @@ def _in_doubt(done: list[Ticket], rest: list[Ticket], error: Exception) -> list[
 
 
 def _slots_of(tickets: list[Ticket], outcomes: list[object]) -> list[int]:
-    """Return the slots of everything that the successful requests change (metadata/sql/generations.py)."""
+    """Return the generation counters that the successful requests must advance (metadata/sql/generations.py)."""
     found = [
         ticket.item.slot()
         for ticket, outcome in zip(tickets, outcomes, strict=True)

@@ -1,10 +1,13 @@
-"""Keeps blobs in one SQLite file, in chunks. With the metadata a store is two files, for small sites and tests.
+"""The storage backend that keeps all blobs in one SQLite file, in chunks. It is meant for small sites and tests.
 
-If a blob has several chunks, each is written in a short transaction of its own, so that nobody waits for a slow client.
-The last transaction makes the blob visible. Each unfinished blob names the process that writes it. If that process has
-died, its lock is free, and `clean_up` removes the chunks.
-`delete` only marks a blob. Its chunks stay for READERS_MAX_S, because a reader fetches them one by one, and no
-transaction may stay open for so long.
+Together with the metadata database, a store then consists of two files.
+
+Each chunk is written in its own short transaction, so that a slow client blocks no other writer. The last transaction
+makes the blob visible. An unfinished blob records the process that is writing it. If that process dies, its lock is
+released, and `clean_up` removes the chunks.
+
+`delete` only marks a blob as deleted. Its chunks stay for READERS_MAX_S, because a reader fetches them one by one, and
+no transaction may stay open that long.
 """
 
 from __future__ import annotations
@@ -41,19 +44,19 @@ from bleepstore.util import file_modes
 if TYPE_CHECKING:
     from bleepstore.config import Config
 
-GARBAGE_GRACE_S: Final = 60  # a reader may open the later parts of an object this long after it looked up the version
-READERS_MAX_S: Final = 900  # an open body can be read to its end for this long after its blob was deleted
+GARBAGE_GRACE_S: Final = 60  # how long after the lookup a reader may still open an object's later parts
+READERS_MAX_S: Final = 900  # how long an open body stays readable after its blob was deleted
 SCAN_PAGE: Final = 1_000
-REAPED_CHUNKS_MAX: Final = 64  # deleted in one transaction
-REAPED_BLOBS_MAX: Final = 100  # in one call of `_reap`
+REAPED_CHUNKS_MAX: Final = 64  # chunks deleted in one transaction
+REAPED_BLOBS_MAX: Final = 100  # blobs removed in one call of `_reap`
 SAFE_FOR_SEVERAL: Final = 3_051_003  # older SQLite may corrupt a log that several processes write
 
 
 class SqliteStorage(ObjectStorage):
-    """Storage in one SQLite file.
+    """Stores blobs in one SQLite file.
 
-    `reserve_bytes`: writes are refused if they would leave less free space. None chooses by the size of the file
-    system.
+    Writes are rejected if they would leave less than `reserve_bytes` of free space. None derives the reserve from the
+    size of the file system.
     """
 
     name = "sqlite"
@@ -186,12 +189,12 @@ class SqliteStorage(ObjectStorage):
     # -- for the writer ------------------------------------------------------------------------------------------
 
     def require_space(self, size_bytes: int) -> None:
-        """Raises: SlowDown if `size_bytes` more would leave less free space than the reserve."""
+        """Check that `size_bytes` can be written without using up the reserve. Raises: SlowDown."""
         with failing():
             self._space.require(size_bytes)
 
     def begin(self, ref: BlobRef, chunk: memoryview) -> int:
-        """Store the first chunk of a blob that is not visible yet. Returns the blob's id."""
+        """Store the first chunk of a blob that is not visible yet, and return the blob's id."""
         with self._database.writing(durable=False) as connection:
             connection.execute(
                 "INSERT INTO blobs (ref, size_bytes, modified_ms, owner) VALUES (?, 0, ?, ?)",
@@ -202,16 +205,16 @@ class SqliteStorage(ObjectStorage):
             return blob_id
 
     def go_on(self, blob_id: int, number: int, chunk: memoryview) -> None:
-        """Store another chunk. Raises: InternalError if another process took this one for dead."""
+        """Store another chunk. Raises: InternalError if another process presumed this one dead and removed the blob."""
         with self._database.writing(durable=False) as connection:
             if not rows(connection, "SELECT 1 FROM blobs WHERE id = ? AND owner IS NOT NULL", (blob_id,)):
                 raise _taken_away()
             _insert_chunk(connection, blob_id, number, chunk)
 
     def finish(self, ref: BlobRef, blob_id: int | None, number: int, rest: memoryview, size_bytes: int) -> None:
-        """Make the blob visible, and durable with all its chunks (I2). `blob_id` is None if no chunk was stored before.
+        """Make the blob visible and all its chunks durable (I2). `blob_id` is None if no chunk has been stored yet.
 
-        Raises: InternalError if another process took this one for dead.
+        Raises: InternalError if another process presumed this one dead and removed the blob.
         """
         with self._database.writing(durable=True) as connection:
             now_ms = self._now_ms()
@@ -231,7 +234,7 @@ class SqliteStorage(ObjectStorage):
                 _insert_chunk(connection, blob_id, number, rest)
 
     def remove(self, blob_id: int) -> None:
-        """Delete a blob's chunks in slices, then its row. Safe to repeat."""
+        """Delete a blob's chunks in batches, and then its row. Safe to repeat."""
         first, end = chunk_id(blob_id, 0), chunk_id(blob_id + 1, 0)
         while True:
             with self._database.writing(durable=False) as connection:
@@ -245,12 +248,12 @@ class SqliteStorage(ObjectStorage):
                     connection.execute("DELETE FROM blobs WHERE id = ?", (blob_id,))
                     return
 
-    # -- parts ---------------------------------------------------------------------------------------------------
+    # -- internals -----------------------------------------------------------------------------------------------
 
     def _owner(self) -> str:
-        """Return the name of this process's directory.
+        """Return the name of this process's lock directory, which identifies it as the writer of unfinished blobs.
 
-        If somebody has removed it, a new one is created for the next blobs.
+        If the directory was removed, a new one is created for later blobs.
         """
         with suppress(FileExistsError):
             file_modes.make_directory(self._owners)
@@ -274,10 +277,7 @@ class SqliteStorage(ObjectStorage):
             return [row[0] for row in rows(connection, "SELECT id FROM blobs WHERE owner = ?", (owner,))]
 
     def _reap(self, limit: int) -> int:
-        """Remove up to `limit` blobs that were deleted so long ago that nobody reads them any more.
-
-        Returns how many.
-        """
+        """Remove up to `limit` deleted blobs whose readers have run out of time, and return their number."""
         before_ms = self._now_ms() - self._readers_max_ms
         with self._database.reading() as connection:
             found = rows(
@@ -294,7 +294,7 @@ class SqliteStorage(ObjectStorage):
             start = stop
 
     def _bytes(self, blob_id: int, start: int, end: int) -> bytes:
-        """Return bytes of one chunk, without reading the pages of others. Raises: InternalError if they are missing."""
+        """Return a byte range within one chunk, without reading other chunks. Raises: InternalError if it is missing."""
         if start == end:
             return b""
         with self._database.reading() as connection:

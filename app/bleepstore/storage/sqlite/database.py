@@ -1,10 +1,10 @@
-"""The database file of `storage.backend: sqlite`: its tables, its connections, and the turns of its writers.
+"""The database file of `storage.backend: sqlite`: its tables, its connections and its write lock.
 
     blobs      one row per blob; `owner` names the process that is still writing it, `deleted_ms` is when it was deleted
     chunks     CHUNK_BYTES of a blob each, the last one may be shorter; the id combines blob id and chunk number
-    identity   one row, the mark, which says whose blobs these are; versions that do not know the table ignore it
+    identity   one row with the ownership marker, which names the store that owns the blobs; older releases ignore it
 
-The metadata have a different file, so that a small object's row does not wait in the log behind the pages of a large
+The metadata is in a separate file, so that a small object's row never waits in the log behind the pages of a large
 blob.
 """
 
@@ -28,7 +28,7 @@ from bleepstore.storage.sqlite.wal_check import OwnLog
 from bleepstore.util import file_modes
 
 CHUNK_BYTES: Final = 1 << 20
-CHUNKS_MAX: Final = 1 << 22  # of one blob: 4 TiB
+CHUNKS_MAX: Final = 1 << 22  # per blob: 4 TiB
 PAGE_SIZE_BYTES: Final = 16_384
 PAGES_PER_CHUNK: Final = CHUNK_BYTES // PAGE_SIZE_BYTES + 1
 CACHE_KIB: Final = 1_024
@@ -62,9 +62,9 @@ _SCHEMA = (
 
 
 class Database:
-    """Any thread may read. Writers take turns, across processes too.
+    """The storage database. Any thread may read, and a lock serialises writers across threads and processes.
 
-    Methods raise SlowDown, ServiceUnavailable, InternalError.
+    Methods raise SlowDown, ServiceUnavailable or InternalError.
     """
 
     def __init__(self, path: str) -> None:
@@ -76,7 +76,7 @@ class Database:
         self._log = OwnLog(self._path)
         self._log_pages = 0  # pages in the log after the last commit
         self._names: OpenedNames | None = None  # set while the database is open
-        self.had_mark = False  # if so, a place without the file is a different place
+        self.had_mark = False  # once an ownership marker was seen, a missing file is never recreated
 
     @property
     def path(self) -> str:
@@ -87,7 +87,10 @@ class Database:
         return self._writer is not None
 
     def open(self) -> None:
-        """Open the file, and create it if it is missing. Raises: ServiceUnavailable if the file is not ours to use."""
+        """Open the file, creating it if it is missing.
+
+        Raises: ServiceUnavailable if it is not a usable storage database.
+        """
         with self._mutex, failing():
             if self._writer is not None:
                 return
@@ -114,12 +117,12 @@ class Database:
                 self._save_log(writer)
                 writer.config(
                     apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1
-                )  # else the log would be copied over what other processes have written
+                )  # otherwise closing would copy the log over other processes' writes
             self._writer = self._names = None
             while self._readers:
                 _close(self._readers.pop())
             if writer is not None:
-                _close(writer)  # last, because this copies the log into the file
+                _close(writer)  # close the writer last, because that copies the log into the file
                 os.close(self._turn_fd)
 
     def settle(self, max_s: float) -> None:
@@ -137,7 +140,7 @@ class Database:
             with failing():
                 writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
         except BaseException:
-            # `close` would try again, and nothing could interrupt that.
+            # `close` would start another checkpoint, which could not be interrupted.
             writer.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
             raise
         finally:
@@ -145,7 +148,7 @@ class Database:
             self.close()
 
     def has_table(self, name: str) -> bool:
-        """Return whether the file that is there now has a table. False if there is no file.
+        """Return whether the file currently at the path has this table. Return False if there is no file.
 
         Raises: ServiceUnavailable, SlowDown.
         """
@@ -157,15 +160,15 @@ class Database:
 
     @contextmanager
     def looking(self) -> Iterator[apsw.Connection]:
-        """Yield a connection to read the file that is there now, even if a different one was opened.
+        """Yield a read connection to the file currently at the path, even if a different file was opened earlier.
 
-        Creates nothing.
+        This never creates a file.
         """
         if self._writer is not None and self.is_current():
             with self.reading() as connection:
                 yield connection
             return
-        # Without a log the file alone is complete. `immutable` then keeps SQLite from creating an empty log to read it.
+        # Without a log, the file is complete by itself. `immutable` then keeps SQLite from creating an empty log.
         is_whole = not os.path.exists(f"{os.path.realpath(self._path)}-wal")
         uri = f"file:{quote(self._path)}?mode=ro{'&immutable=1' if is_whole else ''}"
         with failing():
@@ -179,7 +182,7 @@ class Database:
     def reading(self) -> Iterator[apsw.Connection]:
         """Yield a connection for a short read. Each statement sees everything that was committed before it.
 
-        Before `open` this does the same as `looking`.
+        Before `open` is called, this is equivalent to `reading_current_file`.
         """
         writer = self._writer
         if writer is None:
@@ -232,15 +235,14 @@ class Database:
                 fcntl.flock(self._turn_fd, fcntl.LOCK_UN)
 
     def is_current(self) -> bool:
-        """Return whether the opened file still has its name. What is written to a file without a name is lost."""
+        """Return whether the opened file is still at its path. Writes to a deleted or replaced file are lost."""
         names = self._names
         return names is None or names.has_database()
 
     def require(self) -> None:
-        """Check that the open files still have their names.
+        """Check that the open files are still in place.
 
-        Raises: PlaceGone if the database was removed or replaced; ServiceUnavailable if only SQLite's files beside it
-        were.
+        Raises: PlaceGone if the database file was deleted or replaced; ServiceUnavailable if only its -wal or -shm was.
         """
         if not self.is_current():
             raise PlaceGone(_GONE)
@@ -248,10 +250,7 @@ class Database:
             raise ServiceUnavailable(_WITHOUT_LOG)
 
     def _require_names(self, writer: apsw.Connection) -> None:
-        """Do the same as `require`, but before raising, copy a log that has lost its name into the database.
-
-        The caller has the turn to write.
-        """
+        """Like `require`, but copy a deleted log into the database before raising. The caller holds the write lock."""
         try:
             self.require()
         except ServiceUnavailable:
@@ -265,13 +264,10 @@ class Database:
             with suppress(apsw.Error):
                 writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_FULL)
 
-    # -- making --------------------------------------------------------------------------------------------------
+    # -- opening -------------------------------------------------------------------------------------------------
 
     def _make(self) -> None:
-        """Create the file if it is missing, with private permissions.
-
-        SQLite gives the files beside it the same ones.
-        """
+        """Create the file with private permissions if it is missing. SQLite gives -wal and -shm the same permissions."""
         file_modes.make_directories(os.path.dirname(self._path))
         real = os.path.realpath(self._path)
         with suppress(FileExistsError):
@@ -300,12 +296,12 @@ class Database:
         return connection
 
     def _see_log(self, connection: apsw.Connection, name: str, pages: int) -> int:
-        """Note the length of the log. SQLite calls this after each commit, in place of its own checkpoints."""
+        """Record the length of the log. SQLite calls this hook after each commit, instead of checkpointing."""
         self._log_pages = pages
         return apsw.SQLITE_OK
 
     def _connect(self) -> apsw.Connection:
-        # This does not create the file, because a missing one has gone away.
+        # Never create the file here: if it is missing, it has disappeared since `open`.
         connection = apsw.Connection(self._path, flags=apsw.SQLITE_OPEN_READWRITE)
         connection.set_busy_timeout(BUSY_WAIT_MS)
         for pragma in (f"cache_size = -{CACHE_KIB}", "mmap_size = 0", "trusted_schema = OFF"):
@@ -314,15 +310,15 @@ class Database:
 
 
 def _close(connection: apsw.Connection) -> None:
-    with suppress(apsw.Error):  # the disk may have gone away
+    with suppress(apsw.Error):  # the disk may have become unavailable
         connection.close()
 
 
 @contextmanager
 def failing() -> Iterator[None]:
-    """Turn errors of SQLite and of the system into S3 errors.
+    """Convert SQLite and operating system errors into S3 errors.
 
-    Their messages contain no path, because clients see them.
+    The messages contain no paths, because clients see them.
     """
     with answering():
         try:
@@ -338,7 +334,7 @@ def failing() -> Iterator[None]:
 
 
 def rows(connection: apsw.Connection, statement: str, values: Sequence[Any] = ()) -> list[Any]:
-    """Return all rows of a query at once. A cursor that stays open would keep showing an old state of the file."""
+    """Return all rows of a query at once, because an open cursor would pin an old snapshot."""
     return connection.execute(statement, values).fetchall()
 
 

@@ -1,4 +1,4 @@
-"""The mark of a SQLite file: the only row of a table that versions without marks ignore."""
+"""The ownership marker of a SQLite storage file, stored in a one-row table that older releases ignore."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ _TABLE = "CREATE TABLE IF NOT EXISTS identity (id INTEGER PRIMARY KEY, mark BLOB
 
 
 def read_mark(database: Database) -> bytes | None:
-    """Raises: ServiceUnavailable, SlowDown, InternalError."""
+    """Return the ownership marker, or None if there is none. Raises: ServiceUnavailable, SlowDown, InternalError."""
     if not database.has_table("identity"):
         return None
     with database.looking() as connection:
@@ -17,14 +17,14 @@ def read_mark(database: Database) -> bytes | None:
 
 
 def write_mark(database: Database, mark: bytes) -> None:
-    """Write the mark into the file that is there now, even if a different one is open.
+    """Write the ownership marker into the file currently at the path, even if a different file is open.
 
-    If no file is open, a missing one is created. Raises: ServiceUnavailable, SlowDown, InternalError.
+    If no file is open, a missing file is created. Raises: ServiceUnavailable, SlowDown, InternalError.
     """
     if database.is_open and (database.is_current() or not database.has_table("blobs")):
         _write(database, mark)
     else:
-        other = Database(database.path)  # another thread may open or close the first one meanwhile
+        other = Database(database.path)  # another thread may open or close `database` in the meantime
         other.open()
         try:
             _write(other, mark)

@@ -1,13 +1,12 @@
-"""Checks whether SQLite's write-ahead log belongs to the database file beside it.
+"""Checks that the write-ahead log belongs to the storage database file (see util/sqlite_files.py).
 
-The log contains whole pages, and SQLite would replay it onto any file of that name. If somebody copies a backup over
-the database of a killed server, the result would be a mixture of both. So the database contains a number that grows
-with each complete checkpoint. A small file beside it says which number the database has at least, without its log:
+The database contains a counter that grows with each complete checkpoint. A state file records the lowest value that the
+database file must have without its log:
 
-    objects.db          table `checkpoints`, one row: a random name of this file's history, and the number
-    objects.db.state    both of them, as text
+    objects.db          table `checkpoints`, one row: a random id of this file's history, and the counter
+    objects.db.state    the same two values, as text
 
-Versions that do not know them leave both unchanged.
+Older releases leave both unchanged.
 """
 
 from __future__ import annotations
@@ -28,16 +27,16 @@ _TABLE = (
 )
 _STATE_MAX_BYTES = 100
 
-Point = tuple[str, int]  # the history, and the number
+Point = tuple[str, int]  # the history id and the checkpoint counter
 
 
 class OwnLog:
-    """The log of one database. Only the process whose turn it is to write may call `begin` and `checkpoint`."""
+    """Checks and checkpoints the log of one database. Hold the write lock when calling `begin` or `checkpoint`."""
 
     def __init__(self, path: str) -> None:
-        self._database = os.path.realpath(path)  # SQLite follows links, and puts its files beside the real one
+        self._database = os.path.realpath(path)  # SQLite puts its files next to the target of a symlink
         self._state = f"{self._database}.state"
-        self._is_due = False  # the number has grown, and the checkpoint is not complete
+        self._is_due = False  # the counter was incremented, but the checkpoint is not complete yet
 
     def require(self) -> None:
         """Check the log before SQLite reads the database.
@@ -54,12 +53,12 @@ class OwnLog:
             raise ServiceUnavailable(message)
 
     def begin(self) -> None:
-        """Check the log before the database is opened for writing. Raises: the same as `require`."""
+        """Check the log before the database is opened for writing. Raises: the errors of `require`."""
         self.require()
         if not self._has_log():
             found = self._of_the_file()
             if found != self._noted():
-                self._note(found)  # somebody has put a complete file there
+                self._note(found)  # the file was replaced by one that needs no log
 
     def checkpoint(self, writer: apsw.Connection) -> None:
         """Copy the log into the database, as far as current readers allow. Raises: apsw.Error, OSError."""
@@ -74,7 +73,7 @@ class OwnLog:
             self._note(_point(writer))
 
     def _has_log(self) -> bool:
-        """Return whether there is a log that SQLite would replay. It drops the log of an empty file."""
+        """Return whether there is a log that SQLite would replay. SQLite discards the log of an empty database file."""
         return sqlite_files.has_log(self._database) and sqlite_files.has_bytes(self._database)
 
     def _noted(self) -> Point | None:
@@ -86,9 +85,10 @@ class OwnLog:
             return None
 
     def _note(self, point: Point | None) -> None:
-        """Write the state file, or delete it if there is no `point` or no space on the disk.
+        """Write the state file, or delete it if `position` is None or the disk is full.
 
-        It is not synced, because an older state is only less exact. Without the file, no log is refused.
+        The file is not synced, because an older state only makes the check less strict. Without it, every log is
+        accepted.
         """
         try:
             if point is not None:
@@ -105,9 +105,9 @@ class OwnLog:
             os.unlink(self._state)
 
     def _of_the_file(self) -> Point | None:
-        """Return the point in the database file without its log.
+        """Return the position stored in the database file, ignoring its log.
 
-        If a checkpoint makes that unreadable, return the noted one.
+        If a checkpoint has left the file unreadable, return the position from the state file.
         """
         if not sqlite_files.has_bytes(self._database):
             return None

@@ -1,7 +1,4 @@
-"""Writes a blob to the file of `storage.backend: sqlite`.
-
-Only the current chunk is in memory; earlier ones are stored.
-"""
+"""Writes a blob to the file of `storage.backend: sqlite`. Only the current chunk is kept in memory."""
 
 from __future__ import annotations
 
@@ -15,7 +12,7 @@ from bleepstore.storage.sqlite.database import CHUNK_BYTES
 
 
 class Chunks(Protocol):
-    """The storage that takes the chunks."""
+    """The methods of `SqliteStorage` that a writer uses to store its chunks."""
 
     def require_space(self, size_bytes: int) -> None: ...
 
@@ -29,14 +26,14 @@ class Chunks(Protocol):
 
 
 class SqliteWriter(RoomWriter):
-    """Use by one thread at a time."""
+    """Writes one blob, chunk by chunk. Only one thread may use it at a time."""
 
     def __init__(self, storage: Chunks, ref: BlobRef) -> None:
         self._storage = storage
         self._ref = ref
         self._blob_id: int | None = None  # known once a chunk is stored
-        self._number = 0  # of the chunk in memory
-        # The system provides its pages only when they are filled, so a short blob takes little memory.
+        self._number = 0  # the number of the chunk in memory
+        # The kernel allocates the buffer's pages only when they are written, so a short blob uses little memory.
         self._buffer: memoryview | None = None
         self._held = 0
         self._is_open = True
@@ -48,7 +45,10 @@ class SqliteWriter(RoomWriter):
         return self._buffer[self._held :]
 
     def wrote(self, count: int) -> None:
-        """Raises: SlowDown when the file cannot grow, ServiceUnavailable when the disk fails."""
+        """Record `count` bytes written into `room`, and store the chunk if it is full.
+
+        Raises: SlowDown if the file cannot grow; ServiceUnavailable if the disk fails.
+        """
         self._require_open()
         self._held += count
         if self._held == CHUNK_BYTES and self._buffer is not None:
@@ -74,7 +74,7 @@ class SqliteWriter(RoomWriter):
             return
         self._is_open, self._buffer = False, None
         if self._blob_id is not None:
-            # The original error matters more; `clean_up` removes the chunks when this process is gone.
+            # Do not mask the original error. `clean_up` removes the chunks after this process has ended.
             with contextlib.suppress(S3Error):
                 self._storage.remove(self._blob_id)
 
