@@ -1,0 +1,52 @@
+"""The engine interface for buckets and their configuration documents."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+
+from bleepstore.domain.types import (
+    Bucket,
+    BucketQuery,
+    NewBucket,
+    Page,
+    Versioning,
+)
+
+
+class BucketMethods(ABC):
+    """The bucket methods of `MetadataStore`."""
+
+    @abstractmethod
+    def create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
+        """Create a bucket. Engines without Object Lock (`locks`) may ignore `new.versioning`.
+
+        Raises: BucketAlreadyOwnedByYou, BucketAlreadyExists (the bucket has another owner).
+        """
+
+    @abstractmethod
+    def delete_bucket(self, name: str, op_id: str, now_ms: int) -> None:
+        """Delete a bucket that has neither versions nor delete markers. Its open uploads become garbage.
+
+        Raises: NoSuchBucket, BucketNotEmpty.
+        """
+
+    @abstractmethod
+    def bucket(self, name: str) -> Bucket:
+        """Return the bucket with this name. Raises: NoSuchBucket."""
+
+    @abstractmethod
+    def list_buckets(self, query: BucketQuery) -> Page[Bucket]:
+        """Return a page of buckets, ordered by name. Their `documents` are empty."""
+
+    @abstractmethod
+    def set_versioning(self, name: str, versioning: Versioning, op_id: str) -> None:
+        """Set the bucket's versioning state. Raises: NoSuchBucket."""
+
+    @abstractmethod
+    def put_document(self, name: str, kind: str, body: str | None, op_id: str, generation: int | None = None) -> None:
+        """Set one of the bucket's configuration documents, or delete it if `body` is None.
+
+        Deleting a missing document is not an error. If `generation` is given, the change applies only while the bucket
+        still has that generation, which makes read-modify-write safe. Raises: NoSuchBucket, ConditionalRequestConflict
+        (the generation has changed).
+        """

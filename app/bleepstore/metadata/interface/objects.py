@@ -1,0 +1,146 @@
+"""The engine interface for looking up, publishing, deleting and listing object versions."""
+
+from __future__ import annotations
+
+import secrets
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from functools import partial
+from typing import Literal, overload
+
+from bleepstore import runtime
+from bleepstore.domain.errors import S3Error
+from bleepstore.domain.types import (
+    Condition,
+    Listed,
+    ListedVersion,
+    ListQuery,
+    Lookup,
+    NewVersion,
+    Page,
+    Published,
+    Removal,
+    Removed,
+    Version,
+    VersionChange,
+    VersionQuery,
+)
+
+
+class ObjectMethods(ABC):
+    """The object methods of `MetadataStore`."""
+
+    writes_at_once: int
+
+    @abstractmethod
+    def look_up(self, bucket: str, key: str, version_id: str | None = None, *, inline: bool = False) -> Lookup:
+        """Return the bucket and the version `version_id` of `key`, or the current version if no id is given.
+
+        The current version may be a delete marker. With `inline`, an inline version includes its bytes, read from the
+        same snapshot. Raises: NoSuchBucket.
+        """
+
+    def known(self, bucket: str, key: str, *, inline: bool) -> Lookup | None:
+        """Return the result of `look_up` from this process's cache, or None if it is not cached. Never blocks.
+
+        The same object is returned on every call for as long as the cached result is valid.
+        """
+        return None
+
+    @abstractmethod
+    def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
+        """Make a version visible in one commit (I3).
+
+        The previous current version becomes noncurrent. If the new version replaces the "null" version, the old "null"
+        version becomes garbage. `modified_ms` is `new.created_ms`, but never earlier than that of the key's newest
+        version.
+
+        With `new.completes`, the same commit completes the multipart upload, and parts that are not in the manifest
+        become garbage. This raises NoSuchUpload if the upload is already completed, and ConditionalRequestConflict if
+        its part list has changed.
+
+        Raises: NoSuchBucket, PreconditionFailed, NoSuchKey (`if_match` without a current object), NoSuchUpload,
+        ConditionalRequestConflict, BlobCondemned.
+        """
+
+    def publish_all(self, versions: Sequence[NewVersion]) -> None:
+        """Publish each version in order, unconditionally. An engine may override this to batch the work.
+
+        Raises: the error of the first version that is rejected. Later versions may still have been published.
+        """
+        for new in versions:
+            self.publish(new, None, secrets.token_hex(16))
+
+    @abstractmethod
+    def update_version(
+        self, bucket: str, key: str, version_id: str | None, change: VersionChange, op_id: str
+    ) -> Version:
+        """Change the tags, ACL, lock or attributes of a version, and return the changed version.
+
+        Without `version_id`, the current version is changed. Raises: ConditionalRequestConflict (the lock differs from
+        `change.lock.seen`), NoSuchBucket, NoSuchKey, NoSuchVersion (also if the row's sequence is not
+        `change.sequence`), MethodNotAllowed (the id names a delete marker).
+        """
+
+    @abstractmethod
+    def remove(self, removal: Removal, condition: Condition | None, op_id: str) -> Removed:
+        """Delete the current object or one version.
+
+        With `version_id`, that version is deleted, and the newest remaining one becomes current. If the version does
+        not exist, nothing is written and no error is raised. Without `version_id`, the bucket's versioning state
+        decides:
+
+         * Unversioned: the "null" version is deleted.
+         * Enabled: a delete marker is added.
+         * Suspended: a delete marker with the id "null" replaces the "null" version.
+
+        The condition applies to the current object, or to the version that `version_id` names. If that version is a
+        delete marker, every condition that compares a value fails.
+
+        An engine with lifecycle support (`ages`) also checks `removal.newest`; see also `checks_premises`. An engine
+        with Object Lock (`locks`) does not delete a version that is protected at `removal.created_ms`. `publish`
+        applies the same rule at `new.created_ms`.
+
+        Raises: NoSuchBucket, PreconditionFailed, ObjectLocked; NoSuchKey or NoSuchVersion if the condition needs an
+        object and there is none.
+        """
+
+    def remove_all(self, removals: Sequence[tuple[Removal, Condition | None, str]]) -> Sequence[Removed | S3Error]:
+        """Call `remove` for each (removal, condition, op id), and return the results or S3 errors in the same order.
+
+        Each removal is a separate atomic step. An engine should override this if it can batch the work. Raises: only
+        errors that are not S3 errors.
+        """
+
+        def outcome(removal: Removal, condition: Condition | None, op_id: str) -> Removed | S3Error:
+            try:
+                return self.remove(removal, condition, op_id)
+            except S3Error as error:
+                return error
+
+        return runtime.gather([partial(outcome, *each) for each in removals], self.writes_at_once)
+
+    @overload
+    def list_current(self, query: ListQuery) -> Page[Version]: ...
+    @overload
+    def list_current(self, query: ListQuery, *, brief: Literal[True]) -> Page[Listed]: ...
+    @abstractmethod
+    def list_current(self, query: ListQuery, *, brief: bool = False) -> Page[Version] | Page[Listed]:
+        """Return a page of current objects.
+
+        With `brief`, return only the fields that a listing shows, which is cheaper.
+
+        Raises: NoSuchBucket.
+        """
+
+    @overload
+    def list_versions(self, query: VersionQuery) -> Page[Version]: ...
+    @overload
+    def list_versions(self, query: VersionQuery, *, brief: Literal[True]) -> Page[ListedVersion]: ...
+    @abstractmethod
+    def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Version] | Page[ListedVersion]:
+        """Return a page of versions and delete markers: keys ascending, newest first within a key.
+
+        `last_id` is a version id. If the version `after_version_id` has been deleted, the page continues with the next
+        older one; see specs/listing.md. Raises: NoSuchBucket.
+        """

@@ -1,0 +1,54 @@
+"""The engine interface for multipart uploads and their parts."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+
+from bleepstore.domain.types import (
+    Page,
+    Part,
+    Upload,
+    UploadQuery,
+)
+
+
+class UploadMethods(ABC):
+    """The multipart upload methods of `MetadataStore`."""
+
+    @abstractmethod
+    def create_upload(self, upload: Upload, op_id: str) -> None:
+        """Record a new multipart upload. Raises: NoSuchBucket."""
+
+    @abstractmethod
+    def upload(self, bucket: str, key: str, upload_id: str) -> Upload:
+        """Return an open upload, or a completed one whose parts an object still uses.
+
+        Raises: NoSuchBucket, NoSuchUpload.
+        """
+
+    @abstractmethod
+    def put_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
+        """Add a part to an open upload. If it replaces a part with the same number, the old one becomes garbage.
+
+        Raises: NoSuchBucket, NoSuchUpload, BlobCondemned.
+        """
+
+    @abstractmethod
+    def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:
+        """Return the parts numbered `first` to `last`, ascending, at most `limit`. An unknown upload has no parts."""
+
+    @abstractmethod
+    def abort_upload(self, bucket: str, key: str, upload_id: str, op_id: str, now_ms: int) -> None:
+        """Remove an open upload at once; its parts become garbage.
+
+        Raises: NoSuchBucket, NoSuchUpload (also if it is completed).
+        """
+
+    @abstractmethod
+    def list_uploads(self, query: UploadQuery) -> Page[Upload]:
+        """Return a page of open uploads. Raises: NoSuchBucket."""
+
+    @abstractmethod
+    def stale_uploads(self, before_ms: int, limit: int) -> Sequence[Upload]:
+        """Return open uploads that were created before `before_ms`, oldest first."""
