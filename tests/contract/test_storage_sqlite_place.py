@@ -255,9 +255,9 @@ def test_a_writer_whose_lock_was_removed_is_refused_and_the_next_is_not(storage:
             each.write(LONG)
         shutil.rmtree(f"{path}.writers")
         assert other.clean_up() == 2
-        with pytest.raises(InternalError, match="taken for dead"):
+        with pytest.raises(InternalError, match="presumed dead"):
             writer.commit()
-        with pytest.raises(InternalError, match="taken for dead"):
+        with pytest.raises(InternalError, match="presumed dead"):
             idle.write(LONG)
     assert other.clean_up() == 0
     assert rows_in(path) == (0, 0)

@@ -18,7 +18,7 @@ from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.engines.rqlite_client import ANSWER_MAX_S
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
-from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from bleepstore.storage.remote.probe import Probe
 from tests import ROOT
 from tests.limits.conftest import Figure
@@ -33,13 +33,13 @@ from tests.unit.metadata.sqlite.test_locked import serve_beside_a_lock
 
 GREEDY = """
 import sys, time
-from bleepstore.metadata.sqlite.write_lock import Turnstile
-turnstile = Turnstile(sys.argv[1])
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
+write_lock = FairWriteLock(sys.argv[1])
 print("ready", flush=True)
 while True:
-    turnstile.enter()
+    write_lock.enter()
     time.sleep(0.005)
-    turnstile.leave()
+    write_lock.leave()
 """
 
 
@@ -70,10 +70,10 @@ def test_a_writer_waits_for_one_turn_of_each_other_process(figure: Figure, tmp_p
             stack.callback(greedy.kill)
             assert greedy.stdout is not None
             greedy.stdout.readline()
-        turnstile = stack.enter_context(closing(Turnstile(path)))
+        write_lock = stack.enter_context(closing(FairWriteLock(path)))
         for _ in range(30):
-            waits_s.append(seconds(turnstile.enter))
-            turnstile.leave()
+            waits_s.append(seconds(write_lock.enter))
+            write_lock.leave()
             time.sleep(0.005)  # so that the others are in line again
     figure("median wait for SQLite's write turn beside 3 busy workers", statistics.median(waits_s), "s", at_most=0.06)
     figure("longest wait for SQLite's write turn beside 3 busy workers", max(waits_s), "s", at_most=0.5)

@@ -24,8 +24,8 @@ from tests.support.waiting import PATIENCE_S, eventually, wait_until
 KEYS = [f"k{number}" for number in range(40)]
 HOLDS_THE_TURN = """
 import os, signal, sys
-from bleepstore.metadata.sqlite.write_lock import Turnstile
-Turnstile(sys.argv[1]).enter()
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
+FairWriteLock(sys.argv[1]).enter()
 print("held", flush=True)
 os.kill(os.getpid(), signal.SIGSTOP)
 """

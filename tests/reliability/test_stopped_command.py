@@ -31,14 +31,14 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 store = SqliteStore(sys.argv[1], reserve_bytes=0)
 store.open()
 with stopping_aside(store):
-    turnstile = store._turnstile
-    turnstile.enter()
+    write_lock = store._write_lock
+    write_lock.enter()
     print("in its turn", flush=True)
     sys.stdin.readline()
     time.sleep({TURN_S})
-    turnstile.leave()
+    write_lock.leave()
     sys.stdin.readline()
-    turnstile.enter()
+    write_lock.enter()
     print("in its turn", flush=True)
 """
 

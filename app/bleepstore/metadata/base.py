@@ -3,11 +3,11 @@
 An engine stores buckets and their configuration documents, object versions, multipart uploads and their parts, garbage
 records, the change log and leases. These rules apply to all of its methods:
 
- * Each method is one atomic step that checks its own preconditions (I3, I7). It is safe to repeat with the same `op_id`.
- * An S3 error means that nothing has changed. The exception is `OutcomeUnknown`: the change may have happened (I9).
- * Methods may block, but an engine that runs under gevent must not block the gevent hub (I8).
- * Results are ordered by the UTF-8 bytes of their keys (I6).
- * A read sees every commit that was acknowledged before the read began.
+* Each method is one atomic step that checks its own preconditions (I3, I7). It is safe to repeat with the same `op_id`.
+* An S3 error means that nothing has changed. The exception is `OutcomeUnknown`: the change may have happened (I9).
+* Methods may block, but an engine that runs under gevent must not block the gevent hub (I8).
+* Results are ordered by the UTF-8 bytes of their keys (I6).
+* A read sees every commit that was acknowledged before the read began.
 
 `MetadataStore` inherits required methods from `interface/` and optional ones from `features/`. The tests in
 tests/contract/ check every engine against the whole interface.
@@ -20,15 +20,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.domain.types import (
-    BlobRef,
-    Change,
-    GarbageKind,
-    Health,
-    Part,
-    Usage,
-    Version,
-)
+from bleepstore.domain.types import BlobRef, Change, GarbageKind, Health, Part, Usage, Version
 from bleepstore.metadata.features.annotations import Annotations
 from bleepstore.metadata.features.append import Appending
 from bleepstore.metadata.features.identities import Identities

@@ -29,7 +29,7 @@ class Watched:
         self._read = read
         self._monotonic = monotonic
         self._number = UNKNOWN
-        self._until_s = self._asked_s = monotonic()
+        self._until_s = self._used_s = monotonic()
         self._lock = Lock()
         self._is_running = False
         self._stopped = Event()
@@ -37,7 +37,7 @@ class Watched:
 
     def value(self) -> int:
         """Return the counter times two (always even), or UNKNOWN if the local copy has expired. Never blocks."""
-        now_s = self._asked_s = self._monotonic()
+        now_s = self._used_s = self._monotonic()
         if not self._is_running:
             self._start()
         return self._number if now_s < self._until_s else UNKNOWN
@@ -64,10 +64,10 @@ class Watched:
         with self._lock:
             if not self._is_running and not self._stopped.is_set():
                 self._is_running = True
-                runtime.start_thread(self._watch)
+                runtime.start_thread(self._poll)
 
-    def _watch(self) -> None:
-        while not self._stopped.is_set() and self._monotonic() - self._asked_s < IDLE_S:
+    def _poll(self) -> None:
+        while not self._stopped.is_set() and self._monotonic() - self._used_s < IDLE_S:
             with self._reading, suppress(Exception):  # if the server is unavailable, the local copy expires
                 self._refresh()
             self._stopped.wait(REFRESH_S)

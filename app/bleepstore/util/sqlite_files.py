@@ -4,7 +4,7 @@ The SQLite metadata engine and the SQLite storage backend both guard against two
 
 * **A foreign log** (`foreign_log_message`). SQLite replays a write-ahead log onto any file with the database's name. If
   a backup is copied over the database of a killed server, the result is a mixture of both. So a state file records how
-  far the database file had advanced at the last complete checkpoint, and a file that does not match gets no log.
+  far the database file had advanced at the last complete checkpoint. A file that does not match is not opened.
 * **A deleted or replaced file** (`FileWatch`). A process keeps writing to a file that has lost its name, and the next
   start finds none of those writes.
 

@@ -1,1 +1,1 @@
-"""The required parts of the `MetadataStore` interface, one module for each subject. Import them from `metadata.base`."""
+"""The required parts of the `MetadataStore` interface, by subject. `metadata.base` combines and exports them."""

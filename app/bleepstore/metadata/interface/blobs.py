@@ -9,12 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from math import inf
 
-from bleepstore.domain.types import (
-    BlobRef,
-    Garbage,
-    Part,
-    Version,
-)
+from bleepstore.domain.types import BlobRef, Garbage, Part, Version
 
 GARBAGE_SLICE_MAX = 100  # rows that one batch of the sweep may touch
 

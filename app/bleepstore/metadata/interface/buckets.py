@@ -4,13 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 
-from bleepstore.domain.types import (
-    Bucket,
-    BucketQuery,
-    NewBucket,
-    Page,
-    Versioning,
-)
+from bleepstore.domain.types import Bucket, BucketQuery, NewBucket, Page, Versioning
 
 
 class BucketMethods(ABC):

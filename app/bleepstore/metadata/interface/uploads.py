@@ -5,12 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 
-from bleepstore.domain.types import (
-    Page,
-    Part,
-    Upload,
-    UploadQuery,
-)
+from bleepstore.domain.types import Page, Part, Upload, UploadQuery
 
 
 class UploadMethods(ABC):

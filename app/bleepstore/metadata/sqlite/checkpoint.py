@@ -47,15 +47,15 @@ class WalKeeper:
         bounds: Bounds,
         interrupt: Callable[[float], int],
         clock_s: Callable[[], float] = time.monotonic,
-        beside: Beside | None = None,
-        note_complete: Callable[[apsw.Connection], object] | None = None,
+        background: Beside | None = None,
+        record_content: Callable[[apsw.Connection], object] | None = None,
     ) -> None:
         self._wal = f"{path}-wal"
         self._bounds = bounds
         self._interrupt = interrupt
         self._clock_s = clock_s
-        self._beside = beside
-        self._note_complete = note_complete
+        self._background = background
+        self._record_content = record_content
         self._frame_bytes = 0
         self._used_bytes = 0
         self._checkpointed_bytes = 0
@@ -68,14 +68,14 @@ class WalKeeper:
     def watch(self, connection: apsw.Connection) -> None:
         """Install a hook that records the WAL's length after each commit, including the frames of other processes."""
         self._frame_bytes = int(connection.execute("PRAGMA page_size").get) + _FRAME_HEADER_BYTES
-        connection.set_wal_hook(self._note)
+        connection.set_wal_hook(self._on_commit)
 
     def is_due(self) -> bool:
         if self._used_bytes < self._checkpointed_bytes:
             self._checkpointed_bytes = 0  # the WAL has restarted from its beginning
         due_bytes = self._bounds.wal_checkpoint_bytes
-        if self._beside is not None and self._beside.is_begun:
-            if self._beside.is_done():
+        if self._background is not None and self._background.is_begun:
+            if self._background.is_done():
                 return True
             due_bytes += due_bytes // 2
         return self.is_over_limit or self._used_bytes - self._checkpointed_bytes >= due_bytes
@@ -87,13 +87,13 @@ class WalKeeper:
         if self.is_over_limit:
             return Health(
                 False,
-                f"the write-ahead log is {self.file_bytes() >> 20} MiB long, because a long read keeps it from being emptied",
+                f"the write-ahead log is {self.file_bytes() >> 20} MiB long, because a long read prevents its truncation",
             )
         if self._failures > FAILURES_MAX:
             return Health(False, "checkpoints of the write-ahead log fail")
         return Health(True)
 
-    def look(self) -> None:
+    def check_size(self) -> None:
         """Compare the size of the WAL with its limit. Call it before each group of writes.
 
         This calls stat only if the last commit was near the limit, or if there has been no commit yet. Since Linux
@@ -110,13 +110,13 @@ class WalKeeper:
         Errors are counted rather than raised, and the step is retried later.
         """
         self._steps_s, self._was_busy = [], False
-        if self._beside is not None and not self._beside.is_begun and not self.is_over_limit:
-            self._beside.begin()
+        if self._background is not None and not self._background.is_begun and not self.is_over_limit:
+            self._background.begin()
             return
         began_s = self._clock_s()
         try:
             if self.is_over_limit:
-                self._empty(connection)
+                self._truncate(connection)
             else:
                 self._finish(connection)
             self._failures = 0
@@ -127,7 +127,7 @@ class WalKeeper:
             self._failures += 1
         self._checkpointed_bytes = self._used_bytes
 
-    def told(self) -> tuple[list[float], bool]:
+    def last_result(self) -> tuple[list[float], bool]:
         """Return the durations of the steps that the last `checkpoint` call completed, and whether SQLite was busy."""
         return self._steps_s, self._was_busy
 
@@ -136,30 +136,30 @@ class WalKeeper:
 
         The caller is responsible for the second step.
         """
-        if self._beside is not None and self._beside.is_begun:
-            self._beside.wait()
+        if self._background is not None and self._background.is_begun:
+            self._background.wait()
 
     def close(self) -> None:
         """Wait for a running background checkpoint. Call it before closing the write connection."""
-        if self._beside is not None:
-            self._beside.close()
+        if self._background is not None:
+            self._background.close()
 
     def _finish(self, connection: apsw.Connection) -> None:
-        if self._beside is not None:
-            self._beside.end()
-            self._steps_s.append(self._beside.seconds)
+        if self._background is not None:
+            self._background.end()
+            self._steps_s.append(self._background.seconds)
         if self._used_bytes > self._bounds.wal_restart_bytes and self._may_restart():
             self._wait_for_readers(connection, apsw.SQLITE_CHECKPOINT_RESTART)
         else:
             self._copy(connection, apsw.SQLITE_CHECKPOINT_PASSIVE)
 
-    def _empty(self, connection: apsw.Connection) -> None:
+    def _truncate(self, connection: apsw.Connection) -> None:
         self._interrupt(READ_MAX_S)
         self.wait()
         self._wait_for_readers(connection, apsw.SQLITE_CHECKPOINT_TRUNCATE)
-        self.look()
+        self.check_size()
 
-    def _note(self, connection: apsw.Connection, database: str, pages: int) -> int:
+    def _on_commit(self, connection: apsw.Connection, database: str, pages: int) -> int:
         self._used_bytes = pages * self._frame_bytes
         return apsw.SQLITE_OK
 
@@ -179,5 +179,5 @@ class WalKeeper:
 
     def _copy(self, connection: apsw.Connection, mode: int) -> None:
         frames, copied = connection.wal_checkpoint(mode=mode)
-        if 0 <= frames == copied and self._note_complete is not None:
-            self._note_complete(connection)
+        if 0 <= frames == copied and self._record_content is not None:
+            self._record_content(connection)

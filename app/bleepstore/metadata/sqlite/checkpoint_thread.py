@@ -59,7 +59,7 @@ class Beside:
     def close(self) -> None:
         if self.is_begun:
             self.wait()
-        self._forget()
+        self._close_connection()
 
     def _run(self) -> None:
         """Run the checkpoint thread. It always reports an outcome, so that `wait` cannot hang."""
@@ -79,11 +79,11 @@ class Beside:
             return error
         except BaseException as error:
             with contextlib.suppress(apsw.Error):
-                self._forget()
+                self._close_connection()
             return error
         return None
 
-    def _forget(self) -> None:
+    def _close_connection(self) -> None:
         connection, self._connection = self._connection, None
         if connection is not None:
             connection.close(force=True)
@@ -94,11 +94,11 @@ def _checkpoint(connection: apsw.Connection) -> None:
 
     SQLite also reports busy while a commit updates the WAL header. That takes only a moment, so this function retries.
     """
-    for naps_left in reversed(range(BUSY_NAPS + 1)):
+    for retries_left in reversed(range(BUSY_NAPS + 1)):
         try:
             connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
             return
         except apsw.BusyError:
-            if not naps_left:
+            if not retries_left:
                 raise
         runtime.sleep(BUSY_NAP_S)

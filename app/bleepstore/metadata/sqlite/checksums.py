@@ -23,8 +23,8 @@ def load() -> bool:
     """Load the checksum extension, which becomes SQLite's default VFS. Return whether it is available."""
     if VFS in apsw.vfs_names():
         return True
-    folder = os.path.join(os.path.dirname(apsw.__file__), "sqlite_extra_binaries")
-    for path in _extensions(folder):
+    directory = os.path.join(os.path.dirname(apsw.__file__), "sqlite_extra_binaries")
+    for path in _extensions(directory):
         connection = apsw.Connection(":memory:")
         try:
             connection.enable_load_extension(True)
@@ -36,18 +36,18 @@ def load() -> bool:
     return VFS in apsw.vfs_names()
 
 
-def _extensions(folder: str) -> list[str]:
+def _extensions(directory: str) -> list[str]:
     """Return the files that may be the extension. Their suffix depends on the platform."""
-    if not os.path.isdir(folder):
+    if not os.path.isdir(directory):
         return []
-    return [os.path.join(folder, name) for name in os.listdir(folder) if name.startswith("cksumvfs.")]
+    return [os.path.join(directory, name) for name in os.listdir(directory) if name.startswith("cksumvfs.")]
 
 
 def require(path: str, connection: apsw.Connection) -> None:
     """Check that the extension is loaded if the file has checksums. Raises: ServiceUnavailable."""
     if has_checksums(connection) and VFS not in apsw.vfs_names():
         raise ServiceUnavailable(
-            f"{path} has a checksum on every page, and this build of apsw cannot keep them: install apsw's wheel from PyPI."
+            f"{path} has a checksum on every page, and this build of apsw cannot maintain them: install apsw's wheel from PyPI."
         )
 
 

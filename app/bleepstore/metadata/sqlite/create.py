@@ -42,11 +42,11 @@ def unusable(path: str, error: apsw.Error) -> ServiceUnavailable:
     """Convert one of the UNUSABLE errors into an error that tells the operator what to do."""
     if isinstance(error, apsw.NotADBError | apsw.CorruptError):
         return ServiceUnavailable(
-            f"{path} is damaged, or is not a database ({error}). Check the path, or restore a backup into an empty folder."
+            f"{path} is damaged, or is not a database ({error}). Check the path, or restore a backup into an empty directory."
         )
     if checksums.is_mismatch(error):
         return ServiceUnavailable(
-            f"{path}: some pages do not have their checksums. If another program made this copy, such as sqlite3 with "
+            f"{path}: some pages do not match their checksums. If another program made this copy, such as sqlite3 with "
             ".backup, run `bleepstore fsck --renew-checksums`. Otherwise the disk has damaged it: restore a backup."
         )
     if _shares_memory(os.path.dirname(path) or "."):

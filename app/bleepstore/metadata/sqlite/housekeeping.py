@@ -49,7 +49,7 @@ class Upkeep:
         self._done_s = self._clock_s()
         try:
             if self._is_short:
-                self._give_back(connection)
+                self._shrink_files(connection)
             else:
                 self._is_vacuuming = is_idle and self._vacuum(connection)
         except apsw.Error:
@@ -64,7 +64,7 @@ class Upkeep:
         connection.execute(f"PRAGMA incremental_vacuum({VACUUM_PAGES})").fetchall()
         return True
 
-    def _give_back(self, connection: apsw.Connection) -> None:
+    def _shrink_files(self, connection: apsw.Connection) -> None:
         """Shrink the database file and the log, so that the space freed by deletes counts as free disk space."""
         if int(connection.execute("PRAGMA freelist_count").get) > 0:
             connection.execute(f"PRAGMA incremental_vacuum({VACUUM_PAGES})").fetchall()

@@ -29,13 +29,13 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None
     """
     directory = os.path.dirname(path) or "."
     file_modes.make_directories(directory)
-    for end in (*SQLITES, *OURS, ".ballast"):
-        file_modes.restrict(path + end)
+    for suffix in (*SQLITES, *OURS, ".ballast"):
+        file_modes.restrict(path + suffix)
     state = State(path)
     try:
         wal_check.require_own_log(path, state)
         rewrite_checksums.reseal_where_explained(path, state)
-        _note_check(path, state)
+        _request_check_if_needed(path, state)
         # SQLite gives -wal and -shm the permissions of the database file, so that file is created first. SQLite treats
         # an empty file as a new database.
         if not os.path.exists(path):
@@ -87,13 +87,13 @@ def _begin_epoch(connection: apsw.Connection, state: State) -> None:
         state.sync()
 
 
-def _note_check(path: str, state: State) -> None:
+def _request_check_if_needed(path: str, state: State) -> None:
     """Request a check of the rows before the next search for orphans, unless the last server shut down cleanly."""
     is_new = not os.path.exists(path)
-    was_ended = state.read(Record.CONTENT) is not None and not sqlite_files.has_log(path)
+    was_clean_shutdown = state.read(Record.CONTENT) is not None and not sqlite_files.has_log(path)
     if is_new:
         state.write(Record.CHECK, None)
-    elif not was_ended or wal_check.difference(path, state) is not None:
+    elif not was_clean_shutdown or wal_check.difference(path, state) is not None:
         state.write(Record.CHECK, {"check": "due"})
 
 

@@ -50,7 +50,7 @@ class OpenFiles:
         self._path = path
         self._clock_s = clock_s
         real = os.path.realpath(path)  # SQLite puts its files next to the target of a symlink
-        self._names = {end: real + end for end in SQLITES} | {end: path + end for end in OURS}
+        self._names = {suffix: real + suffix for suffix in SQLITES} | {suffix: path + suffix for suffix in OURS}
         self._database = real
         self._directories = sorted({os.path.dirname(os.path.abspath(path)), os.path.dirname(real)})
         self.state = State(path)
@@ -73,17 +73,17 @@ class OpenFiles:
         self._is_first = True
         wal_check.require_own_log(self._path, self.state)
 
-    def note(self) -> None:
+    def record_files(self) -> None:
         """Record which files are open, or read what the first process recorded. Call it after opening the database."""
-        noted = None if self._is_first else self.state.read(Record.FILES)
-        expected = noted or {end: identity_or_missing(name) for end, name in self._names.items()}
-        opened = {name: expected.get(end) for end, name in self._names.items()}
+        recorded = None if self._is_first else self.state.read(Record.FILES)
+        expected = recorded or {suffix: identity_or_missing(name) for suffix, name in self._names.items()}
+        opened = {name: expected.get(suffix) for suffix, name in self._names.items()}
         self._watch = FileWatch(self._database, opened, self._directories, self._clock_s, compares_after_tick=True)
         if self._is_first:
             self.state.write(Record.FILES, expected)
             fcntl.flock(self.state.fd, fcntl.LOCK_SH)
 
-    def look(self) -> None:
+    def check(self) -> None:
         """Check that the files are still in place. Raises: FilesReplaced."""
         try:
             _raise_if_changed(self._watch.check())
@@ -99,7 +99,7 @@ class OpenFiles:
                 raise Replaced(f"{self._path} was overwritten: {difference}. {_ADVICE}")
             self._content = (database.st_mtime_ns, database.st_size)
 
-    def lost_log(self) -> bool:
+    def can_save_deleted_log(self) -> bool:
         """Return whether SQLite's log files were deleted and nothing else changed, so that the open log can be saved."""
         return self._watch.is_log_deleted() and self._watch.can_save_log()
 

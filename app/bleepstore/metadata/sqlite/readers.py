@@ -180,7 +180,7 @@ def _all_rows(read: Callable[[str, Params], Sequence[Any]], sql: str, params: Pa
 def _failure(error: apsw.Error | UnicodeDecodeError) -> S3Error:
     """Return the S3 error for a failed read. Clients get an error rather than a result that might be wrong."""
     if isinstance(error, apsw.InterruptError):
-        return SlowDown("The listing took too long while much was written. Please reduce your request rate.")
+        return SlowDown("The listing took too long under a heavy write load. Please reduce your request rate.")
     if isinstance(error, apsw.CorruptError | apsw.NotADBError | UnicodeDecodeError) or checksums.is_mismatch(error):
         return InternalError(f"The metadata database is damaged: {error}")
     return ServiceUnavailable(f"The metadata database cannot be read: {error}")

@@ -33,7 +33,7 @@ def reseal_where_explained(path: str, state: State) -> None:
 
     Raises: ServiceUnavailable, apsw.Error.
     """
-    if _was_written_elsewhere(path, state) and not _is_sealed(path):
+    if _was_written_elsewhere(path, state) and not _checksums_match(path):
         reseal(path, state)
 
 
@@ -41,7 +41,7 @@ def reseal_as_told(path: str) -> None:
     """Renew the checksums if any are wrong. Used when the operator confirms that another program wrote the file."""
     state = State(path)
     try:
-        if not _is_sealed(path):
+        if not _checksums_match(path):
             reseal(path, state)
     finally:
         state.close()
@@ -60,11 +60,13 @@ def reseal(path: str, state: State) -> None:
         connection.execute("PRAGMA checksum_verification = OFF").fetchall()
         found = [row[0] for row in connection.execute(f"PRAGMA integrity_check({PROBLEMS_SHOWN})")]
         if found != ["ok"]:
-            raise ServiceUnavailable(f"{path} is damaged; restore a backup. SQLite says: {'; '.join(map(str, found))}")
+            raise ServiceUnavailable(
+                f"{path} is damaged; restore a backup. SQLite reports: {'; '.join(map(str, found))}"
+            )
         connection.execute("VACUUM")
         connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
-    if not _is_sealed(path):
-        raise ServiceUnavailable(f"{path} is damaged, or the disk below it: restore a backup.")
+    if not _checksums_match(path):
+        raise ServiceUnavailable(f"{path} or its disk is damaged: restore a backup.")
     _log.warning("metadata.checksums_renewed", extra={"path": path, "reason": "another program wrote to the database"})
 
 
@@ -73,18 +75,18 @@ def _was_written_elsewhere(path: str, state: State) -> bool:
 
     In that case, another program has copied the log into the file, or the file was replaced by a copy.
     """
-    noted = state.read(Record.CONTENT)
-    if not os.path.exists(path) or not noted or sqlite_files.has_log(path):
+    recorded = state.read(Record.CONTENT)
+    if not os.path.exists(path) or not recorded or sqlite_files.has_log(path):
         return False
     try:
         # SQLite's standard VFS, "unix", does not verify checksums.
         with closing(open_without_log(path, vfs="unix")) as connection:
-            return content_of(connection) != Content(**noted)
+            return content_of(connection) != Content(**recorded)
     except (apsw.Error, TypeError):
         return False  # opening the database will report what is wrong
 
 
-def _is_sealed(path: str) -> bool:
+def _checksums_match(path: str) -> bool:
     """Return whether all pages match their checksums."""
     checksums.load()
     try:

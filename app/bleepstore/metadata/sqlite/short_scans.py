@@ -16,10 +16,10 @@ from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sqlite.connections import Readers
 
 STEPS_MAX: Final = 4_000  # SQLite virtual machine steps: about 70 µs, or 100 entries
-STEPS_BETWEEN_LOOKS: Final = 500
+STEPS_BETWEEN_CHECKS: Final = 500
 PAGES_MAX: Final = 24  # page cache misses, each of which may wait for the disk
 LONG_FOR_S: Final = 1.0
-LONG_ONES_MAX: Final = 1_024
+LONG_SCANS_MAX: Final = 1_024
 
 
 class ShortScans:
@@ -32,18 +32,18 @@ class ShortScans:
 
     def rows(self, sql: str, params: Params) -> list[Any] | None:
         """Return all rows of a statement, or None if it has to run in the scan pool. Raises: apsw.Error."""
-        like = sql, params["bucket_id"], params["end"]
-        ended_s = self._long.get(like)
+        scan_key = sql, params["bucket_id"], params["end"]
+        ended_s = self._long.get(scan_key)
         if ended_s is not None and self._clock_s() - ended_s < LONG_FOR_S:
             return None
         connection = self._readers.borrow()
         try:
-            connection.set_progress_handler(_bounds(connection), STEPS_BETWEEN_LOOKS)
+            connection.set_progress_handler(_bounds(connection), STEPS_BETWEEN_CHECKS)
             return connection.execute(sql, params).fetchall()
         except apsw.InterruptError:
-            if len(self._long) >= LONG_ONES_MAX:
+            if len(self._long) >= LONG_SCANS_MAX:
                 self._long.clear()
-            self._long[like] = self._clock_s()
+            self._long[scan_key] = self._clock_s()
             return None
         except apsw.BusyError:  # another process is recovering the log
             return None
@@ -54,12 +54,12 @@ class ShortScans:
 
 def _bounds(connection: apsw.Connection) -> Callable[[], bool]:
     """Return a progress handler that aborts a statement once it exceeds STEPS_MAX or PAGES_MAX."""
-    looks, pages = 0, _pages_read(connection)
+    checks, pages = 0, _pages_read(connection)
 
     def is_over() -> bool:
-        nonlocal looks
-        looks += 1
-        return looks * STEPS_BETWEEN_LOOKS >= STEPS_MAX or _pages_read(connection) - pages > PAGES_MAX
+        nonlocal checks
+        checks += 1
+        return checks * STEPS_BETWEEN_CHECKS >= STEPS_MAX or _pages_read(connection) - pages > PAGES_MAX
 
     return is_over
 

@@ -22,41 +22,41 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import EditNotes
 from bleepstore.metadata.features.snapshot import CopiedBlob, MetadataCopy
-from bleepstore.metadata.sql import move as moving
+from bleepstore.metadata.sql import move
 from bleepstore.metadata.sql.properties import named_blobs
 from bleepstore.metadata.sql.verify import problems
 from bleepstore.metadata.sqlite import checksums
 from bleepstore.metadata.sqlite.connections import open_reader, patiently
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.wal_check import open_without_log
-from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from bleepstore.util import file_modes
 from bleepstore.util.sqlite_files import file_size
 
 STEP_PAGES: Final = 1_024
 STEP_INSTRUCTIONS: Final = 1_000_000  # SQLite virtual machine steps: a few milliseconds
 TRIES_MAX: Final = 3
-TURN_MAX_S: Final = 0.25
+LOCK_MAX_S: Final = 0.25
 # The share of its headroom that the log may use before writers are slowed down, at the start and the end of the copy.
 FIRST_SHARE: Final = 0.25
 LAST_SHARE: Final = 0.75
 CACHE_KIB: Final = 2_048
 
 # The parts of aborted uploads and condemned blobs are left out, because their bytes may already be deleted.
-_OURS: Final = "{0}.blob >= :first AND {0}.blob < :end AND instr({0}.blob, ':') = :colon"
-_SEALED: Final = f"size_bytes + {TAG_BYTES} * ((size_bytes + {FRAME_BYTES - 1}) / {FRAME_BYTES}), '{CRC}:' ||"
+_IN_BACKEND: Final = "{0}.blob >= :first AND {0}.blob < :end AND instr({0}.blob, ':') = :colon"
+_ENCRYPTED: Final = f"size_bytes + {TAG_BYTES} * ((size_bytes + {FRAME_BYTES - 1}) / {FRAME_BYTES}), '{CRC}:' ||"
 _BLOBS: Final = f"""
-SELECT blob, size_bytes, etag FROM versions WHERE {_OURS.format("versions")} AND encryption IS NULL
+SELECT blob, size_bytes, etag FROM versions WHERE {_IN_BACKEND.format("versions")} AND encryption IS NULL
 UNION ALL
-SELECT blob, {_SEALED} (encryption ->> '$[4][1]') FROM versions
-WHERE {_OURS.format("versions")} AND encryption IS NOT NULL
+SELECT blob, {_ENCRYPTED} (encryption ->> '$[4][1]') FROM versions
+WHERE {_IN_BACKEND.format("versions")} AND encryption IS NOT NULL
 UNION ALL
 SELECT parts.blob, parts.size_bytes, parts.etag FROM parts JOIN uploads USING (upload_id)
-WHERE {_OURS.format("parts")} AND uploads.state IN ('open', 'completed')
+WHERE {_IN_BACKEND.format("parts")} AND uploads.state IN ('open', 'completed')
     AND NOT EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob) AND seal IS NULL
 UNION ALL
-SELECT parts.blob, {_SEALED} (seal ->> 1) FROM parts JOIN uploads USING (upload_id)
-WHERE {_OURS.format("parts")} AND uploads.state IN ('open', 'completed')
+SELECT parts.blob, {_ENCRYPTED} (seal ->> 1) FROM parts JOIN uploads USING (upload_id)
+WHERE {_IN_BACKEND.format("parts")} AND uploads.state IN ('open', 'completed')
     AND NOT EXISTS (SELECT 1 FROM condemned WHERE condemned.blob = parts.blob) AND seal IS NOT NULL
 ORDER BY blob
 """  # noqa: S608 - constants
@@ -84,11 +84,11 @@ class SqliteCopy(MetadataCopy):
         # The copy is never changed again. Without `immutable`, SQLite would create a log next to it.
         self._connection = open_without_log(path)
 
-        def go_on() -> bool:
+        def report_progress() -> bool:
             progress(1.0)
             return False
 
-        self._connection.set_progress_handler(go_on, STEP_INSTRUCTIONS)
+        self._connection.set_progress_handler(report_progress, STEP_INSTRUCTIONS)
 
     def blobs(self, backend: str | None) -> Iterator[CopiedBlob]:
         last = None
@@ -98,7 +98,7 @@ class SqliteCopy(MetadataCopy):
             last = ref
 
     def backends(self) -> Sequence[str]:
-        return [row[0] for row in self._connection.execute(moving.READ_BACKENDS)]
+        return [row[0] for row in self._connection.execute(move.READ_BACKENDS)]
 
     def total(self) -> tuple[int, int]:
         blobs, size_bytes = next(iter(self._connection.execute(_TOTAL)))
@@ -117,7 +117,7 @@ class SqliteCopy(MetadataCopy):
         """Run SQLite's quick integrity check on the copy. Raises: ServiceUnavailable."""
         found = self._connection.execute("PRAGMA quick_check(1)").get
         if found != "ok":
-            raise ServiceUnavailable(f"The metadata are damaged: {found}. `bleepstore fsck` says more.")
+            raise ServiceUnavailable(f"The metadata is damaged: {found}. Run `bleepstore fsck` for details.")
 
     def close(self) -> None:
         self._connection.close()
@@ -144,7 +144,7 @@ def copy(path: str, to: str, wal_limit_bytes: int, progress: Callable[[float], o
         _remove(to)
     raise ServiceUnavailable(
         f"{path} is written faster than it can be copied to {os.path.dirname(to)}. "
-        "Try again when there is less to do, or name a faster disk by --scratch."
+        "Try again under a lighter load, or use --scratch to choose a faster disk."
     )
 
 
@@ -153,7 +153,7 @@ def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[fl
     os.close(file_modes.open_file(to, os.O_WRONLY | os.O_EXCL))
     source = open_reader(path, CACHE_KIB)
     target = apsw.Connection(to, flags=apsw.SQLITE_OPEN_READWRITE)
-    turnstile = Turnstile(path)
+    write_lock = FairWriteLock(path)
     try:
         for pragma in ("locking_mode = EXCLUSIVE", "journal_mode = OFF", "synchronous = OFF"):
             target.execute(f"PRAGMA {pragma}").fetchall()
@@ -166,7 +166,7 @@ def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[fl
             while not backup.done:
                 backup.step(STEP_PAGES)
                 if log.is_ahead_of(backup):
-                    _catch_up(backup, log, turnstile)
+                    _catch_up(backup, log, write_lock)
                 progress(1 - backup.remaining / max(backup.page_count, 1))  # may write, so never under the write lock
                 if log.is_too_long():
                     return False
@@ -174,7 +174,7 @@ def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[fl
     finally:
         source.close(force=True)
         target.close(force=True)
-        turnstile.close()
+        write_lock.close()
 
 
 def _begin_with_checksums(target: apsw.Connection, page_size: int) -> None:
@@ -187,15 +187,15 @@ def _begin_with_checksums(target: apsw.Connection, page_size: int) -> None:
     target.execute("CREATE TABLE first (page)")
 
 
-def _catch_up(backup: apsw.Backup, log: _Log, turnstile: Turnstile) -> None:
+def _catch_up(backup: apsw.Backup, log: _Log, write_lock: FairWriteLock) -> None:
     """Continue the copy while holding the write lock, so that the log does not grow."""
-    turnstile.enter()
+    write_lock.enter()
     try:
-        until_s = time.monotonic() + TURN_MAX_S
+        until_s = time.monotonic() + LOCK_MAX_S
         while not backup.done and log.is_ahead_of(backup) and time.monotonic() < until_s:
             backup.step(STEP_PAGES)
     finally:
-        turnstile.leave()
+        write_lock.leave()
 
 
 class _Log:
@@ -230,29 +230,29 @@ def restore(path: str, pieces: Iterable[bytes], edit_notes: EditNotes) -> None:
     try:
         file_modes.make_directories(os.path.dirname(path) or ".")
         # Remove the auxiliary files that an earlier database may have left behind.
-        for each in (*_beside(path), unfinished, *_beside(unfinished)):
+        for each in (*_auxiliary_files(path), unfinished, *_auxiliary_files(unfinished)):
             _remove(each)
         with open(file_modes.open_file(unfinished, os.O_WRONLY | os.O_EXCL), "wb") as file:
             file.writelines(pieces)
         migrate(unfinished)
-        _put_right(unfinished, edit_notes)
+        _prepare_restored(unfinished, edit_notes)
         _sync(unfinished)
         os.rename(unfinished, path)
         _sync(os.path.dirname(path) or ".")
     except (apsw.Error, OSError) as error:
         raise ServiceUnavailable(f"The metadata could not be restored to {path}: {error}") from error
     finally:
-        for each in (unfinished, *_beside(unfinished)):
+        for each in (unfinished, *_auxiliary_files(unfinished)):
             _remove(each)
 
 
-def _put_right(path: str, edit_notes: EditNotes) -> None:
+def _prepare_restored(path: str, edit_notes: EditNotes) -> None:
     checksums.load()
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)
     try:
         found = problems(lambda sql, named: connection.execute(sql, named).fetchall())
         if found:
-            raise ServiceUnavailable(f"The metadata in the backup are damaged: {found[0]}")
+            raise ServiceUnavailable(f"The metadata in the backup is damaged: {found[0]}")
         notes = {str(name): str(body) for name, body in connection.execute("SELECT name, body FROM notes").fetchall()}
         with connection:
             connection.execute("DELETE FROM leases")
@@ -265,7 +265,7 @@ def _put_right(path: str, edit_notes: EditNotes) -> None:
         raise ServiceUnavailable(f"{path}-wal could not be emptied.")
 
 
-def _beside(path: str) -> list[str]:
+def _auxiliary_files(path: str) -> list[str]:
     """Return the paths of the auxiliary files that exist next to a database while it is in use."""
     return [f"{path}{end}" for end in ("-wal", "-shm", "-journal", ".slots", ".next", ".turn", ".state", ".ballast")]
 

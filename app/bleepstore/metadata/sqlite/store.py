@@ -12,12 +12,9 @@ import apsw
 
 from bleepstore import runtime
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
-from bleepstore.domain.types import (
-    Health,
-    Lookup,
-)
+from bleepstore.domain.types import Health, Lookup
 from bleepstore.metadata.base import EditNotes
-from bleepstore.metadata.sql import properties as notes, verify as verifying
+from bleepstore.metadata.sql import properties, verify
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import Slots
 from bleepstore.metadata.sql.mutation import Mutation, Step
@@ -35,7 +32,7 @@ from bleepstore.metadata.sqlite.space import DiskSpace, ballast_of
 from bleepstore.metadata.sqlite.state import Record
 from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_several
 from bleepstore.metadata.sqlite.wal_check import note_complete
-from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from bleepstore.metadata.sqlite.writer import Watch, Writer
 
 if TYPE_CHECKING:
@@ -78,8 +75,8 @@ class SqliteStore(SqlStore):
         self._slots: Slots | None = None
         self._reader: Reader | None = None
         self._writer: Writer | None = None
-        self._turnstile: Turnstile | None = None
-        self._beside: Beside | None = None
+        self._write_lock: FairWriteLock | None = None
+        self._background: Beside | None = None
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
@@ -119,7 +116,7 @@ class SqliteStore(SqlStore):
         files = _enter(self.path)
         try:
             self._open(files)
-            files.note()
+            files.record_files()
         except BaseException as error:
             files.close()
             if isinstance(error, UNUSABLE):
@@ -131,22 +128,22 @@ class SqliteStore(SqlStore):
         reader = Reader(self.path)
         space = DiskSpace(self.path, self._reserve_bytes)
         slots = _open_slots(self.path, space)
-        turnstile = Turnstile(self.path)
+        write_lock = FairWriteLock(self.path)
         cache = PointCache(slots, self._cache_max_bytes) if self._cache_max_bytes else None
         connect = partial(open_writer, self.path, self._synchronous)
         # With an older SQLite, no connection may checkpoint while another one writes, not even in the same process
         # (version_check.py).
-        beside = self._beside = Beside(connect) if self.shared else None
+        background = self._background = Beside(connect) if self.shared else None
         keeper = WalKeeper(
             self.path,
             space.bounds,
             reader.scans.interrupt,
-            beside=beside,
-            note_complete=partial(note_complete, files.state),
+            background=background,
+            record_content=partial(note_complete, files.state),
         )
         writer = Writer(
             connect,
-            turnstile,
+            write_lock,
             space,
             keeper,
             slots,
@@ -162,9 +159,9 @@ class SqliteStore(SqlStore):
         except BaseException:
             reader.close()
             slots.close()
-            turnstile.close()
+            write_lock.close()
             raise
-        self._reader, self._writer, self._turnstile, self._slots = reader, writer, turnstile, slots
+        self._reader, self._writer, self._write_lock, self._slots = reader, writer, write_lock, slots
 
     def close(self) -> None:
         files, self._files = self._files, None
@@ -174,18 +171,18 @@ class SqliteStore(SqlStore):
             self._writer.stop()
         if self._reader is not None:
             self._reader.close()
-        if self._turnstile is not None:
-            self._turnstile.close()
+        if self._write_lock is not None:
+            self._write_lock.close()
         if self._slots is not None:
             self._slots.close()
         if files is not None:
             files.close()
-        self._reader = self._writer = self._turnstile = self._slots = None
+        self._reader = self._writer = self._write_lock = self._slots = None
 
     @contextmanager
     def standing_aside(self) -> Iterator[None]:
         with ExitStack() as gates:
-            for each in (self._turnstile, self._beside):
+            for each in (self._write_lock, self._background):
                 if each is not None:
                     gates.enter_context(each.gate)
             yield
@@ -233,21 +230,21 @@ class SqliteStore(SqlStore):
         return None if self._reader is None else self._reader.known(bucket, key, inline)
 
     def progress(self) -> int:
-        found = int(self._read(notes.READ_PROGRESS, {})[0][0])
+        found = int(self._read(properties.READ_PROGRESS, {})[0][0])
         if self._synchronous == "normal":
-            self.write(notes.SYNC, {})  # callers record the counter elsewhere, so it must survive a power cut
+            self.write(properties.SYNC, {})  # callers record the counter elsewhere, so it must survive a power cut
         return found
 
     # -- the files -----------------------------------------------------------------------------------------------
 
     def verify(self) -> Sequence[str]:
-        return self._opened.scan(verifying.problems)
+        return self._opened.scan(verify.problems)
 
     def recheck(self) -> Sequence[str]:
         files = self._files
         if files is None or not files.state.read(Record.CHECK):
             return ()
-        found = self._opened.scan(verifying.recheck)
+        found = self._opened.scan(verify.recheck)
         if not found:
             files.state.write(Record.CHECK, None)
         return found
@@ -258,15 +255,15 @@ class SqliteStore(SqlStore):
 
     def copy(self, path: str, progress: Callable[[float], object]) -> SqliteCopy:
         """See `MetadataStore.copy`. The engine need not be open."""
-        from bleepstore.metadata.sqlite import snapshot as copying  # only backups need it
+        from bleepstore.metadata.sqlite import snapshot  # only backups need it
 
         bounds = DiskSpace(self.path, self._reserve_bytes).bounds
-        return copying.copy(self.path, path, bounds.wal_limit_bytes, progress)
+        return snapshot.copy(self.path, path, bounds.wal_limit_bytes, progress)
 
     def restore(self, pieces: Iterable[bytes], edit_notes: EditNotes = dict) -> None:
-        from bleepstore.metadata.sqlite import snapshot as copying
+        from bleepstore.metadata.sqlite import snapshot
 
-        copying.restore(self.path, pieces, edit_notes)
+        snapshot.restore(self.path, pieces, edit_notes)
 
 
 def _enter(path: str) -> OpenFiles:
@@ -296,7 +293,7 @@ def _open_slots(path: str, space: DiskSpace) -> Slots:
                 raise
             return Slots(path)
     except OSError as error:
-        raise ServiceUnavailable(f"{path}.slots cannot be made: {error}") from error
+        raise ServiceUnavailable(f"{path}.slots cannot be created: {error}") from error
 
 
 _PROBE: Final = Mutation("", None)

@@ -63,9 +63,9 @@ def difference(path: str, state: State) -> str | None:
     This reads the file without its log. A checkpoint may be changing the file, or a crash may have interrupted one, so
     unreadable content does not count as a difference.
     """
-    noted = state.read(Record.CONTENT)
+    recorded = state.read(Record.CONTENT)
     try:
-        expected = Content(**noted) if noted else None
+        expected = Content(**recorded) if recorded else None
     except TypeError:
         return None
     if expected is None:
@@ -78,7 +78,7 @@ def difference(path: str, state: State) -> str | None:
     try:
         return _difference(connection, expected)
     except apsw.NotADBError:
-        return "it is no database"
+        return "it is not a database"
     except apsw.Error:
         return None
     finally:
@@ -95,7 +95,7 @@ def require_own_log(path: str, state: State) -> None:
 def _difference(connection: apsw.Connection, expected: Content) -> str | None:
     epoch = int(connection.execute("PRAGMA application_id").get)
     if epoch != expected.epoch:
-        return "it is a copy from before the last start, or another store's"
+        return "it is a copy from before the last start, or belongs to another store"
     if int(connection.execute("PRAGMA schema_version").get) != expected.schema:
         return "it is a copy with another layout"
     sequence = int(connection.execute("SELECT sequence FROM plan").get)

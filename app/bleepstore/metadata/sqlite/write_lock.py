@@ -16,7 +16,7 @@ import threading
 from bleepstore.util import file_modes, procinfo
 
 
-class Turnstile:
+class FairWriteLock:
     """One process's handle on the write lock. Create it after the fork. The lock is released if the process dies."""
 
     def __init__(self, path: str) -> None:

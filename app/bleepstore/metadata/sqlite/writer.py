@@ -6,9 +6,9 @@ runs either in its own savepoint, or as a simple write (simple_writes.py), which
 
 There are three kinds of failure:
 
- * A request fails and SQLite is still in the transaction. Only that request fails.
- * SQLite has left the transaction, or BEGIN failed. Nothing took effect, and the whole group is rejected.
- * COMMIT failed. The outcome is unknown, unless the disk was full, in which case the group is rejected.
+* A request fails and SQLite is still in the transaction. Only that request fails.
+* SQLite has left the transaction, or BEGIN failed. Nothing took effect, and the whole group is rejected.
+* COMMIT failed. The outcome is unknown, unless the disk was full, in which case the group is rejected.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from bleepstore.metadata.sqlite.housekeeping import Upkeep
 from bleepstore.metadata.sqlite.open_files import OpenFiles, Replaced
 from bleepstore.metadata.sqlite.simple_writes import Lane
 from bleepstore.metadata.sqlite.space import DiskSpace
-from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 
 # A group has at most GROUP_ROWS_MAX requests. When one of the other two limits is reached, the writer commits and
 # begins the next transaction without releasing the write lock.
@@ -66,7 +66,7 @@ class Writer:
     def __init__(
         self,
         connect: Callable[[], apsw.Connection],
-        turnstile: Turnstile,
+        write_lock: FairWriteLock,
         space: DiskSpace,
         keeper: WalKeeper,
         slots: Slots,
@@ -82,23 +82,27 @@ class Writer:
         self._files = files
         self._is_lazy = is_lazy
         self._connect = connect
-        self._turnstile = turnstile
+        self._write_lock = write_lock
         self._space = space
         self._keeper = keeper
         self._slots = slots
-        self._upkeep = Upkeep(space)
+        self._housekeeping = Upkeep(space)
         self._now_ms = now_ms
         self._wait_max_s = wait_max_s
         self._connection: apsw.Connection | None = None
-        self._refused: Exception | None = None  # if set, every request of this group fails with it
+        self._rejection: Exception | None = None  # if set, every request of this group fails with it
         self._shortage: str | None = None  # if set, why requests that need disk space are rejected
         self._is_logging = False
         self._sequence = 0  # the last sequence number assigned before this transaction
         self._busy_since_s: float | None = None
-        self._trouble = ""  # the last failure; empty again after a successful commit
+        self._last_failure = ""  # the last failure; empty again after a successful commit
         self._are_replaced = False  # files of the database were replaced: write nothing, not even a checkpoint
         self._thread: runtime.SerialThread[Request, Any] = runtime.SerialThread(
-            "metadata-writer", self._perform, group_max=GROUP_ROWS_MAX, prepare=self._prepare, settle=self._settle
+            "metadata-writer",
+            self._perform,
+            group_max=GROUP_ROWS_MAX,
+            prepare=self._prepare,
+            settle=self._run_housekeeping,
         )
 
     def start(self) -> None:
@@ -129,7 +133,7 @@ class Writer:
         try:
             is_done = self._thread.probe(request, wait_max_s)
         except S3Error as error:
-            return Health(False, self._trouble or error.message)
+            return Health(False, self._last_failure or error.message)
         health = self.health()
         return Health(False, "the metadata writer is busy") if health.ok and not is_done else health
 
@@ -141,11 +145,11 @@ class Writer:
         """Report the writer's health as of its last transaction. Only `probe` tests whether a new one would succeed."""
         since_s = self._busy_since_s
         if since_s is not None and time.monotonic() - since_s > 1:
-            holder = self._turnstile.holder()
-            waited = f"the metadata writer has waited {time.monotonic() - since_s:.0f} s for its turn"
+            holder = self._write_lock.holder()
+            waited = f"the metadata writer has waited {time.monotonic() - since_s:.0f} s for the write lock"
             return Health(False, waited if holder is None else f"{waited}, held by {holder}")
-        if self._trouble:
-            return Health(False, self._trouble)
+        if self._last_failure:
+            return Health(False, self._last_failure)
         if self._shortage is not None:
             return Health(False, self._shortage)
         return self._keeper.health()
@@ -156,32 +160,32 @@ class Writer:
         """Acquire the write lock and begin a transaction. Until then, submitters can still withdraw their requests."""
         self._busy_since_s = time.monotonic()
         try:
-            self._turnstile.enter()
-            self._keeper.look()
-            self._shortage = self._upkeep.shortage()
-            self._refused = self._begin()
+            self._write_lock.enter()
+            self._keeper.check_size()
+            self._shortage = self._housekeeping.shortage()
+            self._rejection = self._begin()
         except BaseException as error:
-            self._trouble = f"could not get the turn to write: {error}"
-            self._refused = refusal_of(error)
+            self._last_failure = f"could not acquire the write lock: {error}"
+            self._rejection = refusal_of(error)
 
     def _begin(self) -> Exception | None:
         """Begin a transaction. Return None on success, or the error with which to reject the waiting requests."""
         self._are_replaced = False
         try:
             if self._files is not None:
-                self._files.look()
+                self._files.check()
         except Replaced as error:
             self._save_log(error)
             return error
         if self._keeper.is_over_limit:
             return SlowDown(
-                "The metadata log is too long, because a long read keeps it from being emptied. Please reduce your request rate."
+                "The metadata log is too long, because a long read prevents its truncation. Please reduce your request rate."
             )
         try:
             return self._begin_in(self._connection or self._open())
         except (apsw.Error, ServiceUnavailable, OSError) as error:
-            self._trouble = f"a transaction could not begin: {error}"
-            self._reopen()
+            self._last_failure = f"a transaction could not begin: {error}"
+            self._discard_connection()
             return refusal_of(error)
 
     def _begin_in(self, connection: apsw.Connection) -> Exception | None:
@@ -210,8 +214,8 @@ class Writer:
         If only SQLite's log was deleted, this process still has it open. The acknowledged writes in it are then copied
         into the database file.
         """
-        self._are_replaced, self._trouble = True, error.detail
-        if self._connection is not None and self._files is not None and self._files.lost_log():
+        self._are_replaced, self._last_failure = True, error.detail
+        if self._connection is not None and self._files is not None and self._files.can_save_deleted_log():
             with suppress(apsw.Error):
                 self._connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
 
@@ -219,18 +223,18 @@ class Writer:
         left = tickets
         try:
             while left:
-                if self._refused is not None:
-                    fail(left, self._refused)
+                if self._rejection is not None:
+                    fail(left, self._rejection)
                     break
                 left = self._transaction(left)
                 if left:
-                    self._refused = self._begin()
+                    self._rejection = self._begin()
         except BaseException as error:
             # Every ticket needs an outcome, or its submitter would wait forever. It is unknown whether the remaining
             # requests were committed.
             fail([ticket for ticket in tickets if ticket.result is None and ticket.error is None], unknown(error))
-            self._reopen()
-        self._rest()
+            self._discard_connection()
+        self._end_group()
 
     def _transaction(
         self, tickets: list[Ticket], *, has_savepoints: bool = False, may_retry: bool = True
@@ -244,7 +248,7 @@ class Writer:
         try:
             for ticket in tickets:
                 request = ticket.item
-                outcomes.append(self._do(connection, lane, request, now_ms))
+                outcomes.append(self._execute(connection, lane, request, now_ms))
                 size_bytes += request.size_bytes
                 if size_bytes > GROUP_BYTES_MAX or time.monotonic() > until_s:
                     break
@@ -257,14 +261,14 @@ class Writer:
                 return self._start_over(tickets, error, may_retry)
             # A simple write failed, and it has no savepoint to roll back to. Repeat the whole group with savepoints.
             connection.execute("ROLLBACK")
-            self._refused = self._begin()
-            if self._refused is None:
+            self._rejection = self._begin()
+            if self._rejection is None:
                 return self._transaction(tickets, has_savepoints=True, may_retry=may_retry)
-            fail(tickets, self._refused)
+            fail(tickets, self._rejection)
             return []
         return self._commit(connection, tickets, outcomes, may_retry=may_retry)
 
-    def _do(self, connection: apsw.Connection, lane: Lane | None, request: Request, now_ms: int) -> object:
+    def _execute(self, connection: apsw.Connection, lane: Lane | None, request: Request, now_ms: int) -> object:
         """Execute a request and return its result or error. Raises: TransactionLost; any error of a simple write."""
         if self._shortage is not None and request.mutation.grows:
             return SlowDown(self._shortage)
@@ -302,21 +306,21 @@ class Writer:
             self._slots.end(slots)
             return self._start_over(tickets, error, may_retry)
         except apsw.Error as error:
-            self._trouble = f"a commit failed: {error}"
-            self._reopen()
-            return _in_doubt(done, rest, error)
+            self._last_failure = f"a commit failed: {error}"
+            self._discard_connection()
+            return _fail_as_unknown(done, rest, error)
         try:
-            self._make_sure(connection, done)
+            self._sync_and_check(connection, done)
         except Replaced as error:
             self._save_log(error)
-            return _in_doubt(done, rest, error)
+            return _fail_as_unknown(done, rest, error)
         except apsw.Error as error:
-            self._trouble = f"a sync failed: {error}"
-            return _in_doubt(done, rest, error)
+            self._last_failure = f"a sync failed: {error}"
+            return _fail_as_unknown(done, rest, error)
         self._slots.end(slots)
         if self._watch is not None:
             self._watch.committed(len(done), time.perf_counter() - began_s)
-        self._trouble = ""
+        self._last_failure = ""
         for ticket, outcome in zip(done, outcomes, strict=True):
             if isinstance(outcome, Exception):
                 ticket.error = outcome
@@ -324,7 +328,7 @@ class Writer:
                 ticket.result = outcome
         return rest
 
-    def _make_sure(self, connection: apsw.Connection, done: list[Ticket]) -> None:
+    def _sync_and_check(self, connection: apsw.Connection, done: list[Ticket]) -> None:
         """Sync an unsynced commit if it allows blobs to be deleted. Then check that the files are still in place.
 
         Raises: FilesReplaced, apsw.Error.
@@ -332,60 +336,60 @@ class Writer:
         if self._is_lazy and any(ticket.item.mutation.frees for ticket in done):
             sync_log(connection)
         if self._files is not None:
-            self._files.look()
+            self._files.check()
 
     def _start_over(self, tickets: list[Ticket], error: Exception, may_retry: bool) -> list[Ticket]:
         """Handle a transaction that failed without changing anything. Return the tickets that still have no outcome.
 
         On a full disk, delete the ballast and retry once, so that deletes succeed. Otherwise reject all tickets.
         """
-        self._trouble = f"a transaction failed: {error}"
-        self._reopen()
-        refusal = refusal_of(error)
+        self._last_failure = f"a transaction failed: {error}"
+        self._discard_connection()
+        rejection = refusal_of(error)
         if isinstance(error, apsw.FullError) and may_retry and self._space.drop_ballast():
-            self._shortage = refusal.message
+            self._shortage = rejection.message
             if self._begin() is None:
                 return self._transaction(tickets, may_retry=False)
-        fail(tickets, refusal)
+        fail(tickets, rejection)
         return []
 
-    def _rest(self) -> None:
+    def _end_group(self) -> None:
         """Roll back any open transaction, and release the write lock unless a checkpoint or housekeeping is due."""
         connection = self._connection
         try:
             if connection is not None and connection.in_transaction:
                 connection.execute("ROLLBACK")
         except apsw.Error:
-            self._reopen()
-        if self._are_replaced or not (self._keeper.is_due() or self._upkeep.is_due()):
-            self._leave()
+            self._discard_connection()
+        if self._are_replaced or not (self._keeper.is_due() or self._housekeeping.is_due()):
+            self._release_lock()
 
-    def _settle(self) -> None:
+    def _run_housekeeping(self) -> None:
         """Run any checkpoint and housekeeping that are due after a group has completed, then release the write lock."""
         connection = self._connection
         try:
-            if self._turnstile.is_held and connection is not None:
+            if self._write_lock.is_held and connection is not None:
                 if self._keeper.is_due():
                     self._keeper.checkpoint(connection)
-                    self._note_checkpoint(self._keeper)
+                    self._report_checkpoint(self._keeper)
                 if self._shortage is not None:
                     self._keeper.wait()  # a background checkpoint would keep the log from being truncated
-                self._upkeep.work(connection, is_idle=self._thread.depth() == 0)
+                self._housekeeping.work(connection, is_idle=self._thread.depth() == 0)
         except BaseException as error:
-            self._trouble = f"housekeeping failed: {error}"  # keep the thread alive: writes matter more
+            self._last_failure = f"housekeeping failed: {error}"  # keep the thread alive: writes matter more
         finally:
-            self._leave()
+            self._release_lock()
 
-    def _note_checkpoint(self, keeper: WalKeeper) -> None:
-        steps_s, was_busy = keeper.told()
+    def _report_checkpoint(self, keeper: WalKeeper) -> None:
+        steps_s, was_busy = keeper.last_result()
         if self._watch is not None:
             for seconds in steps_s:
                 self._watch.checkpointed(seconds)
             if was_busy:
                 self._watch.busy()
 
-    def _leave(self) -> None:
-        self._turnstile.leave()
+    def _release_lock(self) -> None:
+        self._write_lock.leave()
         self._busy_since_s = None
 
     def _open(self) -> apsw.Connection:
@@ -393,7 +397,7 @@ class Writer:
         self._keeper.watch(self._connection)
         return self._connection
 
-    def _reopen(self) -> None:
+    def _discard_connection(self) -> None:
         """Roll back and close the connection. The next transaction opens another one."""
         connection, self._connection = self._connection, None
         if connection is not None:
@@ -405,7 +409,7 @@ class Writer:
             connection.close(force=True)
 
 
-def _in_doubt(done: list[Ticket], rest: list[Ticket], error: Exception) -> list[Ticket]:
+def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -> list[Ticket]:
     """Fail `done` with OutcomeUnknown, and reject `rest`, which was never executed. Return an empty list of tickets.
 
     The generation counters stay odd, so all processes bypass their caches for the affected keys and buckets.

@@ -28,7 +28,7 @@ from bleepstore.storage.local import files as local_files
 from bleepstore.storage.local.backend import new_reference
 from bleepstore.storage.local.temp_dir import OwnDirectory, remove_dead
 from bleepstore.storage.remote.probe import Probe
-from bleepstore.storage.sqlite import marker as sqlite_mark
+from bleepstore.storage.sqlite import marker
 from bleepstore.storage.sqlite.database import (
     CHUNK_BYTES,
     CHUNKS_MAX,
@@ -109,10 +109,10 @@ class SqliteStorage(ObjectStorage):
         return self._probe.health()
 
     def read_mark(self) -> bytes | None:
-        return sqlite_mark.read_mark(self._database)
+        return marker.read_mark(self._database)
 
     def write_mark(self, mark: bytes) -> None:
-        sqlite_mark.write_mark(self._database, mark)
+        marker.write_mark(self._database, mark)
 
     def create(self, size_hint: int | None = None) -> SqliteWriter:
         self.require_space(size_hint or 0)
@@ -179,7 +179,7 @@ class SqliteStorage(ObjectStorage):
         with failing():
             remove_dead(self._owners)
             dead = [owner for owner in owners if not os.path.isdir(os.path.join(self._owners, owner))]
-        left = [row for owner in dead for row in self._unfinished(owner) if self._take_away(row)]
+        left = [row for owner in dead for row in self._unfinished(owner) if self._abandon(row)]
         for blob_id in left:
             self.remove(blob_id)
         while self._reap(REAPED_BLOBS_MAX):
@@ -208,7 +208,7 @@ class SqliteStorage(ObjectStorage):
         """Store another chunk. Raises: InternalError if another process presumed this one dead and removed the blob."""
         with self._database.writing(durable=False) as connection:
             if not rows(connection, "SELECT 1 FROM blobs WHERE id = ? AND owner IS NOT NULL", (blob_id,)):
-                raise _taken_away()
+                raise _abandoned()
             _insert_chunk(connection, blob_id, number, chunk)
 
     def finish(self, ref: BlobRef, blob_id: int | None, number: int, rest: memoryview, size_bytes: int) -> None:
@@ -229,7 +229,7 @@ class SqliteStorage(ObjectStorage):
                     (size_bytes, now_ms, blob_id),
                 )
                 if not connection.changes():
-                    raise _taken_away()
+                    raise _abandoned()
             if rest:
                 _insert_chunk(connection, blob_id, number, rest)
 
@@ -260,7 +260,7 @@ class SqliteStorage(ObjectStorage):
         path = self._own.path()
         return os.path.basename(path if os.path.isdir(path) else self._own.another(path))
 
-    def _take_away(self, blob_id: int) -> bool:
+    def _abandon(self, blob_id: int) -> bool:
         """Mark an unfinished blob as deleted, so that its writer cannot finish it while its chunks are being removed.
 
         Returns False if the blob has been finished.
@@ -316,9 +316,9 @@ class SqliteStorage(ObjectStorage):
             connection.execute("INSERT OR REPLACE INTO probe (id, modified_ms) VALUES (1, ?)", (self._now_ms(),))
 
 
-def _taken_away() -> InternalError:
+def _abandoned() -> InternalError:
     return InternalError(
-        "The upload was removed, because the server process that wrote it was taken for dead. Please try again."
+        "The upload was removed, because the server process that wrote it was presumed dead. Please try again."
     )
 
 

@@ -39,7 +39,7 @@ SCHEMA_VERSION: Final = 1
 APPLICATION_ID: Final = 0x42_4C_42_53  # "BLBS"
 _GONE: Final = "The storage's database file is gone, or was replaced while it was in use. Is its disk mounted?"
 _WITHOUT_LOG: Final = (
-    "SQLite's files beside the storage's database were deleted while the server was running. Nothing is written until "
+    "The storage database's -wal or -shm file was deleted or replaced while the server was running. Writes fail until "
     "the server is restarted."
 )
 
@@ -72,11 +72,11 @@ class Database:
         self._readers: list[apsw.Connection] = []
         self._writer: apsw.Connection | None = None
         self._mutex = threading.Lock()
-        self._turn_fd = -1
+        self._lock_fd = -1
         self._log = OwnLog(self._path)
         self._log_pages = 0  # pages in the log after the last commit
-        self._names: OpenedNames | None = None  # set while the database is open
-        self.had_mark = False  # once an ownership marker was seen, a missing file is never recreated
+        self._files: OpenedNames | None = None  # set while the database is open
+        self.had_marker = False  # once an ownership marker was seen, a missing file is never recreated
 
     @property
     def path(self) -> str:
@@ -94,36 +94,36 @@ class Database:
         with self._mutex, failing():
             if self._writer is not None:
                 return
-            if self.had_mark and not exists(self._path):
+            if self.had_marker and not exists(self._path):
                 raise PlaceGone(_GONE)
-            self._make()
-            turn_fd = file_modes.open_file(f"{self._path}.turn", os.O_RDWR)
+            self._create_file()
+            lock_fd = file_modes.open_file(f"{self._path}.turn", os.O_RDWR)
             try:
-                fcntl.flock(turn_fd, fcntl.LOCK_EX)
+                fcntl.flock(lock_fd, fcntl.LOCK_EX)
                 self._log.begin()
                 writer = self._connect_writer()
-                names = OpenedNames(self._path)
-                self.had_mark = _has_table(writer, "identity")
-                fcntl.flock(turn_fd, fcntl.LOCK_UN)
+                files = OpenedNames(self._path)
+                self.had_marker = _has_table(writer, "identity")
+                fcntl.flock(lock_fd, fcntl.LOCK_UN)
             except BaseException:
-                os.close(turn_fd)
+                os.close(lock_fd)
                 raise
-            self._writer, self._turn_fd, self._names = writer, turn_fd, names
+            self._writer, self._lock_fd, self._files = writer, lock_fd, files
 
     def close(self) -> None:
         with self._mutex:
             writer = self._writer
-            if writer is not None and self._names is not None and not self._names.are_same():
+            if writer is not None and self._files is not None and not self._files.are_same():
                 self._save_log(writer)
                 writer.config(
                     apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1
                 )  # otherwise closing would copy the log over other processes' writes
-            self._writer = self._names = None
+            self._writer = self._files = None
             while self._readers:
                 _close(self._readers.pop())
             if writer is not None:
                 _close(writer)  # close the writer last, because that copies the log into the file
-                os.close(self._turn_fd)
+                os.close(self._lock_fd)
 
     def settle(self, max_s: float) -> None:
         """Copy the log into the file and remove the log. No other process may have the file open.
@@ -155,11 +155,11 @@ class Database:
         with failing():
             if not exists(self._path):
                 return False
-        with self.looking() as connection:
+        with self.reading_current_file() as connection:
             return _has_table(connection, name)
 
     @contextmanager
-    def looking(self) -> Iterator[apsw.Connection]:
+    def reading_current_file(self) -> Iterator[apsw.Connection]:
         """Yield a read connection to the file currently at the path, even if a different file was opened earlier.
 
         This never creates a file.
@@ -186,7 +186,7 @@ class Database:
         """
         writer = self._writer
         if writer is None:
-            with self.looking() as connection:
+            with self.reading_current_file() as connection:
                 yield connection
             return
         with failing():
@@ -214,15 +214,15 @@ class Database:
             writer = self._writer
             if writer is None:
                 raise ServiceUnavailable("The storage is closed.")
-            fcntl.flock(self._turn_fd, fcntl.LOCK_EX)
+            fcntl.flock(self._lock_fd, fcntl.LOCK_EX)
             try:
-                self._require_names(writer)
+                self._require_files(writer)
                 writer.execute(f"PRAGMA synchronous = {'FULL' if durable else 'NORMAL'}")
                 writer.execute("BEGIN IMMEDIATE")
                 try:
                     yield writer
                     writer.execute("COMMIT")
-                    self._require_names(writer)  # the files may have been replaced meanwhile
+                    self._require_files(writer)  # the files may have been replaced meanwhile
                     if self._log_pages >= CHECKPOINT_PAGES:
                         with suppress(apsw.Error, OSError):  # the commit stands, and the next one tries again
                             self._log.checkpoint(writer)
@@ -232,12 +232,12 @@ class Database:
                         with suppress(apsw.Error):
                             writer.execute("ROLLBACK")
             finally:
-                fcntl.flock(self._turn_fd, fcntl.LOCK_UN)
+                fcntl.flock(self._lock_fd, fcntl.LOCK_UN)
 
     def is_current(self) -> bool:
         """Return whether the opened file is still at its path. Writes to a deleted or replaced file are lost."""
-        names = self._names
-        return names is None or names.has_database()
+        files = self._files
+        return files is None or files.has_database()
 
     def require(self) -> None:
         """Check that the open files are still in place.
@@ -246,10 +246,10 @@ class Database:
         """
         if not self.is_current():
             raise PlaceGone(_GONE)
-        if self._names is not None and not self._names.are_same():
+        if self._files is not None and not self._files.are_same():
             raise ServiceUnavailable(_WITHOUT_LOG)
 
-    def _require_names(self, writer: apsw.Connection) -> None:
+    def _require_files(self, writer: apsw.Connection) -> None:
         """Like `require`, but copy a deleted log into the database before raising. The caller holds the write lock."""
         try:
             self.require()
@@ -259,14 +259,14 @@ class Database:
 
     def _save_log(self, writer: apsw.Connection) -> None:
         """Copy a deleted log into the database, unless another process has begun a new one."""
-        names = self._names
-        if names is not None and names.can_save_log():
+        files = self._files
+        if files is not None and files.can_save_log():
             with suppress(apsw.Error):
                 writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_FULL)
 
     # -- opening -------------------------------------------------------------------------------------------------
 
-    def _make(self) -> None:
+    def _create_file(self) -> None:
         """Create the file with private permissions if it is missing. SQLite gives -wal and -shm the same permissions."""
         file_modes.make_directories(os.path.dirname(self._path))
         real = os.path.realpath(self._path)
@@ -292,10 +292,10 @@ class Database:
             for statement in _SCHEMA:
                 connection.execute(statement)
             connection.execute("COMMIT")
-        connection.set_wal_hook(self._see_log)
+        connection.set_wal_hook(self._on_commit)
         return connection
 
-    def _see_log(self, connection: apsw.Connection, name: str, pages: int) -> int:
+    def _on_commit(self, connection: apsw.Connection, name: str, pages: int) -> int:
         """Record the length of the log. SQLite calls this hook after each commit, instead of checkpointing."""
         self._log_pages = pages
         return apsw.SQLITE_OK

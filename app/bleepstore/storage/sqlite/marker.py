@@ -11,7 +11,7 @@ def read_mark(database: Database) -> bytes | None:
     """Return the ownership marker, or None if there is none. Raises: ServiceUnavailable, SlowDown, InternalError."""
     if not database.has_table("identity"):
         return None
-    with database.looking() as connection:
+    with database.reading_current_file() as connection:
         found = rows(connection, "SELECT mark FROM identity WHERE id = 1")
     return bytes(found[0][0]) if found else None
 
@@ -30,7 +30,7 @@ def write_mark(database: Database, mark: bytes) -> None:
             _write(other, mark)
         finally:
             other.close()
-    database.had_mark = True
+    database.had_marker = True
 
 
 def _write(database: Database, mark: bytes) -> None:

@@ -27,7 +27,7 @@ _TABLE = (
 )
 _STATE_MAX_BYTES = 100
 
-Point = tuple[str, int]  # the history id and the checkpoint counter
+Position = tuple[str, int]  # the history id and the checkpoint counter
 
 
 class OwnLog:
@@ -43,11 +43,11 @@ class OwnLog:
 
         Raises: ServiceUnavailable if the log belongs to another file; OSError.
         """
-        noted = self._noted()
-        if noted is None or not sqlite_files.has_bytes(self._database):
+        recorded = self._read_state()
+        if recorded is None or not sqlite_files.has_bytes(self._database):
             return  # SQLite discards the log of an empty file
         message = sqlite_files.foreign_log_message(
-            self._database, self._state, lambda: _difference(self._of_the_file(), noted)
+            self._database, self._state, lambda: _difference(self._position_without_log(), recorded)
         )
         if message is not None:
             raise ServiceUnavailable(message)
@@ -56,9 +56,9 @@ class OwnLog:
         """Check the log before the database is opened for writing. Raises: the errors of `require`."""
         self.require()
         if not self._has_log():
-            found = self._of_the_file()
-            if found != self._noted():
-                self._note(found)  # the file was replaced by one that needs no log
+            found = self._position_without_log()
+            if found != self._read_state():
+                self._write_state(found)  # the file was replaced by one that needs no log
 
     def checkpoint(self, writer: apsw.Connection) -> None:
         """Copy the log into the database, as far as current readers allow. Raises: apsw.Error, OSError."""
@@ -70,13 +70,13 @@ class OwnLog:
         pages, copied = writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
         if pages == copied:
             self._is_due = False
-            self._note(_point(writer))
+            self._write_state(_position(writer))
 
     def _has_log(self) -> bool:
         """Return whether there is a log that SQLite would replay. SQLite discards the log of an empty database file."""
         return sqlite_files.has_log(self._database) and sqlite_files.has_bytes(self._database)
 
-    def _noted(self) -> Point | None:
+    def _read_state(self) -> Position | None:
         try:
             with open(self._state, "rb") as file:
                 history, number = file.read(_STATE_MAX_BYTES).decode("ascii").split()
@@ -84,17 +84,17 @@ class OwnLog:
         except (FileNotFoundError, ValueError):
             return None
 
-    def _note(self, point: Point | None) -> None:
+    def _write_state(self, position: Position | None) -> None:
         """Write the state file, or delete it if `position` is None or the disk is full.
 
         The file is not synced, because an older state only makes the check less strict. Without it, every log is
         accepted.
         """
         try:
-            if point is not None:
+            if position is not None:
                 fd = file_modes.open_file(self._state, os.O_WRONLY)
                 try:
-                    os.pwrite(fd, f"{point[0]} {point[1]:020}\n".encode("ascii"), 0)
+                    os.pwrite(fd, f"{position[0]} {position[1]:020}\n".encode("ascii"), 0)
                 finally:
                     os.close(fd)
                 return
@@ -104,7 +104,7 @@ class OwnLog:
         with suppress(FileNotFoundError):
             os.unlink(self._state)
 
-    def _of_the_file(self) -> Point | None:
+    def _position_without_log(self) -> Position | None:
         """Return the position stored in the database file, ignoring its log.
 
         If a checkpoint has left the file unreadable, return the position from the state file.
@@ -114,12 +114,12 @@ class OwnLog:
         uri = sqlite_files.uri_without_log(self._database)
         try:
             with closing(apsw.Connection(uri, flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI)) as connection:
-                return _point(connection)
+                return _position(connection)
         except apsw.Error:
-            return self._noted()
+            return self._read_state()
 
 
-def _difference(found: Point | None, expected: Point) -> str | None:
+def _difference(found: Position | None, expected: Position) -> str | None:
     if found is None or found[0] != expected[0]:
         return "it is an old copy, or belongs to another store"
     if found[1] < expected[1]:
@@ -127,7 +127,7 @@ def _difference(found: Point | None, expected: Point) -> str | None:
     return None
 
 
-def _point(connection: apsw.Connection) -> Point | None:
+def _position(connection: apsw.Connection) -> Position | None:
     if not connection.execute("SELECT count(*) FROM sqlite_master WHERE name = 'checkpoints'").get:
         return None
     found: Any = connection.execute("SELECT history, number FROM checkpoints").fetchall()

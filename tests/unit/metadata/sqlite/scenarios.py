@@ -17,7 +17,7 @@ from bleepstore.metadata.sqlite.checkpoint_thread import Beside
 from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.space import Bounds, DiskSpace
 from bleepstore.metadata.sqlite.store import SqliteStore
-from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from bleepstore.metadata.sqlite.writer import Writer
 from tests.support.waiting import PATIENCE_S
 
@@ -53,21 +53,21 @@ def running_writer(
     vfs: str | None = None,
     bounds: Bounds | None = None,
     wait_max_s: float = PATIENCE_S,
-    is_beside: bool = True,
+    in_background: bool = True,
     synchronous: str = "full",
 ) -> Iterator[Writer]:
-    """A writer on the database at `path`, stopped at the end. `is_beside`: checkpoints are not all in its turn."""
+    """A writer on the database at `path`, stopped at the end. `in_background` enables the checkpoint thread."""
     space = DiskSpace(path, 0)
-    turnstile = Turnstile(path)
+    write_lock = FairWriteLock(path)
     connect = partial(open_writer, path, synchronous, vfs)
-    beside = Beside(connect) if is_beside else None
-    keeper = WalKeeper(path, bounds or space.bounds, lambda older_than_s: 0, beside=beside)
+    background = Beside(connect) if in_background else None
+    keeper = WalKeeper(path, bounds or space.bounds, lambda older_than_s: 0, background=background)
     slots = Slots(path)
-    writer = Writer(connect, turnstile, space, keeper, slots, wait_max_s=wait_max_s, is_lazy=synchronous == "normal")
+    writer = Writer(connect, write_lock, space, keeper, slots, wait_max_s=wait_max_s, is_lazy=synchronous == "normal")
     writer.start()
     try:
         yield writer
     finally:
         writer.stop()
         slots.close()
-        turnstile.close()
+        write_lock.close()

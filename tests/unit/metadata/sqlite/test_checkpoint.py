@@ -61,7 +61,7 @@ def test_the_wal_stays_near_its_bound_however_much_is_written(writer: Writer, pa
 
 
 def test_the_wal_stays_near_its_bound_where_the_library_allows_no_checkpoint_beside_the_writer(path: str) -> None:
-    with running_writer(path, bounds=BOUNDS, is_beside=False) as writer:
+    with running_writer(path, bounds=BOUNDS, in_background=False) as writer:
         write(writer, 10 * MIB, "k")
         assert wal_bytes(path) < 2 * MIB
 

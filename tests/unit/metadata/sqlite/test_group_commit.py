@@ -27,7 +27,7 @@ from bleepstore.metadata.sql.objects import REMOVE
 from bleepstore.metadata.sql.params import of_removal
 from bleepstore.metadata.sqlite import writer as writer_module
 from bleepstore.metadata.sqlite.store import SqliteStore
-from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from bleepstore.metadata.sqlite.writer import Writer
 from tests.support.waiting import NEVER_S, attempts
 from tests.unit.metadata.sqlite.faults import FaultyDisk
@@ -54,8 +54,8 @@ def disk() -> FaultyDisk:
 
 def as_one_group(path: str, writer: Writer, requests: list[Request]) -> list[Outcome | Exception]:
     """Submit all while the turn is somebody else's, so that they share a transaction; each one's answer in order."""
-    turnstile = Turnstile(path)
-    turnstile.enter()
+    write_lock = FairWriteLock(path)
+    write_lock.enter()
     answers: list[Outcome | Exception] = [RuntimeError("no answer")] * len(requests)
 
     def submit(index: int) -> None:
@@ -69,7 +69,7 @@ def as_one_group(path: str, writer: Writer, requests: list[Request]) -> list[Out
         threads.append(threading.Thread(target=submit, args=(index,)))
         threads[-1].start()
         _until(writer, index + 1)
-    turnstile.close()
+    write_lock.close()
     for thread in threads:
         thread.join()
     return answers

@@ -144,16 +144,16 @@ def test_processes_that_come_and_go_do_not_disturb_each_other(store: SqliteStore
 def test_a_change_between_the_commit_and_its_answer_is_no_success(
     store: SqliteStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    looks = []
-    look = open_files.OpenFiles.look
+    checks = []
+    check = open_files.OpenFiles.check
 
     def delete_before_the_second(files: open_files.OpenFiles) -> None:
-        looks.append(1)
-        if len(looks) == 2:
+        checks.append(1)
+        if len(checks) == 2:
             os.unlink(f"{store.path}-wal")
-        look(files)
+        check(files)
 
-    monkeypatch.setattr(open_files.OpenFiles, "look", delete_before_the_second)
+    monkeypatch.setattr(open_files.OpenFiles, "check", delete_before_the_second)
     with pytest.raises(OutcomeUnknown):
         publish(store, "after")
 

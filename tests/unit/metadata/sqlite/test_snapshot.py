@@ -20,7 +20,7 @@ from bleepstore.metadata.sqlite import snapshot as copying
 from bleepstore.metadata.sqlite.connections import SchemaMismatch
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.store import SqliteStore
-from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from tests.support.waiting import NEVER_S
 
 OWNER = "a" * 64
@@ -129,17 +129,19 @@ def test_a_copy_keeps_pace_with_writers(tmp_path: Path, monkeypatch: pytest.Monk
     store.open()
     store.create_bucket(NewBucket("bucket", OWNER, "us-east-1", 1), "op")
     publish_all(store, (f"{number:05}" for number in range(200)), bytes(30_000))
-    turnstiles, numbers, is_ahead_of = list[Turnstile](), itertools.count(), copying._Log.is_ahead_of
+    write_locks, numbers, is_ahead_of = list[FairWriteLock](), itertools.count(), copying._Log.is_ahead_of
 
     def write_after_each_step(log: copying._Log, backup: apsw.Backup) -> bool:
-        if not turnstiles[-1].is_held:
+        if not write_locks[-1].is_held:
             publish_all(store, [f"more {next(numbers)}"], bytes(60_000))
         return is_ahead_of(log, backup)
 
-    monkeypatch.setattr(copying, "Turnstile", lambda path: turnstiles.append(Turnstile(path)) or turnstiles[-1])
+    monkeypatch.setattr(
+        copying, "FairWriteLock", lambda path: write_locks.append(FairWriteLock(path)) or write_locks[-1]
+    )
     monkeypatch.setattr(copying._Log, "is_ahead_of", write_after_each_step)
     monkeypatch.setattr(copying, "STEP_PAGES", 10)
-    monkeypatch.setattr(copying, "TURN_MAX_S", NEVER_S)
+    monkeypatch.setattr(copying, "LOCK_MAX_S", NEVER_S)
     if not is_patient:
         monkeypatch.setattr(copying, "_catch_up", lambda *_: None)
     limit_bytes = os.stat(f"{store.path}-wal").st_size + (4 << 20)

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.domain.errors import SlowDown
-from bleepstore.metadata.sqlite.write_lock import Turnstile
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 from tests import ROOT
 from tests.support.file_locks import is_locked
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
@@ -23,8 +23,8 @@ from tests.unit.metadata.sqlite.scenarios import made_store
 
 STOP_WITH_THE_TURN = """
 import os, signal, sys
-from bleepstore.metadata.sqlite.write_lock import Turnstile
-Turnstile(sys.argv[1]).enter()
+from bleepstore.metadata.sqlite.write_lock import FairWriteLock
+FairWriteLock(sys.argv[1]).enter()
 os.kill(os.getpid(), signal.SIGSTOP)
 """
 
@@ -44,14 +44,14 @@ def wait_for_a_waiter(path: str) -> None:
     wait_until(lambda: is_locked(f"{path}.next"), "somebody to wait for the turn")
 
 
-def enter(turnstile: Turnstile, entered: threading.Event) -> None:
-    turnstile.enter()
+def enter(write_lock: FairWriteLock, entered: threading.Event) -> None:
+    write_lock.enter()
     entered.set()
 
 
 def test_only_one_holds_the_turn(tmp_path: Path) -> None:
     path = str(tmp_path / "db")
-    one, two = Turnstile(path), Turnstile(path)
+    one, two = FairWriteLock(path), FairWriteLock(path)
     one.enter()
     entered = threading.Event()
     waiting = threading.Thread(target=enter, args=(two, entered))
@@ -67,7 +67,7 @@ def test_only_one_holds_the_turn(tmp_path: Path) -> None:
 
 def test_a_turn_ends_with_its_process(tmp_path: Path) -> None:
     path = str(tmp_path / "db")
-    mine, got = Turnstile(path), threading.Event()
+    mine, got = FairWriteLock(path), threading.Event()
     waiting = threading.Thread(target=enter, args=(mine, got))
     with stopped_holder(path):
         waiting.start()
@@ -82,11 +82,11 @@ def test_nobody_has_two_turns_in_a_row_while_another_one_waits(tmp_path: Path) -
     """With one lock alone, whoever leaves wins it again, and a waiter may stand for hundreds of turns."""
     path = str(tmp_path / "db")
 
-    def take_a_turn(turnstile: Turnstile, entered: threading.Event) -> None:
-        enter(turnstile, entered)
-        turnstile.leave()
+    def take_a_turn(write_lock: FairWriteLock, entered: threading.Event) -> None:
+        enter(write_lock, entered)
+        write_lock.leave()
 
-    with closing(Turnstile(path)) as greedy, closing(Turnstile(path)) as other:
+    with closing(FairWriteLock(path)) as greedy, closing(FairWriteLock(path)) as other:
         greedy.enter()
         for _ in range(10):
             entered = threading.Event()
@@ -100,14 +100,14 @@ def test_nobody_has_two_turns_in_a_row_while_another_one_waits(tmp_path: Path) -
 
 
 def test_the_locks_are_not_inherited_by_programs_that_are_started(tmp_path: Path) -> None:
-    turnstile = Turnstile(str(tmp_path / "db"))
-    turnstile.enter()
+    write_lock = FairWriteLock(str(tmp_path / "db"))
+    write_lock.enter()
     command = [sys.executable, "-c", "import sys; print(flush=True); sys.stdin.read()"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, close_fds=False) as child:
         assert child.stdout is not None
         child.stdout.readline()
-        turnstile.is_held = False  # close without unlocking, as the end of a process does
-        turnstile.close()
+        write_lock.is_held = False  # close without unlocking, as the end of a process does
+        write_lock.close()
         assert not is_locked(str(tmp_path / "db.turn"))
 
 
