@@ -45,7 +45,7 @@ class Aging:
     checks_premises = False
 
     def configured(self, kind: str, after: str, limit: int) -> Sequence[str]:
-        """Return the sorted names of buckets that have a configuration document of this kind, starting after `after`."""
+        """Return the sorted names of buckets with a configuration document of this kind, starting after `after`."""
         return ()
 
     def reminded(self, after: str, limit: int) -> Sequence[str]:

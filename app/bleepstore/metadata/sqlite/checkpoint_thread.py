@@ -45,7 +45,7 @@ class Beside:
         return not self._outcomes.empty()
 
     def end(self) -> None:
-        """Wait for the checkpoint. Raises: the checkpoint's error, such as BusyError if another process is running one."""
+        """Wait for the checkpoint. Raises: its error, such as BusyError if another process is running one."""
         error = self.wait()
         if error is not None:
             raise error

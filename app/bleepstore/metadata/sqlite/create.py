@@ -1,4 +1,4 @@
-"""Runs the migration at start-up, recovers from a full disk, and turns SQLite's errors into advice for the operator."""
+"""Runs the migration at start-up, recovers from a full disk, and explains SQLite's errors to the operator."""
 
 from __future__ import annotations
 

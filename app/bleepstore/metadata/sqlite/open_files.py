@@ -100,7 +100,7 @@ class OpenFiles:
             self._content = (database.st_mtime_ns, database.st_size)
 
     def can_save_deleted_log(self) -> bool:
-        """Return whether SQLite's log files were deleted and nothing else changed, so that the open log can be saved."""
+        """Return whether only SQLite's log files were deleted, so that the open log can still be saved."""
         return self._watch.is_log_deleted() and self._watch.can_save_log()
 
     def leave(self) -> None:

@@ -294,7 +294,7 @@ class SqliteStorage(ObjectStorage):
             start = stop
 
     def _bytes(self, blob_id: int, start: int, end: int) -> bytes:
-        """Return a byte range within one chunk, without reading other chunks. Raises: InternalError if it is missing."""
+        """Return a byte range of one chunk, without reading others. Raises: InternalError if it is missing."""
         if start == end:
             return b""
         with self._database.reading() as connection:

@@ -267,7 +267,7 @@ class Database:
     # -- opening -------------------------------------------------------------------------------------------------
 
     def _create_file(self) -> None:
-        """Create the file with private permissions if it is missing. SQLite gives -wal and -shm the same permissions."""
+        """Create the file if it is missing, with private permissions that SQLite copies to -wal and -shm."""
         file_modes.make_directories(os.path.dirname(self._path))
         real = os.path.realpath(self._path)
         with suppress(FileExistsError):
