@@ -35,8 +35,9 @@ def one_round(client: Client, size: int, total: int) -> dict[tuple[str, str], fl
     for method in ("PUT", "GET"):
         for number in range(count):
             for kind, headers in KINDS.items():
+                sent = (body, headers) if method == "PUT" else (b"", ())  # S3 rejects the encryption header on a GET
                 begin = time.perf_counter()
-                length = client.ask(method, f"/{BUCKET}/{kind}/{number}", body if method == "PUT" else b"", headers)
+                length = client.ask(method, f"/{BUCKET}/{kind}/{number}", *sent)
                 seconds[method, kind].append(time.perf_counter() - begin)
                 assert method == "PUT" or length == size
     return {each: size / statistics.median(taken) / 1e6 for each, taken in seconds.items()}
