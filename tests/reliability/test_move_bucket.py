@@ -116,7 +116,7 @@ def test_everything_goes_and_a_second_run_finds_it_there(case: Case) -> None:
 
 def test_mistakes_and_a_blob_that_is_wrong_are_named(case: Case) -> None:
     code, text = case.run("move-bucket", BUCKET, "warm")
-    assert (code, "there is no back end warm; there are main, cold" in text) == (2, True)
+    assert (code, "there is no backend warm; the backends are main, cold" in text) == (2, True)
     code, text = case.run("move-bucket", "nowhere", "cold")
     assert (code, "does not exist" in text) == (1, True), text
     data = body(7)

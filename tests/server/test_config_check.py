@@ -171,7 +171,7 @@ def test_a_database_that_is_away_is_a_warning(tmp_path: Path) -> None:
     flags = ["--metadata.engine", "raft", "--metadata.raft.urls", f"http://127.0.0.1:{free_port()}"]
     done = bleepstore(tmp_path / "data", "config", "check", *flags)
     assert done.returncode == 0
-    assert "the stored data were not checked" in done.stderr
+    assert "the stored data was not checked" in done.stderr
 
 
 def refusal(data: Path, engine: str, url: str) -> str:
