@@ -23,7 +23,7 @@ from bleepstore.config.kinds import fill
 from bleepstore.config.minio_data import check_minio_data, has_only_minio_data
 from bleepstore.config.paths import STORAGE_PATHS
 from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
-from bleepstore.util.file_modes import nearest_existing, with_user_advice
+from bleepstore.util.file_modes import is_permission_denied, nearest_existing, with_user_advice
 
 # A copy of setpriv(1) that is set-user-ID to the image's user and that only root can access. See the Dockerfile.
 SETPRIV: Final = "/opt/bleepstore/root-only/setpriv"
@@ -63,7 +63,7 @@ def load_and_drop(
     try:
         config, places = load()
     except ConfigError as error:
-        if os.strerror(EACCES) not in str(error):
+        if not is_permission_denied(str(error)):
             raise
         _become(account)  # on NFS, root may be denied a file that the user can read
         return load()

@@ -44,7 +44,7 @@ def _check_new_directory(directory: str) -> str | None:
     """Return why this process cannot create or write to a directory for new data, or None if it can."""
     existing, user = nearest_existing(directory), os.geteuid()
     if not os.path.isdir(existing):
-        return f"{existing} is not a folder, so the data cannot be kept in {directory}"
+        return f"{existing} is not a directory, so the data cannot be kept in {directory}"
     # Do not suggest chown for a parent directory, which may be /etc.
     remedy = f"chown {user} {directory}" if existing == directory else f"install -d -o {user} {directory}"
     text = _check_writable(existing, remedy)
