@@ -1,4 +1,4 @@
-"""What this project's runs of the contracts share: their suites, long timeouts, and engines by their names."""
+"""Shared set-up for this project's contract tests: suite marks, long timeouts, and an engine factory."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ pytest.register_assert_rewrite("tests.contract.metadata")
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark a case as its class says (suites.py)."""
+    """Give each test case the mark that its class's `suite_of` method returns (see suites.py)."""
     suite_of = getattr(getattr(item, "cls", None), "suite_of", None)
     if suite_of and (mark := suite_of(item)):
         item.add_marker(mark)
@@ -30,16 +30,16 @@ def patient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(autouse=True)
 def no_way_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The services of these tests are on this machine."""
+    """Block requests to other hosts. Every service that these tests use runs on this machine."""
     for name, value in NO_WAY_OUT.items():
         monkeypatch.setenv(name, value)
 
 
 class Engine:
-    """Makes stores of one engine in one directory; opened ones are closed when the test ends."""
+    """Creates stores of one engine in one directory, and closes them when the test ends."""
 
     def __init__(self, name: str, directory: Path, **options: Any) -> None:
-        """`options`: further arguments of the engine's `from_path`."""
+        """Select the engine by name. `options` are passed to the engine's `from_path`."""
         module, _, class_name = METADATA_STORES[name].target.partition(":")
         self._options = options
         self._made: Any = getattr(importlib.import_module(module), class_name)
@@ -47,11 +47,11 @@ class Engine:
         self._opened: list[MetadataStore] = []
 
     def open(self) -> MetadataStore:
-        """A store over this directory's data, or over nothing where the engine keeps none."""
+        """Open a store on this directory's data, or an empty store if the engine does not persist data."""
         store = self._made.from_path(self._path, **self._options) if hasattr(self._made, "from_path") else self._made()
         if not self._opened:
             store.migrate()
-            store.migrate()  # repeating is fine
+            store.migrate()  # migrating twice must be harmless
         store.open()
         self._opened.append(store)
         return store

@@ -1,4 +1,4 @@
-"""What the contract's test classes of key-value engines have in common."""
+"""Base classes and helpers for running the metadata contract on key-value engines."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Make = Callable[[], MetadataStore]
 
 
 class Reopening(Contract):
-    """Needs a fixture `make`, which gives a store over the same data each time."""
+    """Builds the `store` and `reopen` fixtures from a `make` fixture, which creates stores on the same data."""
 
     @pytest.fixture
     def opened(self) -> Iterator[list[MetadataStore]]:
@@ -44,11 +44,14 @@ class Reopening(Contract):
 
 
 class KeyedContract(Reopening, DurableMetadataContract):
-    """The whole contract."""
+    """The complete metadata contract for a key-value engine."""
 
 
 def copies(folder: Path, make: Callable[[Path], MetadataStore]) -> Make:
-    """Give a store over the folder, and then stores over copies of it: only one process can use such data."""
+    """Return a store factory for an engine whose files only one process can use.
+
+    The first call creates the original store. Each later call creates a store on a copy of the original's directory.
+    """
     made = count()
 
     def again() -> MetadataStore:

@@ -1,4 +1,6 @@
-"""The contract of app/bleepstore/metadata/base.py as tests. Take it over in a class with a `store` fixture:
+"""Contract tests for the metadata engine interface in app/bleepstore/metadata/base.py.
+
+To test an engine, subclass a contract class and provide a `store` fixture:
 
     class TestMine(MetadataContract):
         @pytest.fixture
@@ -8,7 +10,7 @@
             yield store
             store.close()
 
-README.md beside this file says what an engine needs and how to read a failure.
+README.md in this directory describes the requirements for an engine and the common mistakes.
 """
 
 from __future__ import annotations
@@ -62,8 +64,8 @@ class MetadataContract(
     ImportContract,
     WholeContract,
 ):
-    """Every sentence of the contract that holds for every engine."""
+    """The tests that every engine must pass."""
 
 
 class DurableMetadataContract(MetadataContract, DurableContract, SharedIdentityContract):
-    """And what holds for an engine whose data outlives the process."""
+    """The tests for every engine, plus those for an engine whose data outlives the process."""

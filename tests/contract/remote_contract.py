@@ -1,6 +1,6 @@
-"""What a back end over a network must do when the network or the service does not: a proxy between them sees to that.
+"""Contract tests for remote backends under network and service failures, which a proxy injects.
 
-A back end of a third party proves itself by a class of its own (STORAGE.md beside this file shows one):
+To test a third-party backend, write a subclass. STORAGE.md in this directory has a full example.
 
     class TestMineThroughFaults(RemoteContract):
         def service_url(self) -> str: ...
@@ -35,12 +35,12 @@ from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_u
 WRITES = "PUT|POST"
 MIDDLE = Random(2).randbytes(3 * CHUNK_MAX_BYTES + 7)  # one request, several chunks
 LARGE = Random(3).randbytes(1 << 20) * 17 + b"odd"  # parts: 8 MiB twice, and a little more than a MiB
-BOUND_S = 8.0  # for a call that fails for ever, pauses included
+BOUND_S = 8.0  # time limit for a call that keeps failing, including the pauses between retries
 SILENCE_S = 0.5
 
 
 class Count:
-    """The watch's side: how often what has happened."""
+    """A `Watch` that records every request and retry."""
 
     def __init__(self) -> None:
         self.requests: list[tuple[str, str]] = []
@@ -54,27 +54,31 @@ class Count:
 
 
 class RemoteContract:
-    """`throttled`, `full` and `broken` are the service's own answers; the last two may be left as they are."""
+    """The tests that a remote backend must pass when requests fail.
+
+    Set `throttled`, `full` and `broken` to the error responses of your service. The defaults for `full` and `broken`
+    may be kept.
+    """
 
     throttled: fault_proxy.Action = staticmethod(answer(503, b"<Error><Code>SlowDown</Code></Error>"))
     full: fault_proxy.Action = staticmethod(answer(507))
     broken: fault_proxy.Action = staticmethod(answer(500))
-    secrets: tuple[str, ...] = ()  # which no log and no error may hold
+    secrets: tuple[str, ...] = ()  # strings that must not appear in any log or error
 
     def service_url(self) -> str:
-        """A real service, plain HTTP on 127.0.0.1."""
+        """Return the URL of a running service, which must use plain HTTP on 127.0.0.1."""
         raise AssertionError("a contract test says where the service is")
 
     def make_through(self, url: str, place: Path) -> RemoteStorage:
-        """A back end, not opened, that goes to this URL; the same place means the same data."""
+        """Return an unopened backend that connects to `url`. Backends with the same `place` share their data."""
         raise AssertionError("a contract test says how its back end is made")
 
     def make_impatient(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Let what is made from now on give a silent service up after SILENCE_S instead of READ_TIMEOUT_S."""
+        """Make backends created after this call time out after SILENCE_S instead of READ_TIMEOUT_S."""
         raise AssertionError("a contract test says where its time-out is")
 
     def timed(self, what: str, bound_s: float) -> AbstractContextManager[None]:
-        """Mark a step that has a bound on its time. Only the benchmarks in tests/limits measure it."""
+        """Mark a step that has a time limit. Only the benchmarks in tests/limits measure it."""
         return nullcontext()
 
     @pytest.fixture(autouse=True)
@@ -96,7 +100,7 @@ class RemoteContract:
 
     @pytest.fixture
     def impatient(self, proxy: FaultProxy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[RemoteStorage]:
-        """Like `storage`, but it gives a silent service up after SILENCE_S."""
+        """Provide a backend like `storage` that times out after SILENCE_S without a response."""
         self.make_impatient(monkeypatch)
         storage = self.make_through(proxy.url, tmp_path)
         storage.open()
@@ -105,7 +109,7 @@ class RemoteContract:
 
     @pytest.fixture
     def persistent(self, impatient: RemoteStorage, monkeypatch: pytest.MonkeyPatch) -> RemoteStorage:
-        """An impatient one with enough attempts to outlast a busy machine, on which any answer may come too late."""
+        """Provide the `impatient` backend with enough retries for a busy machine, where any response may be late."""
         monkeypatch.setattr(remote_calls, "PAUSE_FACTOR", 1)
         for function in (remote_calls.Calls.run, remote_calls.Attempts.__init__):
             set_default(monkeypatch, function, "attempts_max", int(PATIENCE_S / SILENCE_S))
@@ -113,13 +117,13 @@ class RemoteContract:
 
     @pytest.fixture
     def direct(self, tmp_path: Path) -> Iterator[RemoteStorage]:
-        """Another one over the same data, with nothing between."""
+        """Provide a second backend on the same data, connected to the service without the proxy."""
         storage = self.make_through(self.service_url(), tmp_path)
         storage.open()
         yield storage
         storage.close()
 
-    # -- a service that is not there -----------------------------------------------------------------------------
+    # -- an unavailable service ----------------------------------------------------------------------------------
 
     def test_a_service_that_is_away_is_told_so_and_comes_back(
         self, storage: RemoteStorage, proxy: FaultProxy, caplog: pytest.LogCaptureFixture
@@ -162,7 +166,8 @@ class RemoteContract:
     def test_nobody_else_waits_for_a_service_that_hangs(
         self, storage: RemoteStorage, proxy: FaultProxy, direct: RemoteStorage, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(remote_probe, "WAIT_MAX_S", WAIT_MAX_S)  # the product's own, which conftest.py has lifted
+        # Restore the real timeout, which conftest.py has lengthened.
+        monkeypatch.setattr(remote_probe, "WAIT_MAX_S", WAIT_MAX_S)
         ref = put(storage, SHORT)
         hanging = proxy.add(Fault(fault_proxy.hang, times=ALWAYS))
         with ThreadPoolExecutor(4) as pool:
@@ -180,7 +185,7 @@ class RemoteContract:
                 proxy.is_over.set()
         assert [read_all(reader.result()) for reader in readers] == [SHORT] * 4
 
-    # -- errors that pass, and errors that stay ------------------------------------------------------------------
+    # -- temporary and permanent errors --------------------------------------------------------------------------
 
     @pytest.mark.parametrize("times", [1, ATTEMPTS_MAX - 1])
     def test_errors_that_pass_are_not_seen(self, storage: RemoteStorage, proxy: FaultProxy, times: int) -> None:
@@ -234,7 +239,7 @@ class RemoteContract:
         with self.timed("health check while the service is full", 1):
             assert not storage.check().ok
 
-    # -- connections that break ----------------------------------------------------------------------------------
+    # -- broken connections --------------------------------------------------------------------------------------
 
     @pytest.mark.parametrize("after_bytes", [0, 1, 200_000, 2 << 20])
     def test_an_upload_that_is_cut_off_is_repeated(
@@ -279,7 +284,7 @@ class RemoteContract:
         proxy.add(Fault(fault_proxy.hang, "GET"))
         assert read_all(persistent.read(ref)) == SHORT
 
-    # -- answers that are lost -----------------------------------------------------------------------------------
+    # -- lost responses ------------------------------------------------------------------------------------------
 
     @pytest.mark.parametrize("swallow", [fault_proxy.swallow, fault_proxy.swallow_and_hang])
     def test_what_was_done_but_not_answered_is_done_once(
@@ -301,10 +306,10 @@ class RemoteContract:
         for ref in refs:
             assert read_all(storage.read(ref)) == LARGE
 
-    # -- wrong bytes ---------------------------------------------------------------------------------------------
+    # -- corrupted data ------------------------------------------------------------------------------------------
 
     def test_bytes_that_change_on_their_way_up_are_noticed(self, storage: RemoteStorage, proxy: FaultProxy) -> None:
-        put(storage, SHORT)  # so that it is known how this service answers
+        put(storage, SHORT)  # lets the backend learn how this service responds
         for content in (MIDDLE, LARGE):
             proxy.add(Fault(fault_proxy.spoil_upload, WRITES, least_bytes=1 << 20))
             assert read_all(storage.read(put(storage, content))) == content
@@ -313,10 +318,10 @@ class RemoteContract:
             with self.timed("giving up on an upload that is always damaged", BOUND_S), pytest.raises(InternalError):
                 put(storage, content)
 
-    # -- how things are called -----------------------------------------------------------------------------------
+    # -- naming --------------------------------------------------------------------------------------------------
 
     def test_references_hold_no_colon(self, storage: RemoteStorage) -> None:
-        """One stands behind the name of a back end."""
+        """In a reference, a colon marks the end of a backend's name."""
         assert ":" not in put(storage, SHORT)
 
     def test_a_reference_of_another_kind_is_a_missing_blob(self, storage: RemoteStorage, proxy: FaultProxy) -> None:
@@ -350,7 +355,10 @@ def every_call(storage: ObjectStorage, ref: BlobRef) -> list[Callable[[], Any]]:
 def put_with_a_fault_at_each_request(
     storage: ObjectStorage, proxy: FaultProxy, action: fault_proxy.Action
 ) -> list[BlobRef]:
-    """Write a large blob again and again, the first time with a fault at its first request; until there is none so late."""
+    """Write a large blob repeatedly, injecting a fault into its first request, then its second, and so on.
+
+    Stop when a write finishes without reaching the fault.
+    """
     refs: list[BlobRef] = []
     while True:
         fault = proxy.add(Fault(action, WRITES, skip=len(refs)))

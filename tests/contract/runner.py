@@ -1,4 +1,4 @@
-"""Seeds a fault into an engine, and runs the contract's test that must find it, outside pytest's own collection."""
+"""Injects a fault into an engine and runs the contract test that must detect it, outside pytest's collection."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ from tests.contract.metadata.scene import Scene
 
 
 class Finder(NamedTuple):
-    """The test that must find a fault: by one of its own checks, or by the `error` that the engine raises in it."""
+    """The test that must detect a fault, either by a failed check or by the engine raising `error`."""
 
     test: str
     error: type[Exception] | None = None
 
 
 class Patch:
-    """Replaces functions of the product until the test ends."""
+    """Replaces product functions until the test ends."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self._monkeypatch = monkeypatch
 
     def setattr(self, owner: object, name: str, faulty: Callable[..., object]) -> None:
-        """Raises: TypeError if `faulty` does not take all the arguments of the function that it replaces."""
+        """Replace a function. Raise TypeError if `faulty` does not accept all the arguments of the original."""
         parameters = inspect.signature(getattr(owner, name)).parameters.values()
         positional = [each for each in parameters if each.kind <= each.POSITIONAL_OR_KEYWORD]
         named = {each.name: each for each in parameters if each.kind is each.KEYWORD_ONLY}
@@ -43,9 +43,10 @@ Seed = Callable[[Patch], None]
 
 
 def first_failure(contract: type, make_store: Callable[[], MetadataStore], finder: Finder) -> BaseException | None:
-    """Run each case of the finder's test on a store of its own. Return the first failure, or None if all pass.
+    """Run each case of the finder's test on a new store. Return the first failure, or None if all pass.
 
-    Raises: every exception that the finder does not expect. It means that the mutant is broken, not that it was found.
+    Raises: any exception that the finder does not expect. Such an exception means that the mutant is broken, not that
+    it was detected.
     """
     test = getattr(contract(), finder.test)
     for parameters in _cases(test):
@@ -70,13 +71,13 @@ def _cases(test: Callable[..., None]) -> Iterator[dict[str, Any]]:
 
 
 def _named(mark: pytest.Mark, value: Any) -> Iterator[tuple[str, Any]]:
-    """The parameters of one set of a mark, which has one name or a tuple of names."""
+    """Return the (name, value) pairs for one case of a `parametrize` mark, which has one name or a tuple of names."""
     names = mark.args[0]
     return iter([(names, value)]) if isinstance(names, str) else zip(names, value, strict=True)
 
 
 def _is_failed_check(error: BaseException) -> bool:
-    """Return whether `pytest.raises` or an `assert` of the contract has failed, and not one of the product or a mutant."""
+    """Return whether the error is a failed `pytest.raises` or contract `assert`, not a product or mutant assertion."""
     *_, (frame, _) = traceback.walk_tb(error.__traceback__)
     is_of_contract = frame.f_globals["__name__"].startswith("tests.contract.metadata.")
     return isinstance(error, pytest.fail.Exception) or (isinstance(error, AssertionError) and is_of_contract)

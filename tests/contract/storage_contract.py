@@ -1,6 +1,6 @@
-"""What every storage back end must do: the text of app/bleepstore/storage/base.py as tests.
+"""Contract tests for the storage backend interface in app/bleepstore/storage/base.py.
 
-A back end of a third party proves itself by a class of its own (STORAGE.md beside this file shows one):
+To test a third-party backend, write a subclass. STORAGE.md in this directory has a full example.
 
     class TestMine(LastingStorageContract):
         def make(self, place: Path) -> ObjectStorage: ...
@@ -23,20 +23,21 @@ from bleepstore.storage.base import CHUNK_MAX_BYTES, MARK_MAX_BYTES, BlobInfo, B
 from tests.support.waiting import PATIENCE_S
 
 FAR_FUTURE_MS = 1 << 50
-COARSE_MS = 2_000  # file systems and services round the time of a blob
+COARSE_MS = 2_000  # file systems and services round a blob's modification time
 SHORT = b"twelve bytes"
-LONG = Random(1).randbytes(1 << 16) * 51 + b"and an odd end"  # over 3 MiB: several chunks, no multiple of anything
+# Over 3 MiB, so it spans several chunks, and not a multiple of any block size.
+LONG = Random(1).randbytes(1 << 16) * 51 + b"and an odd end"
 
 
 class StorageContract:
-    is_named = False  # its references begin with its name
+    is_named = False  # True if the backend's references start with its name
 
     def make(self, place: Path) -> ObjectStorage:
-        """A back end, not opened, over a place of its own; the same place means the same data."""
+        """Return an unopened backend that stores its data at `place`. Backends with the same `place` share data."""
         raise AssertionError("a contract test says how its back end is made")
 
     def make_full(self, place: Path) -> ObjectStorage:
-        """One that is opened and has room for less than 4 MiB."""
+        """Return an open backend with less than 4 MiB of free space."""
         pytest.skip("this back end was not made small: give its tests a make_full")
 
     @pytest.fixture
@@ -62,7 +63,7 @@ class StorageContract:
         with storage.create() as writer:
             reused = bytearray(b"one")
             writer.write(memoryview(reused))
-            reused[:] = b"???"  # what was handed over is the writer's: a caller may use its buffer again
+            reused[:] = b"???"  # the caller may reuse its buffer as soon as `write` returns
             for chunk in (b"", b"two", memoryview(LONG)):
                 writer.write(chunk)
             ref = writer.commit()
@@ -87,7 +88,7 @@ class StorageContract:
         assert read_all(storage.read(ref)) == LONG
 
     def test_what_lies_in_a_room_stays_until_the_room_is_full(self, storage: ObjectStorage) -> None:
-        """Another thread may still be reading it."""
+        """Another thread may still be reading the bytes that were written to the buffer."""
         with storage.create() as writer:
             first = writer.room()
             first[:5] = b"first"
@@ -110,7 +111,7 @@ class StorageContract:
         assert read_all(storage.read(second)) == SHORT
 
     def test_a_reference_is_short_text_without_a_colon(self, storage: ObjectStorage) -> None:
-        """A colon ends the name of a named back end, and a row has the reference as text."""
+        """A colon marks the end of a named backend's name, and metadata rows store the reference as text."""
         ref = put(storage, SHORT)
         assert self.is_named or ":" not in ref
         assert ref.isascii()
@@ -130,7 +131,7 @@ class StorageContract:
     def test_leaving_without_commit_discards(self, storage: ObjectStorage) -> None:
         with storage.create(len(LONG)) as writer:
             writer.write(LONG)
-        writer.discard()  # nor a second time
+        writer.discard()  # discarding twice is harmless
         assert list(storage.scan(FAR_FUTURE_MS)) == []
 
     def test_an_error_inside_the_context_discards_and_goes_on(self, storage: ObjectStorage) -> None:
@@ -169,7 +170,7 @@ class StorageContract:
     def test_bytes_that_are_not_there_are_an_error(
         self, storage: ObjectStorage, start: int, length: int | None
     ) -> None:
-        """A row that says more than the blob holds must never become a short body (I10)."""
+        """If a row's size exceeds the blob's, the read must fail instead of returning a short body (I10)."""
         ref = put(storage, SHORT)
         with pytest.raises(InternalError):
             read_all(storage.read(ref, start, length))
@@ -180,7 +181,7 @@ class StorageContract:
         body = storage.read_at_once(ref, 7, 70_000)
         assert body is None or read_all(body) == LONG[7:70_007]
         storage.delete(ref)
-        assert storage.read_at_once(ref) is None  # and somebody who may wait looks again
+        assert storage.read_at_once(ref) is None  # the caller then falls back to a blocking read
 
     def test_a_missing_blob_says_so_when_it_is_opened(self, storage: ObjectStorage) -> None:
         ref = put(storage, SHORT)
@@ -275,7 +276,7 @@ class StorageContract:
             close()
         assert len(list(storage.scan(FAR_FUTURE_MS))) == 3
 
-    # -- health, room and recovery -------------------------------------------------------------------------------
+    # -- health, free space and recovery -------------------------------------------------------------------------
 
     def test_a_working_back_end_is_healthy(self, storage: ObjectStorage) -> None:
         health = storage.check()
@@ -285,7 +286,8 @@ class StorageContract:
     def test_it_says_what_the_server_asks_of_it(self, storage: ObjectStorage) -> None:
         assert storage.name
         assert isinstance(storage.shared, bool)
-        assert storage.garbage_grace_s >= 0  # the base class has no default, so this finds a back end that sets none
+        # The base class has no default, so this fails for a backend that does not set the attribute.
+        assert storage.garbage_grace_s >= 0
 
     def test_opening_twice_and_closing_twice_is_fine(self, storage: ObjectStorage) -> None:
         ref = put(storage, SHORT)
@@ -311,20 +313,20 @@ class StorageContract:
                 with pytest.raises(SlowDown):
                     put(storage, LONG * 2, size_hint=hint)
             assert read_all(storage.read(kept)) == SHORT
-            assert [each.ref for each in storage.scan(FAR_FUTURE_MS)] == [kept]  # nothing is left of the refused
+            assert [each.ref for each in storage.scan(FAR_FUTURE_MS)] == [kept]  # the rejected writes left nothing
             storage.delete(kept)
             assert read_all(storage.read(put(storage, SHORT))) == SHORT
         finally:
             storage.close()
 
-    # -- the mark ------------------------------------------------------------------------------------------------
+    # -- the ownership marker ------------------------------------------------------------------------------------
 
     def test_a_place_that_was_never_marked_has_no_mark(self, storage: ObjectStorage) -> None:
         put(storage, SHORT)
         assert storage.read_mark() is None
 
     def test_a_mark_is_replaced_and_is_no_blob(self, storage: ObjectStorage) -> None:
-        """A back end that keeps none says so by `keeps_mark`, and works as ever."""
+        """A backend that stores no ownership marker sets `keeps_mark` to False, and otherwise works normally."""
         ref = put(storage, SHORT)
         for mark in (b"{}", b"x" * MARK_MAX_BYTES, '{"store": "ä"}'.encode()):
             storage.write_mark(mark)
@@ -373,7 +375,7 @@ class StorageContract:
 
 
 class LastingStorageContract(StorageContract):
-    """Also for a back end whose blobs outlive the process: another instance over the same place finds them."""
+    """Adds the tests for backends whose blobs outlive the process, so that a second instance can read them."""
 
     @pytest.fixture
     def other(self, storage: ObjectStorage, tmp_path: Path) -> Iterator[ObjectStorage]:
@@ -383,7 +385,7 @@ class LastingStorageContract(StorageContract):
         made.close()
 
     def test_a_committed_blob_is_there_without_a_close(self, storage: ObjectStorage, other: ObjectStorage) -> None:
-        """Durable on return: nothing may depend on a tidy end. (That it reached the disk is R-05's to show.)"""
+        """A blob is durable when `commit` returns, without a clean shutdown. R-05 tests that it reaches the disk."""
         ref = put(storage, LONG)
         assert read_all(other.read(ref)) == LONG
         other.delete(ref)
@@ -397,7 +399,7 @@ class LastingStorageContract(StorageContract):
         assert read_all(other.read(ref)) == LONG
 
     def test_a_new_place_may_be_opened_by_many_at_once(self, tmp_path: Path) -> None:
-        """As the workers of a server do; each marks it, writes, closes it and opens it again."""
+        """A server's workers do this. Each writes the marker and a blob, then closes and reopens the backend."""
         storages = [self.make(tmp_path / f"{tmp_path.name}-new") for _ in range(6)]
         marks = {f"mark {number}".encode() for number in range(len(storages))}
         refs: set[BlobRef] = set()
@@ -418,7 +420,7 @@ class LastingStorageContract(StorageContract):
         storages[0].close()
 
     def take_away(self, place: Path) -> Callable[[], object]:
-        """What holds the data vanishes, as when a disk is unmounted; the function given brings it back."""
+        """Make the storage location vanish, as if a disk were unmounted. Return a function that restores it."""
         pytest.skip("this back end's place cannot vanish: else give its tests a take_away")
 
     def test_a_place_that_has_vanished_is_not_an_empty_one(self, storage: ObjectStorage, tmp_path: Path) -> None:
@@ -481,13 +483,13 @@ class LastingStorageContract(StorageContract):
 
 
 def open_now(storage: ObjectStorage) -> None:
-    """Also where a named back end puts it off until it is asked for something. Raises: why it cannot be opened."""
+    """Open the backend, even a named backend that opens lazily, and raise the error if it cannot be opened."""
     storage.open()
     storage.create().discard()
 
 
 def move_away(data: Path, *, leaves_mount_point: bool = False) -> Callable[[], object]:
-    """Move what a test's place holds out of it; gives what moves it back."""
+    """Move a backend's data out of the test's directory, and return a function that moves it back."""
     away = data.parent.with_name(f"{data.parent.name} away")
     away.mkdir()
     moved = {each: away / each.name for each in data.parent.glob(f"{data.name}*")}
@@ -514,7 +516,7 @@ def put(storage: ObjectStorage, content: bytes, size_hint: int | None = None) ->
 
 
 def read_all(body: Body) -> bytes:
-    """The bytes of a body, closed afterwards."""
+    """Return the bytes of a body, and close it."""
     if isinstance(body, bytes):
         return body
     if isinstance(body, FileSpan):

@@ -1,7 +1,7 @@
-"""Which cases of the metadata contract run in which suite.
+"""Assigns the test cases of the metadata contract to this project's suites.
 
-The contract's classes carry no marks, because other projects run them. A test class of ours has a method `suite_of`
-instead, and conftest.py gives each case the mark that it returns. None means `make test`.
+The contract classes have no pytest marks, because other projects run them too. Instead, each of our test classes has a
+`suite_of` method, and conftest.py gives each case the mark that the method returns. None means `make test`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Backups in a bucket: what a killed backup leaves there."""
+"""Tests of what a killed backup leaves behind in a backup repository that is an S3 bucket."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The contract on the key-value engines that keep their data in files."""
+"""Runs the metadata contract on the key-value engines that store their data in local files."""
 
 from __future__ import annotations
 

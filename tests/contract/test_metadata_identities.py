@@ -1,4 +1,4 @@
-"""The contract on identities finds each of these faults, and what an engine says that keeps none."""
+"""Checks that the identity contract detects injected faults, and tests an engine that stores no identities."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The contract on the memory engine."""
+"""Runs the metadata contract on the memory engine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The contract can fail: each fault seeded into the memory engine is found by the test that MUTANTS names."""
+"""Mutation tests of the contract: the test named in MUTANTS must detect each fault injected into the memory engine."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ FAR_MS = 1 << 50
 
 
 def meeting_point() -> Callable[[], None]:
-    """Return a call that holds the first racer until a second one arrives. The test's own thread passes at once."""
+    """Return a function that blocks the first racing thread until a second arrives. It never blocks the test's thread."""
     own, arrivals, met = threading.current_thread(), count(1), threading.Event()
 
     def meet() -> None:
@@ -206,7 +206,7 @@ def lists_a_common_prefix_twice(patch: Patch) -> None:
 
 
 def ends_a_prefix_at_the_last_letter_of_two_bytes(patch: Patch) -> None:
-    """The classic `prefix + "\\uffff"`, behind which all astral letters lie."""
+    """Make the classic mistake of ending a prefix at prefix + U+FFFF, which sorts before all astral characters."""
     init = Walk.__init__
 
     def short(self: Walk, *args: Any) -> None:

@@ -1,4 +1,4 @@
-"""The contract on PostgreSQL."""
+"""Runs the metadata contract on PostgreSQL."""
 
 from __future__ import annotations
 

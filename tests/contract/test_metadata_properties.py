@@ -1,4 +1,4 @@
-"""The contract's property tests with few examples. `make test-full` runs them with all, on every engine."""
+"""Runs the contract's property tests with few examples. `make test-full` runs all examples on every engine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The contract on rqlite: one real node, whose log is as for a cluster."""
+"""Runs the metadata contract on one real rqlite node, which uses the same Raft log as a cluster."""
 
 from __future__ import annotations
 

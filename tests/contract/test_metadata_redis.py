@@ -1,4 +1,4 @@
-"""The contract on Redis."""
+"""Runs the metadata contract on Redis."""
 
 from __future__ import annotations
 

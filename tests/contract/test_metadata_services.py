@@ -1,4 +1,4 @@
-"""The contract on engines that are services of a cloud."""
+"""Runs the metadata contract on the engines for cloud databases: DynamoDB, Firestore and Cosmos DB."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class OnDynamodb(Contract):
 
 
 class TestDynamodbInShort(OnDynamodb, Reopening, NotesContract, IdentityContract, RoundTripContract, DurableContract):
-    """The emulator takes some hundredths of a second for each request, so only the nightly run has the whole contract."""
+    """A subset of the contract. The emulator takes tens of milliseconds per request, so the rest runs nightly."""
 
     def test_a_key_that_is_too_long_for_dynamodb_is_refused(self, scene: Scene) -> None:
         bucket = scene.bucket()
@@ -95,7 +95,7 @@ class OnFirestore(Contract):
 
 
 class TestFirestoreInShort(OnFirestore, Reopening, NotesContract, IdentityContract, RoundTripContract, DurableContract):
-    """As for DynamoDB."""
+    """A subset of the contract. The emulator is slow, so the rest runs nightly."""
 
 
 @pytest.fixture(scope="session")
@@ -123,7 +123,7 @@ class OnCosmos(Contract):
 
 
 class TestCosmosInShort(OnCosmos, Reopening, NotesContract, IdentityContract, RoundTripContract, DurableContract):
-    """As for DynamoDB."""
+    """A subset of the contract. The emulator is slow, so the rest runs nightly."""
 
     def test_an_account_that_shows_old_rows_is_refused(self) -> None:
         from bleepstore.metadata.engines.cosmos import CosmosKeyspace
@@ -142,7 +142,7 @@ class TestCosmosInShort(OnCosmos, Reopening, NotesContract, IdentityContract, Ro
             keyspace.get(b"scope", b"key")
 
     def test_only_the_first_start_creates_anything(self, cosmos: str) -> None:
-        """The identity of a machine is not allowed to."""
+        """A managed identity is not allowed to create databases, containers or stored procedures."""
         from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 
         url = cosmos.partition("/;")[0].removeprefix("AccountEndpoint=")
@@ -157,7 +157,7 @@ class TestCosmosInShort(OnCosmos, Reopening, NotesContract, IdentityContract, Ro
                 assert bool(posted & {"dbs", "colls", "sprocs"}) == creates
 
     def test_many_threads_get_whole_pages(self, cosmos: str) -> None:
-        """The library mixes up the pages of queries that share a client."""
+        """The client library mixes up the result pages of concurrent queries that share a client."""
         from bleepstore.metadata.engines.cosmos import CosmosKeyspace
 
         keyspace, keys = (
@@ -174,7 +174,7 @@ class TestCosmosInShort(OnCosmos, Reopening, NotesContract, IdentityContract, Ro
             return [key for key, _ in keyspace.scan(b"scope", b"k", b"l", 1_000)] == keys
 
         interval_s = sys.getswitchinterval()
-        sys.setswitchinterval(1e-6)  # threads take turns more often
+        sys.setswitchinterval(1e-6)  # switch threads more often
         try:
             with ThreadPoolExecutor(8) as pool:
                 assert all(pool.map(read, range(200)))

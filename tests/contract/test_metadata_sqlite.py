@@ -1,4 +1,4 @@
-"""The contract on embedded SQLite."""
+"""Runs the metadata contract on embedded SQLite."""
 
 from __future__ import annotations
 
@@ -40,17 +40,18 @@ class TestSqlite(DurableMetadataContract):
     def reopen(self, engine: Engine) -> Reopen:
         return engine.open
 
-    @pytest.mark.usefixtures("still_writer_clock")  # housekeeping that takes a second makes the writer unhealthy
+    # Without this fixture, housekeeping that takes a second would make the writer unhealthy.
+    @pytest.mark.usefixtures("still_writer_clock")
     def test_an_open_engine_is_healthy_and_says_what_it_is(self, scene: Scene) -> None:
         super().test_an_open_engine_is_healthy_and_says_what_it_is(scene)
 
 
 class TestSqliteWithCache(TestSqlite):
-    """What is remembered must not be told from what is read."""
+    """Runs the contract with the cache enabled. Cached results must be indistinguishable from database reads."""
 
     @staticmethod
     def suite_of(case: pytest.Function) -> str | None:
-        """`make test` has the parts that mostly look up what the cache holds: buckets and objects."""
+        """Select for `make test` the tests that mostly look up cached data: buckets and objects."""
         looks_up = any(case.originalname in vars(part) for part in (BucketContract, PublishContract, RemoveContract))
         return None if (looks_up and is_cheap(case)) or is_first_order(case) else "full"
 

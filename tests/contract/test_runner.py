@@ -1,4 +1,4 @@
-"""The runner of the mutants takes nothing but a failed check of the named test for a found fault."""
+"""Tests that the mutant runner counts a fault as detected only when a check in the named test fails."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ LEASES = Finder("test_a_lease_has_one_holder_until_it_ends")
 
 
 def test_a_mutant_with_an_outdated_signature_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also where its test never passes the missing argument, as with `brief`."""
+    """The mutant is rejected even if its test never passes the missing argument, such as `brief`."""
     with pytest.raises(TypeError, match="outdated signature"):
         Patch(monkeypatch).setattr(KeyValueStore, "lease", lambda self, name, holder: True)
     with pytest.raises(TypeError, match="outdated signature"):

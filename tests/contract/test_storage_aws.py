@@ -1,4 +1,4 @@
-"""The aws back end against the contracts: over moto, and over our own server, which is stricter."""
+"""Runs the storage contracts on the aws backend, against moto and against BleepStore itself, which is stricter."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def patient_client(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def config_of(endpoint: str, place: Path, **settings: str) -> Config:
-    """A place of its own is a prefix of its own."""
+    """Return a configuration in which each `place` maps to its own key prefix."""
     flags = {
         "bucket": BUCKET, "prefix": f"{hashlib.md5(str(place).encode()).hexdigest()}/", "region": "us-east-1",
         "endpoint_url": endpoint, "use_path_style": "true", "access_key_id": ACCESS_KEY, "secret_access_key": SECRET_KEY,
@@ -43,7 +43,7 @@ def config_of(endpoint: str, place: Path, **settings: str) -> Config:
 
 
 def make_storage(endpoint: str, place: Path, **settings: str) -> AwsStorage:
-    """By its name; not opened."""
+    """Create an unopened aws backend through the registry."""
     require_python("botocore", "boto3")
     made = object_storage("aws", config_of(endpoint, place, **settings))
     assert isinstance(made, AwsStorage)
@@ -52,7 +52,7 @@ def make_storage(endpoint: str, place: Path, **settings: str) -> AwsStorage:
 
 @functools.cache
 def client_of(endpoint: str) -> Any:
-    """A client of the service, the bucket being there. One for all tests: making one takes a while."""
+    """Return a client for the service, creating the bucket if needed. It is cached because clients are slow to create."""
     client = boto_client(endpoint, ACCESS_KEY, SECRET_KEY)
     if BUCKET not in {each["Name"] for each in client.list_buckets()["Buckets"]}:
         client.create_bucket(Bucket=BUCKET)
@@ -75,7 +75,7 @@ class AwsContract(LastingStorageContract):
         return make_storage(self.endpoint, place)
 
     def make_full(self, place: Path) -> AwsStorage:
-        """The service takes no large bodies: it says so as MinIO does."""
+        """Return a backend whose service rejects large bodies with the error that MinIO returns when it is full."""
         proxy = FaultProxy(self.endpoint)
         self.proxies.append(proxy)
         proxy.add(Fault(answer(507, FULL), "PUT", times=ALWAYS, least_bytes=1 << 20))

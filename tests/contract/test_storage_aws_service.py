@@ -1,4 +1,4 @@
-"""What is S3's own about the aws back end: uploads left behind, and what an operator is told about a bad configuration."""
+"""S3-specific tests of the aws backend: abandoned multipart uploads, and error messages for a bad configuration."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def opened(endpoint: str, place: Path, **settings: str) -> AwsStorage:
 
 
 def hasty(endpoint: str, place: Path) -> AwsStorage:
-    """One for which a writer is dead after ABANDONED_S without a part."""
+    """Return a backend that treats an upload as abandoned after ABANDONED_S without a new part."""
     client_of(endpoint)
     storage = AwsStorage(config_of(endpoint, place).storage.aws, abandoned_after_s=ABANDONED_S)
     storage.open()
@@ -45,7 +45,7 @@ def uploads(endpoint: str, storage: AwsStorage) -> list[Any]:
 
 
 def wait_for_parts(endpoint: str, storage: AwsStorage, count: int) -> float:
-    """Wait until the uploads of this back end have so many parts, and return the time of the newest."""
+    """Wait until the backend's uploads have `count` parts in total, and return the time of the newest part."""
 
     def times_s() -> list[float]:
         list_parts = client_of(endpoint).list_parts
@@ -85,7 +85,7 @@ def test_only_uploads_that_nobody_goes_on_with_are_cleaned_up(server: RunningSer
     assert patient.clean_up() == 0
     patient.close()
     newest_s = wait_for_parts(server.endpoint, storage, 4)
-    let_pass(1.1)  # the service tells whole seconds
+    let_pass(1.1)  # the service reports times in whole seconds
     living.write(LARGE)
     living.write(LARGE)
     wait_for_parts(server.endpoint, storage, 5)
@@ -98,14 +98,14 @@ def test_only_uploads_that_nobody_goes_on_with_are_cleaned_up(server: RunningSer
     assert storage.clean_up() == 0
     assert read_all(storage.read(living.commit())) == LARGE * 3
     with pytest.raises(ServiceUnavailable):
-        dead.commit()  # who was taken for dead learns it: nothing is acknowledged that is not there
+        dead.commit()  # the upload was cleaned up as abandoned, so the commit must not be acknowledged
     dead.discard()
     assert uploads(server.endpoint, storage) == []
     storage.close()
 
 
 def test_uploads_of_other_programs_are_left_alone(endpoint: str, tmp_path: Path) -> None:
-    """Below the prefix too: only keys of the exact form of a blob's are ours."""
+    """Even under the backend's prefix, only keys that have the exact form of a blob's key belong to it."""
     client = client_of(endpoint)
     storage = AwsStorage(config_of(endpoint, tmp_path).storage.aws, abandoned_after_s=-1)
     storage.open()
@@ -160,7 +160,7 @@ def test_a_writer_may_be_as_slow_as_the_server_lets_a_client_be(tmp_path: Path) 
     assert slowest_s < storage._abandoned_after_s < ABANDONED_AFTER_S
 
 
-# -- what an operator is told ------------------------------------------------------------------------------------
+# -- messages for the operator -----------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -237,7 +237,7 @@ def test_credentials_that_nobody_gave_are_asked_for(
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", server.access_key)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", server.secret_key)
     with pytest.raises(ServiceUnavailable):
-        put(storage, SHORT)  # they are not looked for with every request
+        put(storage, SHORT)  # credentials are not looked up again for every request
     monkeypatch.setattr(storage.upstream._found._source, "_ask_from_s", 0.0)
     assert read_all(storage.read(put(storage, SHORT))) == SHORT
     storage.close()

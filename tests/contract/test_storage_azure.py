@@ -1,4 +1,4 @@
-"""The azure back end against the contract, with Azurite for the service."""
+"""Runs the storage contracts on the azure backend, against Azurite."""
 
 from __future__ import annotations
 
@@ -40,7 +40,10 @@ def patient_client(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def make(endpoint: str, place: Path, service: str | None = None) -> ObjectStorage:
-    """A back end in a container that all share, under a prefix that is the place's own. `service` is behind a proxy."""
+    """Return a backend in the container that all tests share, with a separate prefix for each `place`.
+
+    If `endpoint` is a proxy, `service` is the URL of the service behind it.
+    """
     emulators.create_azure_container(service or endpoint, "blobs")
     settings = Azure(container="blobs", prefix=f"{place.name}/", connection_string=azure_connection(endpoint))
     return registry.object_storage("azure", Config(storage=Storage(azure=settings)))
@@ -57,7 +60,10 @@ class TestAzureStorage(LastingStorageContract):
         return make(self.endpoint, place)
 
     def make_full(self, place: Path) -> ObjectStorage:
-        """The service takes no large bodies. Azure's has no word for it; what speaks its language may say this."""
+        """Return a backend whose service rejects large bodies with 507.
+
+        Azure itself has no error for a full store, but a compatible service may return this one.
+        """
         self.proxy.add(Fault(answer(507), "PUT", times=ALWAYS, least_bytes=1 << 20))
         storage = make(self.proxy.url, place, self.endpoint)
         storage.open()
@@ -70,7 +76,7 @@ class TestAzureThroughFaults(RemoteContract):
     )
     broken = staticmethod(
         answer(502, b"<html><body>no gateway</body></html>", "text/html")
-    )  # of a proxy, not the service
+    )  # an error page from a proxy, not from the service
     secrets = (AZURITE_KEY, "SharedKey")
 
     @pytest.fixture(autouse=True)

@@ -1,4 +1,4 @@
-"""The azure back end with a managed identity: over TLS, with the tokens that the machine gives out."""
+"""Tests of the azure backend with a managed identity, over TLS and with tokens from a local token service."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture
 def tokens(monkeypatch: pytest.MonkeyPatch) -> Iterator[AzureTokens]:
-    """Those that an app service offers its programs. Nothing else is asked, because the variables stay for the whole test."""
+    """Provide a token service like the one in Azure App Service.
+
+    The environment variables stay set for the whole test, so the library contacts no other token source.
+    """
     with AzureTokens() as service:
         monkeypatch.setenv("IDENTITY_ENDPOINT", f"{service.url}/token")
         monkeypatch.setenv("IDENTITY_HEADER", SECRET)
@@ -69,7 +72,7 @@ def test_without_a_token_it_is_unavailable_and_says_what_to_look_at(
 def test_a_token_that_makes_no_sense_is_a_matter_for_the_operator(
     storage: ObjectStorage, tokens: AzureTokens, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """The vendor's library lets the ValueError through."""
+    """Azure's library does not catch the ValueError that a malformed token causes."""
     tokens.oddities["expires_on"] = "12/19/2026 10:00:00 AM"
     with pytest.raises(ServiceUnavailable):
         put(storage, SHORT)
@@ -91,4 +94,4 @@ def test_a_certificate_that_nobody_vouches_for_is_refused(
     storage.open()
     with pytest.raises(ServiceUnavailable):
         put(storage, SHORT)
-    assert tokens.asked  # it went that far, and told the stranger nothing
+    assert tokens.asked  # the backend obtained a token, but sent nothing to the untrusted server

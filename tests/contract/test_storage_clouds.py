@@ -1,4 +1,4 @@
-"""What the back ends of Google and Azure keep to before the first request: the server forks after it has imported them."""
+"""Tests of what the gcp and azure backends may do before their first request. The server forks after importing them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.emulators import azure_connection
 
 pytestmark = pytest.mark.full
 
-# Nobody listens on this port: whatever connects fails.
+# Nothing listens on this port, so any attempt to connect fails.
 OPENS = """
 import os, socket, sys, threading
 sys.path.insert(0, {root!r})

@@ -1,4 +1,4 @@
-"""The gcp back end against the contract, with fake-gcs-server for the service."""
+"""Runs the storage contracts on the gcp backend, against fake-gcs-server."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ def patient_client(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def make(endpoint: str, place: Path, service: str | None = None) -> ObjectStorage:
-    """A back end in a bucket that all tests share, under a prefix that is the place's own. `service` is behind a proxy."""
+    """Return a backend in the bucket that all tests share, with a separate prefix for each `place`.
+
+    If `endpoint` is a proxy, `service` is the URL of the service behind it.
+    """
     emulators.create_gcs_bucket(service or endpoint, "blobs")
     settings = Gcp(bucket="blobs", prefix=f"{place.name}/", endpoint_url=endpoint)
     return registry.object_storage("gcp", Config(storage=Storage(gcp=settings)))
@@ -59,7 +62,7 @@ class TestGcpStorage(LastingStorageContract):
         return make(self.endpoint, place)
 
     def make_full(self, place: Path) -> ObjectStorage:
-        """The service takes no large bodies: it says so as Google's does when a quota is used up."""
+        """Return a backend whose service rejects large bodies with Google's error for an exceeded quota."""
         full = answer(403, _error(403, "quotaExceeded"), "application/json")
         self.proxy.add(Fault(full, WRITES, times=ALWAYS, least_bytes=1 << 20))
         storage = make(self.proxy.url, place, self.endpoint)
@@ -102,7 +105,7 @@ class TestGcpThroughFaults(RemoteContract):
         monkeypatch.setattr(TIMEOUTS, (CONNECT_TIMEOUT_S, 2 * SILENCE_S))
 
     def test_bytes_that_change_on_their_way_up_are_noticed(self, storage: RemoteStorage, proxy: FaultProxy) -> None:
-        """In chunks only at the end, for the service compares nothing before. Then they cannot be sent again."""
+        """The service verifies a chunked upload only at its end, when the damaged chunks can no longer be resent."""
         proxy.add(Fault(spoil_upload, WRITES, least_bytes=1 << 20))
         assert read_all(storage.read(put(storage, MIDDLE))) == MIDDLE
         kept = [blob.ref for blob in storage.scan(FAR_FUTURE_MS)]
@@ -116,7 +119,7 @@ class TestGcpThroughFaults(RemoteContract):
 
 
 class TestGcpResumable:
-    """What fake-gcs-server does not keep to: see tests/support/resumable.py."""
+    """Tests the rules for resumable uploads that fake-gcs-server does not enforce. See tests/support/resumable.py."""
 
     @pytest.fixture
     def proxy(self, fake_gcs: str) -> Iterator[ResumableProxy]:
@@ -151,7 +154,7 @@ class TestGcpResumable:
     def test_a_chunk_that_breaks_off_is_gone_on_with(
         self, proxy: ResumableProxy, storage: ObjectStorage, chunk: int, came: int
     ) -> None:
-        """A chunk that came whole is the time-out after success: it is not sent again."""
+        """A chunk that arrived completely is not sent again. This is the case of a timeout after a successful write."""
         content = os.urandom(3 * PART_BYTES - 5)
         proxy.breaks[chunk] = came
         ref = put(storage, content)

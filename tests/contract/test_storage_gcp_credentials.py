@@ -1,4 +1,4 @@
-"""Google's engines with a service account's file: the tokens that they are given, and what they do without one."""
+"""Tests of Google credentials: the tokens obtained with a service account key file, and the behaviour without one."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def log_message(self, *_: Any) -> None:
-        """Nobody reads it."""
+        """Suppress the request log."""
 
 
 @pytest.fixture
@@ -76,7 +76,7 @@ def tokens() -> Iterator[TokenService]:
 
 @pytest.fixture
 def account(tokens: TokenService, tmp_path: Path) -> Path:
-    """A service account's file, as the console gives it out."""
+    """Write a service account key file in the format that the Google Cloud console provides."""
     key = subprocess.run([require("openssl"), "genrsa", "2048"], capture_output=True, text=True, check=True).stdout
     about = {
         "type": "service_account", "project_id": "somebody", "private_key_id": "1", "private_key": key,
@@ -165,7 +165,7 @@ def test_default_credentials_are_looked_for_again_where_there_were_none(
 ) -> None:
     for name in ("GOOGLE_APPLICATION_CREDENTIALS", "CLOUDSDK_CONFIG", "STORAGE_EMULATOR_HOST"):
         monkeypatch.delenv(name, raising=False)
-    # The last is the vendor's own way to say where the service is.
+    # API_ENDPOINT_OVERRIDE is the Google library's own variable for the service's address.
     for name, value in {"HOME": str(tmp_path), "NO_GCE_CHECK": "true", "API_ENDPOINT_OVERRIDE": fake_gcs}.items():
         monkeypatch.setenv(name, value)
     emulators.create_gcs_bucket(fake_gcs, "signed")
@@ -174,7 +174,7 @@ def test_default_credentials_are_looked_for_again_where_there_were_none(
     assert storage.check().detail.startswith("DefaultCredentialsError: check the credentials")
     monkeypatch.setenv("GOOGLE_APPLICATION_CREDENTIALS", str(account))
     with pytest.raises(ServiceUnavailable):
-        put(storage, SHORT)  # they are not looked for with every request
+        put(storage, SHORT)  # credentials are not looked up again for every request
     monkeypatch.setattr(storage.upstream.session._source, "_ask_from_s", 0.0)
     assert read_all(storage.read(put(storage, SHORT))) == SHORT
     assert tokens.asked == 1

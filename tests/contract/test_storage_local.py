@@ -1,4 +1,4 @@
-"""Local storage against the contract, and what only a file system can do wrong."""
+"""Runs the storage contract on the local backend, and tests the failures that are specific to file systems."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from tests.support.components import require, require_root
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.process_tree import open_files
 
-# A writer that never ends by itself: it says where it is, and waits to be killed.
+# A writer that never exits by itself. It reports its progress and waits to be killed.
 WRITER = """
 import signal, sys
 from bleepstore.storage.local.backend import LocalStorage
@@ -189,7 +189,7 @@ def test_an_operator_may_want_the_cache(root: Path, size: int) -> None:
 
 
 class OddBuffers(Buffers):
-    """Memory that begins at no page, which direct I/O refuses."""
+    """Buffers that are not page-aligned, which direct I/O rejects."""
 
     def take(self) -> memoryview:
         return memoryview(bytearray(BUFFER_BYTES + 1))[1:]
@@ -217,7 +217,7 @@ def test_writers_that_wait_give_their_memory_back_where_many_do(local: LocalStor
 
 
 def test_a_writer_that_is_dropped_keeps_its_memory_from_others(local: LocalStorage) -> None:
-    """Whoever was filling it may not know yet."""
+    """The thread that was filling the buffer may not know yet that the writer was discarded."""
     with local.create() as writer:
         room = writer.room()
         writer.wrote(10)
@@ -270,7 +270,7 @@ def test_scan_passes_over_what_is_no_blob(local: LocalStorage, root: Path) -> No
         / "blobs"
         / ref[0]
         / ref[1]
-        / (f"{(int(ref[0], 16) + 1) % 16:x}" + ref[1:]),  # a blob, but not its directory
+        / (f"{(int(ref[0], 16) + 1) % 16:x}" + ref[1:]),  # a valid blob name in the wrong directory
     ]
     for place in places:
         place.parent.mkdir(parents=True, exist_ok=True)
@@ -285,13 +285,13 @@ def test_a_killed_writer_leaves_nothing_once_cleaned_up(root: Path, writer: subp
     assert writer.stdout.readline() == "ready\n"
     storage = LocalStorage(str(root), reserve_bytes=0)
     storage.open()
-    assert storage.clean_up() == 0  # it lives: both its files stay
+    assert storage.clean_up() == 0  # the writer is alive, so both of its files stay
     assert len(temporary_files(root)) == 2
     writer.send_signal(signal.SIGKILL)
     writer.wait()
     assert storage.clean_up() == 2
     assert temporary_files(root) == []
-    assert len(os.listdir(root / "tmp")) == 1  # our own
+    assert len(os.listdir(root / "tmp")) == 1  # only this backend's own directory
     assert read_all(storage.read(ref)) == b"committed before the kill"
     assert [each.ref for each in storage.scan(FAR_FUTURE_MS)] == [ref]
     storage.close()
@@ -306,13 +306,13 @@ def test_two_that_clean_up_at_once_do_not_stumble(root: Path, local: LocalStorag
     other.open()
     assert local.clean_up() + other.clean_up() == 1
     other.close()
-    assert len(os.listdir(root / "tmp")) == 2  # ours and the stray file
+    assert len(os.listdir(root / "tmp")) == 2  # this backend's directory and the stray file
 
 
 def test_a_start_that_meets_somebody_cleaning_up_takes_another_directory(
     root: Path, local: LocalStorage, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Between making the directory and locking it, its lock is free."""
+    """A temporary directory is unlocked for a moment after its creation, so a clean-up can remove it."""
     flock = fcntl.flock
     met: list[str] = []
 
@@ -341,7 +341,7 @@ def test_a_lock_is_not_inherited_by_a_child_process(root: Path) -> None:
     waits = [sys.executable, "-c", "print(flush=True); input()"]
     with subprocess.Popen(waits, stdin=subprocess.PIPE, stdout=subprocess.PIPE, close_fds=False) as child:
         assert child.stdout is not None
-        child.stdout.readline()  # from now on it opens and closes no file
+        child.stdout.readline()  # after this, the child opens and closes no files
         links = [os.readlink(f"/proc/{child.pid}/fd/{fd}") for fd in os.listdir(f"/proc/{child.pid}/fd")]
         child.kill()
     assert len(os.listdir(root / "tmp")) == 1
@@ -355,9 +355,9 @@ def test_writes_stop_at_the_reserve_and_deletes_go_on(small_mount: Path) -> None
     storage = LocalStorage(str(small_mount / "objects"), reserve_bytes=4 * MIB, monotonic=lambda: clock[0])
     storage.open()
     with pytest.raises(SlowDown, match="reserve"):
-        storage.create(5 * MIB)  # more than there is above the reserve
+        storage.create(5 * MIB)  # more than the free space above the reserve
     first = put(storage, bytes(3 * MIB), size_hint=3 * MIB)
-    second = put(storage, bytes(2 * MIB))  # within the second in which free space is not asked for again
+    second = put(storage, bytes(2 * MIB))  # the free space is cached for a second
     clock[0] += 10
     with pytest.raises(SlowDown, match="nearly full"):
         storage.create()
@@ -390,7 +390,7 @@ def test_a_full_disk_at_the_start_can_still_be_read_and_freed(small_mount: Path)
 
 @pytest.mark.full
 def test_a_read_only_file_system_serves_reads_and_says_that_it_takes_no_writes(small_mount: Path) -> None:
-    """R-14, after a restart: no exit loop."""
+    """R-14: a server that restarts on a read-only file system must not end up in a crash loop."""
     clock = [0.0]
     storage = LocalStorage(str(small_mount / "objects"), reserve_bytes=0, monotonic=lambda: clock[0])
     storage.open()
@@ -421,8 +421,9 @@ def test_a_read_only_file_system_serves_reads_and_says_that_it_takes_no_writes(s
 def test_a_sync_that_fails_gives_no_reference_and_is_not_tried_again(
     local: LocalStorage, root: Path, monkeypatch: pytest.MonkeyPatch, number: int, answer: type[Exception], failing: int
 ) -> None:
-    """After a failed fsync the kernel forgets what was dirty: a second one that succeeds proves nothing."""
-    put(local, b"")  # settles the directory that the next one goes to: a commit syncs the file, then its directory
+    """After a failed fsync the kernel marks the dirty pages clean, so a successful retry proves nothing."""
+    # Create and sync the directory for the next blob. Its commit then syncs only the file and that directory.
+    put(local, b"")
     calls: list[int] = []
     fsync = os.fsync
 
@@ -449,7 +450,7 @@ def test_a_place_where_nothing_can_be_made_refuses_to_open(tmp_path: Path) -> No
 
 
 def test_a_write_that_hangs_makes_everybody_else_unhealthy_at_once(root: Path) -> None:
-    """The one who tries is stuck in the kernel; a probe of readiness must not be."""
+    """The thread that runs the write probe is stuck in the kernel, but readiness checks must not block on it."""
     clock = [0.0]
     storage = LocalStorage(str(root), monotonic=lambda: clock[0])
     storage.open()

@@ -1,4 +1,4 @@
-"""The directories of local storage: what vanishes, what is tidied up, what is somebody else's, and who may look in."""
+"""Tests of the local backend's directories: vanishing disks, external clean-ups, foreign files and permissions."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def make(root: Path, clock: list[float] | None = None) -> LocalStorage:
     return LocalStorage(str(root), reserve_bytes=0, monotonic=lambda: now_s[0])
 
 
-# -- a disk that goes away ---------------------------------------------------------------------------------------
+# -- a disk that disappears --------------------------------------------------------------------------------------
 
 
 @pytest.mark.full
@@ -72,7 +72,7 @@ def test_a_disk_that_is_unmounted_while_serving(tmp_path: Path) -> None:
             put(storage, LONG)
         assert storage.read_mark() is None
         assert list(mount.iterdir()) == []
-        storage.close()  # and as often as somebody looks
+        storage.close()  # reopening gives the same error
         with pytest.raises(ServiceUnavailable, match="mounted"):
             storage.open()
     subprocess.run(bind, check=True)
@@ -100,7 +100,7 @@ def test_another_directory_in_its_place_is_not_ours_until_it_is_opened(local: Lo
     assert read_all(local.read(put(local, SHORT))) == SHORT
 
 
-# -- people who tidy up ------------------------------------------------------------------------------------------
+# -- external clean-ups ------------------------------------------------------------------------------------------
 
 
 def test_empty_directories_that_were_removed_are_made_again(local: LocalStorage, root: Path) -> None:
@@ -114,7 +114,7 @@ def test_empty_directories_that_were_removed_are_made_again(local: LocalStorage,
 
 
 def test_writers_bear_somebody_who_tidies_up_all_the_time(local: LocalStorage, root: Path) -> None:
-    """A writer gives up after ten attempts, so each race has fewer rounds of tidying than would use them up."""
+    """A writer gives up after ten attempts, so each race runs too few clean-ups to exhaust them."""
     kept: list[str] = []
 
     def write(keeps: bool) -> None:
@@ -160,14 +160,14 @@ def test_a_temporary_directory_that_was_removed_is_made_again(local: LocalStorag
 
 
 def tidy_up(directory: Path) -> None:
-    """Remove the empty directories below it, as `find -type d -empty -delete` does."""
+    """Remove the empty directories below `directory`, as `find -type d -empty -delete` does."""
     for parent, names, _ in os.walk(directory, topdown=False):
         for name in names:
             with suppress(OSError):
                 os.rmdir(os.path.join(parent, name))
 
 
-# -- names that are not ours -------------------------------------------------------------------------------------
+# -- foreign files -----------------------------------------------------------------------------------------------
 
 
 def test_only_what_has_a_name_of_ours_is_removed(root: Path, local: LocalStorage) -> None:
@@ -178,7 +178,7 @@ def test_only_what_has_a_name_of_ours_is_removed(root: Path, local: LocalStorage
         root / "tmp" / "photos" / "1.jpg",
         root / "tmp" / f"4711-{'0' * 15}" / "file",
         root / "tmp" / f"job-{'0' * 16}" / "file",
-        root / "tmp" / f"4712-{'0' * 16}",  # a file
+        root / "tmp" / f"4712-{'0' * 16}",  # a file, not a directory
         dead / "notes.txt",
     ]
     ours = dead / ("b" * 32)
@@ -189,11 +189,12 @@ def test_only_what_has_a_name_of_ours_is_removed(root: Path, local: LocalStorage
     assert local.clean_up() == 1
     assert [path for path in strange if not path.exists()] == []
     assert not ours.exists()
-    assert {path: sorted(path.parent.iterdir()) for path in strange[:-2]} == before  # nor was a lock put there
+    # No lock file was created in those directories either.
+    assert {path: sorted(path.parent.iterdir()) for path in strange[:-2]} == before
     assert local.clean_up() == 0
 
 
-# -- who may look in ---------------------------------------------------------------------------------------------
+# -- permissions -------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
@@ -240,7 +241,7 @@ def test_directories_of_an_older_version_become_private(root: Path) -> None:
     storage.close()
 
 
-# -- file systems over a network ---------------------------------------------------------------------------------
+# -- network file systems ----------------------------------------------------------------------------------------
 
 
 def test_a_file_system_without_locks_is_named(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -249,7 +250,7 @@ def test_a_file_system_without_locks_is_named(root: Path, monkeypatch: pytest.Mo
 
     monkeypatch.setattr(fcntl, "flock", refuse)
     storage = make(root)
-    storage.open()  # what is there can be read
+    storage.open()  # existing blobs can still be read
     with pytest.raises(ServiceUnavailable, match="no file locks"):
         storage.create()
     assert "no file locks" in storage.check().detail
@@ -257,7 +258,7 @@ def test_a_file_system_without_locks_is_named(root: Path, monkeypatch: pytest.Mo
 
 
 def test_a_rename_whose_answer_was_lost_has_happened(local: LocalStorage, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An NFS client repeats the request, and hears that there is no such file."""
+    """After a lost reply, an NFS client repeats the rename and gets "no such file"."""
     rename = os.rename
 
     def rename_twice(old: str, new: str) -> None:
@@ -283,7 +284,7 @@ def test_a_stale_handle_means_that_the_place_is_gone(
 
 
 def test_a_start_that_meets_somebody_cleaning_up_gets_its_directory(root: Path, local: LocalStorage) -> None:
-    """Many at once, each with its own. A start gives up after ten attempts, so each races with fewer clean-ups."""
+    """Each start races with clean-ups. A start gives up after ten attempts, so the race has fewer clean-ups."""
     held: list[HeldDirectory] = []
     for _ in range(30):
         outcomes = race([lambda: held.append(HeldDirectory(str(root / "tmp"))), *[local.clean_up] * 4])
@@ -296,7 +297,7 @@ def test_a_start_that_meets_somebody_cleaning_up_gets_its_directory(root: Path, 
 
 @pytest.mark.full
 def test_what_root_makes_below_a_directory_that_is_still_roots_is_the_servers(root: Path, local: LocalStorage) -> None:
-    """Another thread has created the directory, and will give it away in a moment."""
+    """Another thread has just created the parent directory as root, and has not yet changed its owner."""
     require_root()
     blobs = root / "blobs"
     os.chown(blobs, 12_345, 12_345)

@@ -1,4 +1,4 @@
-"""The memory back end against the contract."""
+"""Runs the storage contract on the memory backend, and tests its snapshots."""
 
 from __future__ import annotations
 
@@ -113,7 +113,7 @@ def test_a_mark_is_kept_from_one_start_to_the_next(tmp_path: Path) -> None:
 def test_a_mark_without_a_snapshot_says_nothing(tmp_path: Path) -> None:
     path = tmp_path / "snapshot"
     storage = snapshots_at(path)
-    storage.write_mark(b"mine")  # of an empty store: the snapshot is made with it
+    storage.write_mark(b"mine")  # writing an empty store's marker also creates the snapshot
     assert path.exists()
     put(storage, SHORT)
     path.unlink()
@@ -159,7 +159,7 @@ def test_snapshots_are_private(tmp_path: Path) -> None:
             storage.write_mark(b"mine")
             storage.close()
             assert [oct(each.stat().st_mode & 0o77) for each in tmp_path.rglob("*")] == ["0o0"] * 3
-            path.chmod(0o644)  # as an older version left it
+            path.chmod(0o644)  # the mode that older releases used
     finally:
         os.umask(before)
 

@@ -1,4 +1,4 @@
-"""Named back ends against the contract of one, and what only several together promise."""
+"""Runs the storage contract on named backends, and tests the guarantees of several backends combined."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class TestNamedMemoryStorage(StorageContract):
 
 
 class TestMeasuredStorage(LastingStorageContract):
-    """Counting its requests changes nothing about a back end."""
+    """Checks that the wrapper that counts requests does not change a backend's behaviour."""
 
     def make(self, place: Path) -> ObjectStorage:
         return Measured(LocalStorage(str(place / "objects"), reserve_bytes=0), NoWatch())
@@ -73,7 +73,7 @@ class TestMeasuredStorage(LastingStorageContract):
 
 
 class TestPlaces(LastingStorageContract):
-    """What asks for no name goes to the main one, with references as ever."""
+    """Calls that name no backend go to the main backend, whose references have no name prefix."""
 
     def make(self, place: Path) -> ObjectStorage:
         return places_in(place)
@@ -83,7 +83,7 @@ class TestPlaces(LastingStorageContract):
 
 
 class AwayStorage(MemoryStorage):
-    """One whose service does not answer as long as `is_away`."""
+    """A backend whose service does not respond while `is_away` is true."""
 
     is_away = True
     opened = 0
@@ -188,7 +188,7 @@ def test_one_that_is_away_keeps_no_other_from_work() -> None:
     opened = away.opened
     with pytest.raises(ServiceUnavailable, match="cold.*nobody answers"):
         put(cold, SHORT)
-    assert away.opened == opened  # not once for each request
+    assert away.opened == opened  # opening is not retried for every request
     away.is_away = False
     now_s[0] += OPEN_AGAIN_S
     assert read_all(cold.read(put(cold, SHORT))) == SHORT

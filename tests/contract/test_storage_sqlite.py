@@ -1,4 +1,7 @@
-"""The SQLite back end against the contract, and what is its own: chunks, turns, dead writers, readers of the deleted."""
+"""Runs the storage contract on the SQLite backend, and tests the behaviour that is specific to it.
+
+That covers chunks, the write lock, dead writers, and readers of deleted blobs.
+"""
 
 from __future__ import annotations
 
@@ -92,7 +95,7 @@ def test_sizes_around_a_chunk(storage: SqliteStorage, path: str, size: int) -> N
 
 
 def write_and_read_a_long_blob(storage: ObjectStorage, chunks: int) -> None:
-    """Holds one chunk at a time. tests/limits measures the memory that the back end takes for it."""
+    """Write and read a blob, holding one chunk at a time. tests/limits measures the backend's memory use with this."""
     block = os.urandom(CHUNK_BYTES)
     with storage.create() as writer:
         for _ in range(chunks):
@@ -143,7 +146,7 @@ def test_space_is_given_back_to_the_file_system(path: str) -> None:
     storage = SqliteStorage(path, reserve_bytes=0, readers_max_s=-1)
     storage.open()
     refs = [put(storage, LONG) for _ in range(5)]
-    storage.close()  # the log is copied into the file
+    storage.close()  # checkpoints the WAL into the database file
     full = os.path.getsize(path)
     storage.open()
     for ref in refs:

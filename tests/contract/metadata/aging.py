@@ -1,4 +1,8 @@
-"""What lifecycle rules need: versions in the order of their writing, reminders, and removals that look at what came since."""
+"""Contract tests for the lifecycle index: versions in write order, scheduled rechecks, and guarded removals.
+
+The engine interface calls a scheduled recheck a "reminder". A guarded removal checks what was written to the key since
+it was evaluated.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ KIND = "lifecycle"
 
 
 def read(scene: Scene, bucket: str, after: int = 0, limit: int = 2) -> tuple[list[Version], int]:
-    """All versions of a bucket behind a sequence, and how far that is."""
+    """Return all versions of a bucket after a sequence number, and the sequence number that the scan reached."""
     row, found = scene.store.bucket(bucket), []
     while (page := scene.store.written_after(row, after, limit)).up_to != after:
         assert len(page.versions) <= limit
@@ -127,7 +131,7 @@ class AgingContract(Contract):
         scene.delete(bucket, "marked", old["marked"])
         scene.delete(bucket, "unmarked", scene.delete(bucket, "unmarked").version_id)
         scene.put(bucket, "kept")
-        scene.delete(bucket, "kept", old["kept"])  # the current version is as it was
+        scene.delete(bucket, "kept", old["kept"])  # does not change the current version
         assert reminded(scene, bucket) == ["current again", "marked", "tagged", "unmarked"]
 
     def test_without_rules_nothing_is_reminded_of(self, scene: Scene) -> None:
@@ -159,6 +163,6 @@ class AgingContract(Contract):
         with pytest.raises(PreconditionFailed):
             scene.store.remove(removal, None, scene.op())
         newer = scene.put(bucket, "k")
-        scene.put(bucket, "k")  # more that came on top does no harm
+        scene.put(bucket, "k")  # additional newer versions do not matter
         scene.store.remove(removal._replace(newest=newer.sequence), None, scene.op())
         assert old.version_id not in scene.ids(bucket, "k")

@@ -1,4 +1,4 @@
-"""Annotations: they belong to one version, and go with it."""
+"""Contract tests for annotations, which belong to one version and are deleted with it."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def put(scene: Scene, bucket: str, key: str, lock: Lock | None = None) -> Versio
 
 
 def sweep(scene: Scene) -> None:
-    """Drop what is left of deleted versions, also in an engine that waits a while."""
+    """Drop the annotations of deleted versions, even if the engine delays doing so."""
     for now_ms in (1, 2 * HOUR_MS, 4 * HOUR_MS):
         while scene.store.drop_annotations(now_ms):
             pass
@@ -123,7 +123,7 @@ class AnnotationContract(Contract):
         first, second = put(scene, bucket, "k"), put(scene, bucket, "k")
         annotate(scene, first, "a")
         annotate(scene, second, "b")
-        scene.delete(bucket, "k")  # a delete marker takes nothing away
+        scene.delete(bucket, "k")  # a delete marker removes no annotations
         sweep(scene)
         assert (names(scene, first), names(scene, second)) == (["a"], ["b"])
         scene.store.remove(scene.removal(bucket, "k", first.version_id), None, scene.op())
@@ -146,7 +146,7 @@ class AnnotationContract(Contract):
         [
             (Lock(legal_hold=False), False, False),
             (Lock(legal_hold=True), True, False),
-            (Lock(GOVERNANCE, 10), False, False),  # long ago
+            (Lock(GOVERNANCE, 10), False, False),  # expired long ago
             (Lock(GOVERNANCE, 1 << 50), True, True),
             (Lock(COMPLIANCE, 1 << 50), True, False),
         ],

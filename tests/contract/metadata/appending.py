@@ -1,4 +1,4 @@
-"""Appends: a version with one part more, and no byte of the others lost."""
+"""Contract tests for appends: the new version has one more part, and the existing parts are preserved."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ STATES = list(Versioning)
 
 
 def begin(scene: Scene, bucket: str, key: str) -> str:
-    """Give an upload the object's blob as its first part, as the server does for a first append."""
+    """Start an upload whose first part is the object's blob, as the server does for the first append."""
     version = scene.current(bucket, key)
     assert version is not None
     assert version.content.blob is not None
@@ -127,7 +127,7 @@ class AppendContract(Contract):
             (right._replace(seen=right.seen + 1), ConditionalRequestConflict),
             (right._replace(part=Part(1, 10, "", 0, right.part.blob)), ConditionalRequestConflict),
             (right._replace(manifest=Manifest("unknown", ())), ConditionalRequestConflict),
-            (right._replace(manifest=manifest), ConditionalRequestConflict),  # a client has completed it
+            (right._replace(manifest=manifest), ConditionalRequestConflict),  # an upload that a client completed
         ):
             with pytest.raises(error):
                 scene.store.append(wrong, scene.op())
@@ -158,7 +158,7 @@ class AppendContract(Contract):
     def test_no_order_of_changes_loses_bytes_or_keeps_them_for_ever(
         self, scene: Scene, versioning: Versioning, seed: int
     ) -> None:
-        """Puts, copies, renames, appends, deletions and sweeps in any order."""
+        """Run puts, copies, renames, appends, deletions and sweeps in random order."""
         random, bucket = Random(seed), scene.bucket(versioning)
         written, swept = set[str](), set[str]()
         for _ in range(150):
@@ -187,7 +187,7 @@ class AppendContract(Contract):
         swept |= {str(blob) for blob in scene.sweep()}
         assert blobs_in(scene, bucket) == needed
         assert not needed & swept
-        # A part whose versions are gone stays as long as another version has parts of the same upload.
+        # A part whose versions are deleted is kept as long as another version uses parts of the same upload.
         shared = {str(part.blob) for _, part in scene.store.scan_parts(("", 0), 1_000)}
         assert swept | needed | shared == written
         for row in scene.store.scan_versions(0, 1_000):

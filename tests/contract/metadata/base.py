@@ -1,4 +1,4 @@
-"""What the classes of the contract have in common: the two fixtures."""
+"""The base class of the metadata contract tests, with the `store` and `scene` fixtures."""
 
 from __future__ import annotations
 
@@ -14,23 +14,31 @@ USAGES_MAX = 1_000
 
 
 def is_part_of(part: type, request: pytest.FixtureRequest) -> bool:
-    """Whether the test that asks is one of this class's own. A fixture of one part runs for the tests of all others too."""
+    """Return whether the requesting test is defined in the class `part`.
+
+    The contract classes are combined by inheritance, so an autouse fixture of one class also runs for the tests of all
+    the others.
+    """
     return request.function.__name__ in vars(part)
 
 
 class Contract:
-    """`remembers_ops`: the engine records op ids without a consumer too, so a repeat answers as the first call did."""
+    """Base class of every part of the metadata contract.
+
+    Set `remembers_ops` if the engine records operation ids even when the change log has no consumer, so that a repeated
+    call returns the result of the first call.
+    """
 
     remembers_ops = False
 
     @pytest.fixture
     def store(self, tmp_path: Path) -> Iterator[MetadataStore]:
-        """An open, empty store; closed by the fixture. A concrete test class overrides this."""
+        """Provide an open, empty store, and close it afterwards. Concrete test classes override this fixture."""
         pytest.fail("a class that takes the contract over overrides the fixture `store`")
 
     @pytest.fixture
     def scene(self, store: MetadataStore) -> Iterator[Scene]:
-        """What a test leaves behind, whatever it has done, is counted as it is."""
+        """Provide a `Scene`, and check after the test that the store's reported usage matches its rows."""
         scene = Scene(store)
         yield scene
         assert scene.store.usage(USAGES_MAX) == scene.counted()

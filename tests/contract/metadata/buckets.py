@@ -1,4 +1,4 @@
-"""Buckets: their life, their documents, their listing."""
+"""Contract tests for buckets: creation and deletion, configuration documents, and listing."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Conditions of a publish, decided inside the commit; and races that only the commit can decide."""
+"""Contract tests for conditional writes, which the commit must evaluate, and for races between them."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ class ConditionContract(Contract):
     )
     def test_an_etag_that_is_not_wanted_and_dates(self, scene: Scene, condition: Condition, holds: bool) -> None:
         bucket = scene.bucket(Versioning.ENABLED)
-        scene.now_ms = START_MS + 999  # the date of a condition has whole seconds
+        scene.now_ms = START_MS + 999  # dates in conditions are whole seconds
         scene.put(bucket, "k", etag="one")
         if holds:
             scene.put(bucket, "k", etag="two", condition=condition)

@@ -1,4 +1,4 @@
-"""For engines whose data outlives the process: what was acknowledged is there after reopening."""
+"""Contract tests for engines that persist data: every acknowledged write is present after reopening."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Reopen = Callable[[], MetadataStore]
 
 
 class DurableContract(Contract):
-    """Needs one more fixture, `reopen`: a second open store over the data of `store`, which it has not closed."""
+    """Requires a `reopen` fixture: a function that opens a second store on the same data while `store` is open."""
 
     def test_everything_acknowledged_is_there_after_reopening(self, scene: Scene, reopen: Reopen) -> None:
         bucket = scene.bucket(Versioning.ENABLED)

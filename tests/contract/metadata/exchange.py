@@ -1,4 +1,4 @@
-"""Exports and imports: what one engine holds, every other one takes, and gives back the same."""
+"""Contract tests for export and import: every engine can import an export and then export it unchanged."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def load(store: MetadataStore, lines: Sequence[str], **options: Any) -> Report:
 
 
 def fill(scene: Scene) -> None:
-    """Make everything that a store can hold."""
+    """Fill the store with every kind of record that it can hold."""
     store = scene.store
     plain, old, new = [
         scene.bucket(versioning, name=name)
@@ -77,7 +77,7 @@ def fill(scene: Scene) -> None:
     store.put_annotation(_row(scene, plain, "parts"), _annotation("note", 3), b"abc", scene.op())
     scene.later()
     scene.put(new, "copy of parts", Content(manifest=manifest))
-    for number in range(3):  # versions, a marker, and the version from before there were any
+    for number in range(3):  # versions, a delete marker, and the version from before versioning was enabled
         scene.later()
         scene.put(new, "k", Content(is_inline=True, inline=b"%d" % number))
     scene.delete(new, "k")
@@ -116,7 +116,7 @@ def _annotation(name: str, size_bytes: int) -> annotations.Annotation:
 
 @cache
 def whole() -> tuple[str, ...]:
-    """The export of a store that has everything."""
+    """Return the export of a store that contains every kind of record."""
     source = MemoryStore()
     source.open()
     fill(Scene(source))
@@ -124,7 +124,10 @@ def whole() -> tuple[str, ...]:
 
 
 def lasting(lines: list[str]) -> list[str]:
-    """A store that had data keeps its own id, does not begin an aborted upload again, and gives completed ones new ids."""
+    """Return the parts of an export that an import into a non-empty store preserves.
+
+    Such a store keeps its own id, does not restart an aborted upload, and gives completed uploads new ids.
+    """
     kept = [line for line in lines if json.loads(line)["kind"] not in ("note", "upload", "end")]
     return [re.sub(r'"upload_id":"\w+"', "", line) for line in kept]
 
@@ -142,7 +145,7 @@ class RoundTripContract(Contract):
 
 class ExchangeContract(RoundTripContract):
     def test_an_import_that_was_cut_off_goes_on(self, scene: Scene) -> None:
-        """It ends at each line in turn, and what it has saved by then may be much older."""
+        """The import is interrupted at one line after another, and its saved progress may be far behind that line."""
         with written(whole()) as file:
             for last in range(1, file.lines, 3):
 
@@ -153,7 +156,7 @@ class ExchangeContract(RoundTripContract):
                 importer = Importer(scene.store, file, tell=end)
                 with pytest.raises(KeyboardInterrupt):
                     importer.run()
-                importer._flush()  # more is written than is noted
+                importer._flush()  # more is written than the saved progress records
             Importer(scene.store, file).run()
         assert export(scene.store) == list(whole())
 

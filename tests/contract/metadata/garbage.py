@@ -1,4 +1,8 @@
-"""The life of a blob after its last reference: garbage, condemned, forgotten. And what must never get there (I3, I4)."""
+"""Contract tests for garbage collection (I3, I4).
+
+A blob that loses its last reference becomes garbage, is condemned, and is finally forgotten. This must never happen to
+a blob that is still in use.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +52,7 @@ class GarbageContract(Contract):
         scene.store.forget(987_654_321, [scene.blob()])
 
     def test_no_publish_accepts_a_condemned_blob(self, scene: Scene) -> None:
-        """I3: refused while it waits to be deleted and after that, until `expire_condemned`."""
+        """I3: the blob is rejected both before and after it is deleted, until `expire_condemned` is called."""
         bucket = scene.bucket()
         blob = scene.put_blob(bucket, "k")
         scene.delete(bucket, "k")
@@ -85,7 +89,7 @@ class GarbageContract(Contract):
         assert scene.sweep() == [blob]
 
     def test_publishing_the_same_blob_again_gives_nothing_up(self, scene: Scene) -> None:
-        """What a repeat after a lost answer, or a copy onto itself, does."""
+        """This happens when a call is retried after a lost reply, or when an object is copied onto itself."""
         for versioning in (Versioning.UNVERSIONED, Versioning.SUSPENDED):
             bucket = scene.bucket(versioning)
             blob = scene.put_blob(bucket, "k")
@@ -135,7 +139,7 @@ class GarbageContract(Contract):
         assert scene.sweep() == blobs
 
     def test_grace_counts_from_the_last_reference(self, scene: Scene) -> None:
-        """I4: a reader that found the second version just before it went still has its grace."""
+        """I4: a reader that found the second version just before its deletion still gets the full grace period."""
         bucket = scene.bucket()
         blob = scene.put_blob(bucket, "one")
         manifest, parts = scene.multipart(bucket, "three")
@@ -161,7 +165,7 @@ class GarbageContract(Contract):
         scene.store.abort_upload(bucket, "new", upload_id, scene.op(), scene.now_ms)
         assert scene.sweep() == [blob]
 
-    # -- slices --------------------------------------------------------------------------------------------------
+    # -- batches -------------------------------------------------------------------------------------------------
 
     @pytest.mark.parametrize("how", ["delete", "abort", "unlisted", "bucket", "overwrite"])
     def test_many_parts_go_in_slices_and_all_of_them(self, scene: Scene, how: str) -> None:
@@ -195,7 +199,7 @@ class GarbageContract(Contract):
         assert list(scene.store.unreferenced(kept + blobs[:50])) == [blob for blob in blobs[:50] if blob not in kept]
 
     def test_no_publish_accepts_a_manifest_of_which_any_part_is_condemned(self, scene: Scene) -> None:
-        """I3: from the first slice on, between slices, and after the last."""
+        """I3: the manifest is rejected from the first batch on, between batches, and after the last batch."""
         bucket = scene.bucket()
         manifest, blobs = scene.multipart(bucket, "k", 150)
         scene.delete(bucket, "k")

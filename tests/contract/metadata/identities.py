@@ -1,4 +1,4 @@
-"""Records of users and what belongs to them: changed together or not at all, in order, and told to every process."""
+"""Contract tests for identity records: atomic changes, ordered listing, and change detection by every process."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, Identity
 from tests.contract.metadata.base import Contract, is_part_of
 from tests.contract.metadata.scene import Scene, race, task
 
-# In the order of their UTF-8 bytes, which is neither that of UTF-16 nor that of a dictionary.
+# Sorted by UTF-8 bytes, which differs from both UTF-16 order and dictionary order.
 NAMES = ("/staff", "A", "Zoe", "ann", "ann-2", "ann.b", "ann/b", "ann:b", "zoe", "é", "\uffff", "\U00010000")
 
 
@@ -61,13 +61,14 @@ class IdentityContract(Contract):
     def test_identities_are_listed_by_the_bytes_of_their_names(self, scene: Scene, size: int) -> None:
         store = scene.store
         assert store.change_identities([add("user", name, f"text of {name}") for name in reversed(NAMES)])
-        assert store.change_identities([add("use", "a"), add("users", "a"), add("role", "a")])  # kinds beside it
+        assert store.change_identities([add("use", "a"), add("users", "a"), add("role", "a")])  # neighbouring kinds
         found: list[tuple[str, str]] = []
         while page := store.identities("user", found[-1][0] if found else "", size):
             assert len(page) <= size
             found += page
         assert found == [(name, f"text of {name}") for name in NAMES]
-        assert [name for name, _ in store.identities("user", "ann!", 2)] == ["ann-2", "ann.b"]  # one that is not there
+        # The listing starts after a name that does not exist.
+        assert [name for name, _ in store.identities("user", "ann!", 2)] == ["ann-2", "ann.b"]
 
     def test_a_change_of_identities_is_told(self, scene: Scene) -> None:
         told = [scene.store.identities_generation()]
@@ -88,7 +89,7 @@ class IdentityContract(Contract):
 
 
 class SharedIdentityContract(Contract):
-    """For engines whose data several processes may use: needs the fixture `reopen`, as `DurableContract`."""
+    """Tests for engines that several processes can share. Requires the `reopen` fixture, like `DurableContract`."""
 
     def test_every_process_is_told_of_a_change(self, scene: Scene, reopen: object) -> None:
         if not scene.store.keeps_identities:

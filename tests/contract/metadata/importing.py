@@ -1,4 +1,4 @@
-"""Imports lose nothing: not the parts that versions share, and not what the store had before a refusal."""
+"""Contract tests that an import loses neither shared parts nor, if it is rejected, the store's existing data."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ from tests.contract.metadata.scene import OWNER, START_MS, Scene
 
 
 def appended(manifests: Sequence[Sequence[int]], versioning: str = "Enabled") -> list[str]:
-    """An export with a version for each list of part numbers. Every line has all five parts of their one upload."""
+    """Return an export with one version for each list of part numbers.
+
+    All versions share one upload, and every version's line lists all five of its parts.
+    """
     parts = [{"number": n, "size_bytes": 5, "etag": "e", "modified_ms": 1, "blob": f"blob{n}"} for n in range(1, 6)]
     bucket = {"name": "logs", "owner_id": OWNER, "region": "us-east-1", "created_ms": 1, "versioning": versioning}
     lines: list[dict[str, Any]] = [{"kind": "metadata", "format": 1}, {"kind": "bucket", **bucket}]
@@ -52,7 +55,7 @@ def named(manifests: Sequence[Sequence[int]]) -> list[list[str]]:
 
 
 class CutOff:
-    """A store whose user is killed just before a certain change of versions, uploads or buckets."""
+    """Wraps a store, and interrupts the caller after a given number of changes to versions, uploads or buckets."""
 
     CHANGES = ("create_bucket", "delete_bucket", "create_upload", "put_part", "publish", "remove")
 
@@ -73,7 +76,7 @@ BRANCHED = ([1], [1, 2], [1, 2, 3], [1, 4])  # part 5 is in no manifest
 class ImportContract(Contract):
     @pytest.mark.parametrize("versioning", ["Enabled", ""])
     def test_all_parts_that_versions_share_outlive_the_sweep(self, scene: Scene, versioning: str) -> None:
-        """Seen to fail when the oldest version completes the upload."""
+        """This test fails if the importer completes the upload with the oldest version."""
         load(scene.store, appended(BRANCHED, versioning))
         assert scene.sweep() == []
         assert blobs_of_versions(scene.store) == named(BRANCHED)
@@ -81,10 +84,10 @@ class ImportContract(Contract):
         assert list(scene.store.verify()) == []
 
     def test_an_import_of_shared_parts_may_be_cut_off_anywhere(self, scene: Scene) -> None:
-        """Seen to fail when a run leaves the placeholder of an earlier one."""
+        """This test fails if an import leaves behind the placeholder of an earlier run."""
         manifests = BRANCHED[:2]
         with written(appended(manifests)) as file:
-            for changes in range(11):  # as many as the import makes
+            for changes in range(11):  # the number of changes that the import makes
                 with pytest.raises(KeyboardInterrupt):
                     Importer(CutOff(scene.store, changes), file, replaces=True).run()  # type: ignore[arg-type]
                 Importer(scene.store, file).run()
@@ -92,14 +95,14 @@ class ImportContract(Contract):
                 assert blobs_of_versions(scene.store) == named(manifests)
 
     def test_a_newer_file_replaces_an_upload_that_has_grown_since(self, scene: Scene) -> None:
-        """Seen to fail when the new versions take the upload that the store has."""
+        """This test fails if the new versions reuse the upload that is already in the store."""
         load(scene.store, appended(BRANCHED[:2]))
         load(scene.store, appended(BRANCHED), replaces=True)
         assert scene.sweep() == []
         assert blobs_of_versions(scene.store) == named(BRANCHED)
 
     def test_a_replacement_that_is_refused_changes_nothing(self, scene: Scene) -> None:
-        """Seen to fail without each of the checks: of the locks, of the lines, and of the blobs."""
+        """This test fails if the importer omits any of its checks: of the locks, of the lines, or of the blobs."""
         store = scene.store
         load(store, whole())
 
@@ -118,7 +121,7 @@ class ImportContract(Contract):
         refused(whole(), "does not have the bytes of 'plain/encrypted'", has_blob=lambda _: False)
 
     def test_a_replacement_goes_on_as_one_and_quotas_do_not_stop_it(self, scene: Scene) -> None:
-        """Seen to fail when the note does not say that it replaces, and when quotas stay in force."""
+        """This test fails if the saved progress does not record the replace mode, or if quotas stay in force."""
         scene.put(scene.bucket(name="plain"), "mine")
         scene.store.limit_user(USER, Limits(1, None))
         scene.store.limit_user(OWNER, Limits(2, None))
@@ -139,7 +142,10 @@ class ImportContract(Contract):
         assert scene.store.user_quota(OWNER).max_bytes == 2
 
     def test_no_version_is_written_again_after_its_bucket_was_suspended(self, scene: Scene) -> None:
-        """It would replace the null version. Seen to fail when the progress is not noted before the settings."""
+        """A version that is written again would replace the null version.
+
+        This test fails if the importer does not save its progress before it applies the bucket's settings.
+        """
         last = next(number for number, line in enumerate(whole(), 1) if '"settings","bucket":"old"' in line)
 
         def end(share: float) -> None:

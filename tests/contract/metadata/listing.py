@@ -1,4 +1,4 @@
-"""Listings: every page against the naive oracle."""
+"""Contract tests for listings, which compare every page with a naive reference implementation (oracle.py)."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ from tests.contract.metadata.base import Contract
 from tests.contract.metadata.oracle import FIRST, Item, expected, items_of, walk
 from tests.contract.metadata.scene import Scene, inline
 
-# U+E000 and U+FFFF sort before the astral characters in UTF-8 and behind them in UTF-16; NUL, DEL and U+10FFFF are the
-# ends of the alphabet, where "the next key" and "the successor of a prefix" are easy to get wrong.
+# U+E000 and U+FFFF sort before the astral characters in UTF-8, but after them in UTF-16. NUL, DEL and U+10FFFF are at
+# the ends of the alphabet, where "the next key" and "the successor of a prefix" are easy to get wrong.
 ALPHABET = "ab/\x00\x7f-\u07ff\ud7ff\ue000\uffff\U00010000\U0001f600\U0010ffff"
 DELIMITERS = ["", "/", "//", "a", "ab", "/a/", "\x00", "\U0010ffff", "\U0010ffff\U0010ffff", "\uffff", "zz"]
 KEYS = st.text(st.sampled_from(ALPHABET), min_size=1, max_size=6) | st.text(min_size=1, max_size=4)
@@ -40,20 +40,24 @@ SHARED_STORE = settings(
 
 
 def tried(scene: Scene, example: Callable[[st.DataObject], None]) -> None:
-    """Try a property of a store. A database takes a fifth of the examples: each is a thousand requests to it."""
+    """Run a property test on a store.
+
+    A remote database gets a fifth of the examples, because each example sends it a thousand requests.
+    """
     count = SHARED_STORE.max_examples // (5 if scene.store.is_remote else 1)
     settings(SHARED_STORE, max_examples=count)(given(data=st.data())(example))()
 
 
 @dataclass
 class Model:
-    """What a bucket must hold: for every key its rows, newest first, as (version id, is a delete marker)."""
+    """The expected contents of a bucket: each key's rows, newest first, as (version id, is delete marker)."""
 
     scene: Scene
     bucket: str
     versioning: Versioning = Versioning.UNVERSIONED
     rows: dict[str, list[tuple[str, bool]]] = field(default_factory=dict)
-    history: dict[str, list[str]] = field(default_factory=dict)  # every id that a key's rows ever had, newest first
+    # Every version id that each key has ever had, newest first.
+    history: dict[str, list[str]] = field(default_factory=dict)
 
     def do(self, action: str, key: str) -> None:
         rows = self.rows.setdefault(key, [])
@@ -78,10 +82,10 @@ class Model:
         self.history.setdefault(key, []).insert(0, version_id)
 
     def place(self, key: str, after_id: str | None) -> str | None:
-        """The id of the row that a listing continues after when it was asked to continue after `after_id`.
+        """Return the id of the row after which a listing resumes when the client passes `after_id`.
 
-        For a deleted version that is the oldest row that was newer and is still there. Nobody knows the place of "null" among
-        the others once it is gone, and it may be shown twice.
+        If that version was deleted, this is the oldest remaining row that was newer. The position of a deleted "null"
+        version is unknown, so the listing may repeat rows.
         """
         ids, history = [version_id for version_id, _ in self.rows.get(key, [])], self.history.get(key, [])
         if after_id is None or after_id in ids:
@@ -99,7 +103,7 @@ class Model:
 
 
 def shown(page: Page[Listed]) -> tuple[object, ...]:
-    """Everything that a brief page has in common with one of whole rows; not the owners, who may be left out."""
+    """Return the fields that a brief page shares with a full page. Owners are excluded because they are optional."""
     entries = [
         (
             row.key, row.modified_ms, row.size_bytes, row.etag, row.checksum_algorithm, row.checksum_type,
@@ -116,7 +120,7 @@ def key_and_id(row: Version) -> tuple[str, str]:
 
 @st.composite
 def key_sets(draw: st.DrawFn) -> list[str]:
-    """Keys of which many are prefixes of one another."""
+    """Generate keys, many of which are prefixes of one another."""
     keys = draw(st.lists(ANY_KEYS, min_size=1, max_size=8))
     stems = draw(st.lists(st.tuples(st.sampled_from(keys), ANY_KEYS), max_size=8))
     return list(dict.fromkeys([*keys, *(stem + tail for stem, tail in stems), *(stem for stem, _ in stems)]))
@@ -124,7 +128,7 @@ def key_sets(draw: st.DrawFn) -> list[str]:
 
 @st.composite
 def questions(draw: st.DrawFn, keys: list[str]) -> tuple[str, str, str]:
-    """A prefix, a delimiter and an `after`: pieces of keys that exist, their neighbours, and strangers."""
+    """Generate a prefix, a delimiter and an `after` from existing keys, their neighbours and unrelated strings."""
     key = draw(st.sampled_from(keys))
     prefix = draw(st.just("") | st.integers(0, len(key)).map(lambda end: key[:end]) | ANY_KEYS)
     delimiter = draw(st.sampled_from(DELIMITERS) | st.sampled_from(key))
@@ -138,7 +142,7 @@ def questions(draw: st.DrawFn, keys: list[str]) -> tuple[str, str, str]:
 
 class ListingContract(Contract):
     def test_listings_equal_the_oracle_for_every_page_size(self, scene: Scene) -> None:
-        """R-25: current objects and versions after a random history, under random questions."""
+        """R-25: random queries list current objects and versions after a random sequence of changes."""
         tried(scene, lambda data: self._listings_equal_the_oracle(scene, data))
 
     def _listings_equal_the_oracle(self, scene: Scene, data: st.DataObject) -> None:
@@ -212,10 +216,10 @@ class ListingContract(Contract):
         store = model.scene.store
         assert shown(store.list_versions(query, brief=True)) == shown(store.list_versions(query))
 
-    # -- examples that say what the property means ---------------------------------------------------------------
+    # -- examples that illustrate the property -------------------------------------------------------------------
 
     def test_keys_come_in_the_order_of_their_utf8_bytes(self, scene: Scene) -> None:
-        """I6. UTF-16 order would put U+1F600 before U+E000; a collation would put "a" before "B"."""
+        """I6: UTF-16 order would put U+1F600 before U+E000, and a collation would put "a" before "B"."""
         bucket = scene.bucket(Versioning.ENABLED)
         keys = ["\x00", "B", "a", "a\x00", "a!", "aa", "\u00e9", "\ue000", "\uffff", "\U00010000", "\U0001f600"]
         for key in reversed(keys):
@@ -281,7 +285,7 @@ class ListingContract(Contract):
 
     @pytest.mark.parametrize("clock_step_ms", [5, 0, -5])
     def test_versions_go_on_behind_one_that_was_deleted(self, scene: Scene, clock_step_ms: int) -> None:
-        """Whatever the clock does while they are written, and with "null" among them."""
+        """This must work however the clock moves between the writes, and with a "null" version among them."""
         bucket = scene.bucket(Versioning.ENABLED)
         ids = []
         for number in range(8):
@@ -306,7 +310,7 @@ class ListingContract(Contract):
         assert behind(ids[0]) == [ids[3], "null", *ids[4:6]]
 
     def test_versions_are_repeated_and_not_left_out_where_a_deleted_id_has_no_time(self, scene: Scene) -> None:
-        """So were the ids of older releases, and "null" is anywhere among the others."""
+        """Version ids from older releases contain no timestamp, and "null" can be anywhere among the versions."""
         bucket = scene.bucket()
         scene.put(bucket, "k")
         scene.enable(bucket)
@@ -321,7 +325,7 @@ class ListingContract(Contract):
             assert [row.version_id for row in page.entries] == left
 
     def test_a_version_written_again_after_a_lost_answer_keeps_its_id(self, scene: Scene) -> None:
-        """The clock was set back before, so the row has another time than the request said."""
+        """The clock is set back first, so the row gets a different time from the one in the request."""
         bucket = scene.bucket(Versioning.ENABLED)
         scene.put(bucket, "k")
         scene.later(-5)
@@ -349,7 +353,7 @@ class ListingContract(Contract):
         for _ in range(2):  # before the sweep and after it
             assert behind(ids[0]) == behind(ids[1]) == [ids[2], last]
             assert behind(ids[2]) == behind(ids[3]) == [last]
-            assert behind("u" * 32) == [ids[0], ids[2], last]  # ids of older releases have no time
+            assert behind("u" * 32) == [ids[0], ids[2], last]  # ids from older releases have no timestamp
             scene.sweep()
 
     def test_listings_carry_whole_rows_without_inline_bytes(self, scene: Scene) -> None:

@@ -1,4 +1,4 @@
-"""Object lock: the commit refuses to delete what a retention or a legal hold protects."""
+"""Contract tests for object lock: the commit rejects deleting a version under retention or a legal hold."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class LockContract(Contract):
             (None, False, False),
             (Lock(legal_hold=False), False, False),
             (HOLD, True, False),
-            (Lock(GOVERNANCE, 10), False, False),  # long ago
+            (Lock(GOVERNANCE, 10), False, False),  # expired long ago
             (Lock(GOVERNANCE, 1 << 50), True, True),
             (Lock(COMPLIANCE, 1 << 50, False), True, False),
             (Lock(GOVERNANCE, 1 << 50, True), True, False),
@@ -55,7 +55,7 @@ class LockContract(Contract):
         found = scene.version(bucket, "k", version_id)
         assert found is not None
         assert found.lock == lock
-        scene.delete(bucket, "k")  # a delete marker takes nothing away
+        scene.delete(bucket, "k")  # a delete marker removes no data
         removal = scene.removal(bucket, "k", version_id)
         if protects:
             with pytest.raises(ObjectLocked):
@@ -82,7 +82,7 @@ class LockContract(Contract):
         assert scene.ids(bucket, "k") == []
 
     def test_a_write_does_not_replace_a_protected_null_version(self, scene: Scene) -> None:
-        """It cannot come to that by S3, where a bucket with locks stays versioned."""
+        """This state cannot be reached through S3, because a bucket with object lock always stays versioned."""
         bucket = scene.bucket()
         put_locked(scene, bucket, "k", HOLD)
         for refused in (lambda: scene.put(bucket, "k"), lambda: scene.delete(bucket, "k")):

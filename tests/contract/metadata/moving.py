@@ -1,4 +1,7 @@
-"""A row's blob replaced by a copy that lies elsewhere: nobody sees it, nothing is lost, and nothing stays for ever."""
+"""Contract tests for replacing a row's blob with a copy stored elsewhere.
+
+The move must be invisible to clients, lose no data, and leak no blobs.
+"""
 
 from __future__ import annotations
 
@@ -144,7 +147,7 @@ class MoveContract(Contract):
         assert scene.sweep() == []
 
     def test_a_copy_that_may_be_gone_is_taken_only_while_a_row_refers_to_it(self, scene: Scene) -> None:
-        """R-27: a copy that was swept long ago is in no list of condemned blobs any more."""
+        """R-27: a copy that was swept long ago is no longer recorded as condemned."""
         bucket = scene.bucket()
         old, copy = scene.put_blob(bucket, "a"), scene.blob()
         for key in ("b", "c"):

@@ -1,4 +1,4 @@
-"""What the store knows about itself: notes that change only from the text the writer has read, and which blobs there are."""
+"""Contract tests for system properties ("notes"), which change by compare-and-set, and for queries about blobs."""
 
 from __future__ import annotations
 

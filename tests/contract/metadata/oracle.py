@@ -1,4 +1,4 @@
-"""What a listing must give, said in the plainest way: filter, sort by bytes, roll up, slice. It is slow and obvious."""
+"""A slow but obviously correct reference implementation of listings: filter, sort by bytes, roll up, paginate."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from bleepstore.domain.types import Page
 
 T = TypeVar("T")
 WALK_PAGES_MAX = 1_000
-FIRST = ""  # as `after_id`: go on with the first row of the key
+FIRST = ""  # as `after_id`, resumes at the key's first row
 
 
 @dataclass(frozen=True)
 class Item:
-    """An entry, by its key and id, or (without an id) a common prefix."""
+    """A listing entry with its key and id, or a common prefix, which has no id."""
 
     name: str
     id: str | None
@@ -26,7 +26,7 @@ def utf8(text: str) -> bytes:
 
 
 def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:
-    """The common prefix that `key` is rolled up into, if it is."""
+    """Return the common prefix that `key` is rolled up into, or None if it is not rolled up."""
     if not delimiter or delimiter not in key[len(prefix) :]:
         return None
     return key[: key.index(delimiter, len(prefix)) + len(delimiter)]
@@ -35,7 +35,7 @@ def common_prefix(key: str, prefix: str, delimiter: str) -> str | None:
 def expected(
     rows: Sequence[tuple[str, str]], prefix: str, delimiter: str, after: str, after_id: str | None = None
 ) -> list[Item]:
-    """All items of a listing of `rows`, which are (key, id) with each key's ids in their order."""
+    """Return all items in a listing of `rows`, which are (key, id) pairs with each key's ids in listing order."""
     passed_over = common_prefix(after, prefix, delimiter) == after and after.startswith(prefix)
     items: list[Item] = []
     for key, id_ in sorted(rows, key=lambda row: utf8(row[0])):
@@ -51,15 +51,15 @@ def expected(
 
 
 def _is_behind(rows: Sequence[tuple[str, str]], key: str, id_: str, after_id: str | None) -> bool:
-    """Whether a row of the key to go on inside lies behind `after_id`; all do where that is FIRST."""
+    """Return whether a row of the key at which the listing resumes comes after `after_id`. All rows follow FIRST."""
     ids = [row_id for row_key, row_id in rows if row_key == key]
     if after_id is None:
-        return not key  # the empty `after` excludes nothing, and no key is empty
+        return not key  # an empty `after` excludes nothing, because no key is empty
     return after_id == FIRST or ids.index(id_) > ids.index(after_id)
 
 
 def items_of(page: Page[T], name_and_id: Callable[[T], tuple[str, str]], has_ids: bool) -> list[Item]:
-    """A page's entries and prefixes as one sequence; checks that each of the two is in order and that `last` fits."""
+    """Merge a page's entries and prefixes, after checking that both are sorted. Also check the page's `last`."""
     entries = [Item(*name_and_id(entry)) for entry in page.entries]
     prefixes = [Item(name, None) for name in page.common_prefixes]
     assert [item.name for item in entries] == sorted((item.name for item in entries), key=utf8)
@@ -81,7 +81,7 @@ def walk(
     after_id: str | None = None,
     has_ids: bool = True,
 ) -> None:
-    """Read every page and compare each with its slice of what is expected."""
+    """Read every page and compare it with the corresponding range of the expected items."""
     position = 0
     for _ in range(WALK_PAGES_MAX):
         page = get_page(after, after_id)

@@ -1,4 +1,4 @@
-"""Blobs to which nothing refers, and races between publishing and giving up (I3)."""
+"""Contract tests for unreferenced blobs, and for races between publishing and condemning a blob (I3)."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class OrphanContract(Contract):
         assert scene.sweep() == sorted([given_up, *aborted, *replaced, unlisted[0]])
 
     def test_the_last_check_of_garbage_spares_only_what_a_version_has(self, scene: Scene) -> None:
-        """An engine need not have this check."""
+        """This check is optional for an engine."""
         bucket = scene.bucket()
         deleted = scene.put_blob(bucket, "k")
         scene.delete(bucket, "k")
@@ -72,7 +72,7 @@ class OrphanContract(Contract):
         assert sorted(scene.store.condemn_orphans(blobs, scene.now_ms)) == blobs
 
     def test_publish_and_condemn_of_one_blob_never_both_succeed(self, scene: Scene) -> None:
-        """I3: the blob of a slow writer that the orphan sweep finds is either published or given up."""
+        """I3: when the orphan scan finds a slow writer's blob, the blob is either published or condemned."""
         bucket = scene.bucket()
         for number in range(30):
             blob = scene.blob()

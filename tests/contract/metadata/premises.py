@@ -1,7 +1,8 @@
-"""A removal deletes only the row that was judged, and only if all that the verdict rested on still holds.
+"""Contract tests for removals with a premise.
 
-Each test judges a row, changes one thing, and then commits. Each fails without its clause in `_PREMISE`
-(metadata/sql/objects.py) or in `check_premise` (metadata/kv/key_rows.py).
+Such a removal deletes only the row that was evaluated, and only if every fact behind the decision is still true. Each
+test evaluates a row, changes one thing, and then commits. Each test fails if its clause is removed from `_PREMISE`
+(metadata/sql/objects.py) or from `check_premise` (metadata/kv/key_rows.py).
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ TAGS = (("temporary", "yes"), ("größe", "ü"))
 def judge(
     scene: Scene, bucket: str, version_id: str | None = None, *, newer_min: int = 0, is_alone: bool = False
 ) -> Removal:
-    """Return the removal of a row of the key "k" as it is now."""
+    """Return a removal for a row of the key "k", with the row's current state as its premise."""
     rows = scene.versions(bucket, "k")
     row = next(each for each in rows if version_id in (None, each.version_id))
     premise = Premise(scene.store.bucket(bucket).generation, row.sequence, row.tags, newer_min, is_alone)
@@ -96,10 +97,10 @@ class PremiseContract(Contract):
         removal = judge(scene, bucket, old.version_id, newer_min=1)
         scene.delete(bucket, "k", newer.version_id)
         assert_refused(scene, removal)
-        scene.put(bucket, "k")  # its time as a noncurrent version begins again
+        scene.put(bucket, "k")  # restarts the old version's time as a noncurrent version
         assert_refused(scene, removal)
         removal = judge(scene, bucket, old.version_id, newer_min=1)
-        scene.put(bucket, "k")  # more on top does no harm
+        scene.put(bucket, "k")  # additional newer versions do not matter
         assert_removed(scene, removal)
 
     @pytest.mark.parametrize("ends_with_marker", [False, True])

@@ -1,4 +1,4 @@
-"""Publishing and looking up: what a version is, what it replaces, and on which conditions."""
+"""Contract tests for publishing and looking up versions: what is stored, and when a version replaces another."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ ANY = Condition(if_none_match_any=True)
 
 
 def full_version(scene: Scene, bucket: str, key: str, content: Content) -> NewVersion:
-    """A version with every field set."""
+    """Return a version with every field set."""
     return NewVersion(
         bucket, key, scene.version_id(), OTHER, scene.now_ms, 5_497_558_138_880, "0" * 32, content,
         Attributes((("Content-Type", BYTES), ("Expires", "")), (("b", BYTES), ("a_b", ""), ("a", "2")), "GLACIER", "/x"),
@@ -39,7 +39,7 @@ def full_version(scene: Scene, bucket: str, key: str, content: Content) -> NewVe
 
 class PublishContract(Contract):
     def test_sizes_of_50_tb_are_kept_and_added_up(self, scene: Scene) -> None:
-        """10,000 parts of 5 GiB, a thousand times."""
+        """The test publishes a thousand objects, each the size of 10,000 parts of 5 GiB."""
         bucket, size_bytes = scene.bucket(), 53_687_091_200_000
         for number in range(1_000):
             scene.store.publish(scene.new(bucket, f"k{number:03}")._replace(size_bytes=size_bytes), None, scene.op())
@@ -122,7 +122,7 @@ class PublishContract(Contract):
         for key in keys:
             assert scene.current(bucket, key) == etags[key]
 
-    # -- what is replaced ----------------------------------------------------------------------------------------
+    # -- replacing versions --------------------------------------------------------------------------------------
 
     @pytest.mark.parametrize("versioning", [Versioning.UNVERSIONED, Versioning.SUSPENDED])
     def test_null_is_replaced_and_its_blob_is_garbage(self, scene: Scene, versioning: Versioning) -> None:
@@ -214,7 +214,7 @@ class PublishContract(Contract):
             scene.now_ms -= 1_000
         assert scene.ids(bucket, "k") == ids[::-1]
 
-    # -- changes of a version ------------------------------------------------------------------------------------
+    # -- updating a version --------------------------------------------------------------------------------------
 
     def test_tags_and_acl_change_apart_and_leave_the_rest_alone(self, scene: Scene) -> None:
         bucket = scene.bucket()

@@ -1,4 +1,4 @@
-"""Quotas: what counts towards them, and that no commit passes one."""
+"""Contract tests for quotas: what counts towards them, and that no commit exceeds one."""
 
 from __future__ import annotations
 
@@ -31,11 +31,13 @@ from tests.contract.metadata.base import Contract
 from tests.contract.metadata.listing import tried
 from tests.contract.metadata.scene import Scene, inline, race
 
-KEPT, FIXED = "AIDAKEPT", "c" * 64  # a user of the store, whose objects are root's, and one of the configuration
-USERS: Final = {KEPT: ROOT_ID, FIXED: FIXED, ROOT_ID: ROOT_ID}  # the owners of what they write
+# KEPT is a user in the store, whose objects belong to root. FIXED is a user from the configuration.
+KEPT, FIXED = "AIDAKEPT", "c" * 64
+USERS: Final = {KEPT: ROOT_ID, FIXED: FIXED, ROOT_ID: ROOT_ID}  # user -> owner of the user's objects
 KEYS: Final = ("a", "b", "c")
 WRITERS: Final = 64
-NEVER: Final = Condition(if_none_match=("other",))  # holds always, and keeps SQLite from taking its short way
+# This condition is always true. It keeps SQLite from treating the write as a simple write.
+NEVER: Final = Condition(if_none_match=("other",))
 
 
 class QuotaContract(Contract):
@@ -135,7 +137,10 @@ class QuotaContract(Contract):
                 write(scene, bucket, "more", 1, KEPT)
 
     def test_exactly_the_writes_that_would_pass_a_limit_are_refused(self, scene: Scene) -> None:
-        """Each step is compared with a count of all rows. What is refused is done again without limits: it passes one."""
+        """Usage is compared with a count of all rows after each step.
+
+        A rejected write is repeated without limits, to confirm that it does exceed a limit.
+        """
         require_quotas(scene)
         tried(scene, lambda data: self._exactly_those_are_refused(scene, data))
 
@@ -177,12 +182,12 @@ def steps() -> st.SearchStrategy[Step]:
 
 
 class History:
-    """Does steps, and compares the numbers of buckets and users after each with a count of the rows."""
+    """Applies steps, and after each one compares the usage of buckets and users with a count of the rows."""
 
     def __init__(self, scene: Scene, buckets: list[str]) -> None:
         self.scene = scene
         self.buckets = buckets
-        self.limits: dict[str, Limits] = {}  # of buckets and users
+        self.limits: dict[str, Limits] = {}  # by bucket name or user id
         self._limit_all({KEPT: NO_LIMITS, FIXED: NO_LIMITS})
 
     def go_on(self, step: Step) -> None:
@@ -207,7 +212,7 @@ class History:
         self._compare()
 
     def end(self) -> None:
-        """Leave the users without anything, for the next example."""
+        """Delete everything that the users have stored, so that the next example starts empty."""
         self._limit_all(dict.fromkeys(self.limits, NO_LIMITS))
         for bucket in self.buckets:
             for key in KEYS:
@@ -218,7 +223,7 @@ class History:
             self.scene.delete_bucket(bucket)
 
     def counted(self) -> Counter[tuple[str, str]]:
-        """What buckets and users have, by name and "bytes" or "objects"."""
+        """Count the usage of buckets and users, keyed by (name, "bytes") and (name, "objects")."""
         found: Counter[tuple[str, str]] = Counter()
         for row in self._rows():
             for name in {row.bucket, row.writer or row.owner_id} - {ROOT_ID}:
@@ -237,7 +242,7 @@ class History:
             assert quota == Quota(*limits, counted[name, "bytes"], counted[name, "objects"])
 
     def _passed(self, before: Counter[tuple[str, str]], limits: dict[str, Limits]) -> bool:
-        """Whether a number has grown since then, and is above its limit."""
+        """Return whether any usage figure has grown since `before` and exceeds its limit."""
         now = self.counted()
         return any(
             limit is not None and now[name, what] > max(limit, before[name, what])
@@ -251,7 +256,7 @@ class History:
 
     def _limit(self, name: str, limits: Limits) -> None:
         if name == ROOT_ID:
-            return  # has no quota
+            return  # root has no quota
         self.limits[name] = limits
         if name in self.buckets:
             limit_bucket(self.scene, name, limits)
@@ -322,7 +327,7 @@ def upload_parts(scene: Scene, bucket: str, key: str, size_bytes: int, user: str
 
 
 def append(scene: Scene, version: Version, size_bytes: int, user: str) -> None:
-    """Append to an object, whose own bytes become a part of another upload."""
+    """Append to an object. Its existing bytes become the first part of a new upload."""
     bucket, key = version.bucket, version.key
     upload_id = scene.upload(bucket, key)
     scene.store.put_part(bucket, key, upload_id, scene.part(1, version.size_bytes), scene.op())

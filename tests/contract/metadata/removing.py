@@ -1,4 +1,4 @@
-"""DeleteObject: of the current object in each versioning state, and of one version."""
+"""Contract tests for DeleteObject: deleting the current object in each versioning state, and deleting a version."""
 
 from __future__ import annotations
 
@@ -174,7 +174,7 @@ class RemoveContract(Contract):
         self, scene: Scene, condition: Condition, versioning: Versioning
     ) -> None:
         bucket = scene.bucket(versioning)
-        scene.now_ms = START_MS + 999  # the date of a condition has whole seconds
+        scene.now_ms = START_MS + 999  # dates in conditions are whole seconds
         scene.put(bucket, "k", inline(b"7 bytes"), etag="one")
         scene.delete(bucket, "k", condition=condition)
         assert scene.store.list_current(ListQuery(bucket)).entries == ()
@@ -251,7 +251,7 @@ class RemoveContract(Contract):
         doomed[70:70] = [
             (scene.removal(plain, keys[-1]), never, scene.op()),
             (scene.removal(plain, "absent"), never, scene.op()),
-            (scene.removal(plain, keys[0]), None, scene.op()),  # gone by then
+            (scene.removal(plain, keys[0]), None, scene.op()),  # already deleted earlier in the batch
             (scene.removal(versioned, "k"), None, scene.op()),
             (scene.removal("no-such-bucket", "k"), None, scene.op()),
         ]

@@ -1,4 +1,4 @@
-"""Renames: one commit, after which the object is at its new key with all that it had, and nowhere else."""
+"""Contract tests for renames: one commit moves the object and all its attributes from the old key to the new."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def body_of(scene: Scene, bucket: str, key: str) -> bytes | None:
 
 
 def identity(version: Version | None) -> Any:
-    """What a rename must keep."""
+    """Return the version with only the fields that a rename must preserve."""
     assert version is not None
     return version._replace(key="", version_id="", sequence=0, modified_ms=0)
 

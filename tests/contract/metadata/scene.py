@@ -1,6 +1,7 @@
-"""Short words for what the contract's tests do to a store.
+"""Helpers with which the contract tests operate on a store.
 
-Every call gets its own op id, every version, blob and upload a fresh name, and time moves only when a test says so.
+Every call gets its own operation id, and every version, blob and upload gets a unique name. Time advances only when a
+test advances it.
 """
 
 from __future__ import annotations
@@ -53,12 +54,12 @@ T = TypeVar("T")
 class Scene:
     def __init__(self, store: MetadataStore) -> None:
         self.store = store
-        self.owners = {OWNER, OTHER}  # whose buckets are counted
+        self.owners = {OWNER, OTHER}  # `counted` includes the buckets of these owners
         self.now_ms = START_MS
         self._numbers: Iterator[int] = itertools.count(1)
 
     def counted(self) -> Usage:
-        """What the store holds, by counting rows."""
+        """Compute the store's usage by counting its rows."""
         buckets = [each.name for owner in self.owners for each in self.store.list_buckets(BucketQuery(owner)).entries]
         rows: list[Version] = []
         while page := self.store.scan_versions(rows[-1].sequence if rows else 0, 1_000):
@@ -85,21 +86,21 @@ class Scene:
         return f"{next(self._numbers):032x}"
 
     def version_id(self) -> str:
-        """As the server makes them: a time, then characters that no other id has."""
+        """Return a version id in the server's format: a timestamp followed by a unique suffix."""
         return f"{self.now_ms * 1_000:0{VERSION_TIME_DIGITS}d}{next(self._numbers):0{ID_CHARS - VERSION_TIME_DIGITS}x}"
 
     def blob(self) -> BlobRef:
         return BlobRef(f"b{next(self._numbers):031x}")
 
     def later(self, by_ms: int = 1_000) -> int:
-        """Let time pass; gives the new time."""
+        """Advance the clock and return the new time."""
         self.now_ms += by_ms
         return self.now_ms
 
     # -- buckets -------------------------------------------------------------------------------------------------
 
     def bucket(self, versioning: Versioning = Versioning.UNVERSIONED, *, name: str = "", owner: str = OWNER) -> str:
-        """A fresh bucket's name."""
+        """Create a bucket and return its name."""
         name = name or f"bucket-{next(self._numbers)}"
         self.store.create_bucket(NewBucket(name, owner, REGION, self.now_ms), self.op())
         if versioning is not Versioning.UNVERSIONED:
@@ -118,7 +119,7 @@ class Scene:
     # -- objects -------------------------------------------------------------------------------------------------
 
     def new(self, bucket: str, key: str, content: Content | None = None, etag: str | None = None) -> NewVersion:
-        """A version to publish; without `content` it has a blob of its own."""
+        """Return a version to publish. Without `content`, it gets a new blob."""
         content = content or Content(blob=self.blob())
         size_bytes = len(content.inline) if content.inline is not None else 10
         return NewVersion(
@@ -137,7 +138,7 @@ class Scene:
         return self.store.publish(self.new(bucket, key, content, etag), condition, self.op())
 
     def put_blob(self, bucket: str, key: str) -> BlobRef:
-        """Publish a version over a fresh blob and give the blob."""
+        """Publish a version with a new blob, and return the blob."""
         blob = self.blob()
         self.put(bucket, key, Content(blob=blob))
         return blob
@@ -157,7 +158,7 @@ class Scene:
         return self.store.look_up(bucket, key, version_id).version
 
     def versions(self, bucket: str, key: str) -> list[Version]:
-        """The rows of one key, newest first."""
+        """Return the rows of one key, newest first."""
         page = self.store.list_versions(VersionQuery(bucket, prefix=key))
         return [row for row in page.entries if row.key == key]
 
@@ -167,7 +168,7 @@ class Scene:
     # -- uploads -------------------------------------------------------------------------------------------------
 
     def upload(self, bucket: str, key: str, upload_id: str = "") -> str:
-        """Begin an upload and give its id."""
+        """Start an upload and return its id."""
         upload_id = upload_id or f"u{next(self._numbers):031x}"
         self.store.create_upload(Upload(upload_id, bucket, key, OWNER, OWNER, self.now_ms), self.op())
         return upload_id
@@ -183,7 +184,7 @@ class Scene:
         return [part.blob for part in parts]
 
     def completing(self, bucket: str, key: str, upload_id: str, runs: Sequence[PartRun]) -> NewVersion:
-        """The version that completes an upload, at the revision its part list has now."""
+        """Return the version that completes an upload at the current revision of its part list."""
         revision = self.store.upload(bucket, key, upload_id).revision
         manifest = Manifest(upload_id, tuple(runs))
         size_bytes = sum(run.count * run.size_bytes for run in runs)
@@ -197,7 +198,7 @@ class Scene:
         return self.store.publish(self.completing(bucket, key, upload_id, runs), None, self.op())
 
     def multipart(self, bucket: str, key: str, parts_count: int = 3) -> tuple[Manifest, list[BlobRef]]:
-        """Publish an object of so many parts; gives its manifest and its blobs."""
+        """Publish an object with `parts_count` parts, and return its manifest and its blobs."""
         upload_id = self.upload(bucket, key)
         blobs = self.put_parts(bucket, key, upload_id, range(1, parts_count + 1))
         runs = (PartRun(1, parts_count, 5),)
@@ -207,9 +208,9 @@ class Scene:
     # -- garbage -------------------------------------------------------------------------------------------------
 
     def sweep(self, before_ms: int | None = None) -> list[BlobRef]:
-        """Do what the sweep does to all garbage older than `before_ms` (default: all of it).
+        """Process all garbage older than `before_ms` (by default, all garbage) as the sweep does.
 
-        Gives the blobs it deleted, sorted; all tests' blobs sort by the order in which they were made.
+        Return the deleted blobs, sorted. In these tests, blobs sort in the order in which they were created.
         """
         if before_ms is None:
             before_ms = self.later() + 1
@@ -222,7 +223,7 @@ class Scene:
         raise AssertionError("the garbage never ends")
 
     def drain(self, garbage_id: int) -> list[BlobRef]:
-        """Condemn and forget one piece of garbage, slice by slice, until it is done with; gives its blobs."""
+        """Condemn and forget all blobs of one garbage entry, batch by batch, and return them."""
         deleted: list[BlobRef] = []
         for _ in range(SWEEP_STEPS_MAX):
             blobs = self.store.condemn(garbage_id, self.now_ms)
@@ -243,17 +244,17 @@ def inline(body: bytes) -> Content:
 
 
 def null_id(versioning: Versioning, version_id: str) -> str:
-    """The id that a version gets in a bucket of this state."""
+    """Return the id that a version gets in a bucket with this versioning state."""
     return version_id if versioning is Versioning.ENABLED else NULL_VERSION
 
 
 def task(call: Callable[..., object], *args: object) -> Callable[[], object]:
-    """A call to race with calls of other kinds."""
+    """Bind a call's arguments, so that `race` can run it together with calls of other types."""
     return partial(call, *args)
 
 
 def race(calls: Sequence[Callable[[], T]]) -> list[T | S3Error]:
-    """Run the calls in threads that start together; gives each one's answer, or the S3 error it raised."""
+    """Run the calls in threads that start together. Return each call's result, or the S3 error that it raised."""
     barrier = Barrier(len(calls))
 
     def run(call: Callable[[], T]) -> T | S3Error:

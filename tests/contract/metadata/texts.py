@@ -1,4 +1,4 @@
-"""Texts that clients choose come back as they were given, and no two of them are taken for the same."""
+"""Contract tests that strings from clients are returned unchanged, and that distinct strings stay distinct."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.contract.metadata.oracle import expected, items_of, utf8
 from tests.contract.metadata.renaming import rename
 from tests.contract.metadata.scene import Scene
 
-# Each group has texts that some database, driver or format reads as something else, or as equal to each other.
+# Each group has strings that some database, driver or format misinterprets, or treats as equal to each other.
 NASTY = {
     "bytes": ("x'ab'", "X'AB' ", "\u00a0x'ab'", "x''", "x'61'", "a", "x'ab'/1", "\\x61"),
     "values": ("1", "01", "1.0", "1e0", "null", "true", "[97]", '{"a":1}', "2026-01-01T00:00:00Z"),
@@ -33,7 +33,7 @@ TEXTS = st.lists(PIECES, min_size=1, max_size=3).map("".join)
 class TextContract(Contract):
     @pytest.mark.parametrize("group", NASTY)
     def test_texts_that_look_like_something_else_survive(self, scene: Scene, group: str) -> None:
-        """Fails on rqlite if texts such as x'ab' are sent as they are."""
+        """This test fails on rqlite if strings such as x'ab' are sent unchanged."""
         check_texts(scene, NASTY[group])
 
     def test_any_text_survives(self, scene: Scene) -> None:
@@ -48,7 +48,7 @@ def check_texts(scene: Scene, texts: Collection[str]) -> None:
 
 
 def _as_keys(scene: Scene, bucket: str, texts: list[str]) -> None:
-    """As keys of objects and uploads, and as the prefixes, delimiters and markers of all three listings."""
+    """Use the strings as object and upload keys, and as prefixes, delimiters and markers in all three listings."""
     store = scene.store
     versions = [(text, scene.put(bucket, text).version_id) for text in texts]
     uploads = [(text, scene.upload(bucket, text)) for text in texts]

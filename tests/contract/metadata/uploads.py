@@ -1,4 +1,4 @@
-"""Multipart uploads: parts, the fence of Complete, and what remains of a completed upload."""
+"""Contract tests for multipart uploads: parts, the revision check on completion, and completed uploads."""
 
 from __future__ import annotations
 

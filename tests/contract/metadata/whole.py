@@ -1,4 +1,4 @@
-"""The store as a whole: scans, its own verification, the change log, leases, repeated calls."""
+"""Contract tests for the store as a whole: scans, self-verification, the change log, leases and repeated calls."""
 
 from __future__ import annotations
 
@@ -23,7 +23,8 @@ class WholeContract(Contract):
         assert store.check().ok
         assert store.name
         assert isinstance(store.shared, bool)
-        assert store.inline_max_bytes >= 0  # the base class has no default, so this finds an engine that sets none
+        # The base class has no default, so this fails for an engine that does not set the attribute.
+        assert store.inline_max_bytes >= 0
 
     def test_a_store_that_was_used_verifies_clean(self, scene: Scene) -> None:
         assert list(scene.store.verify()) == []
@@ -188,10 +189,10 @@ class WholeContract(Contract):
         scene.put(bucket, "k")
         assert list(store.changes(mark, 10)) == []
 
-    # -- repeats -------------------------------------------------------------------------------------------------
+    # -- repeated calls ------------------------------------------------------------------------------------------
 
     def test_a_repeated_publish_leaves_one_version_and_no_garbage(self, scene: Scene) -> None:
-        """Whether the repeat is answered or refused, it does no harm."""
+        """The engine may accept or reject the repeated call, but neither may do any harm."""
         for versioning in Versioning:
             for content in (None, inline(b"x")):
                 bucket = scene.bucket(versioning)
@@ -253,7 +254,7 @@ class WholeContract(Contract):
         lease("sweep", "two", START_MS, 0)
         assert not lease("sweep", "two", START_MS + 1_000_000, 1_000)
         assert lease("sweep", "two", START_MS, 1_000)
-        assert not lease("sweep", "ahead", START_MS - 5, 1_000)  # who looked at the clock first, and came second
+        assert not lease("sweep", "ahead", START_MS - 5, 1_000)  # This caller read the clock first but arrived second.
 
     def test_racing_for_a_lease_has_one_winner(self, scene: Scene) -> None:
         results = race([partial(scene.store.lease, "sweep", f"h{number}", START_MS, 1_000) for number in range(16)])
@@ -261,7 +262,7 @@ class WholeContract(Contract):
 
 
 def mutate_in_every_way(scene: Scene) -> list[tuple[str, str]]:
-    """Do each mutation once, or more often; gives (op id, name of the method) in order."""
+    """Perform every kind of mutation at least once, and return the (operation id, method name) pairs in order."""
     store, bucket, now = scene.store, "fed", scene.now_ms
     steps: Sequence[tuple[str, Callable[[str], object]]] = [
         ("create_bucket", lambda op: store.create_bucket(NewBucket(bucket, OWNER, REGION, now), op)),
