@@ -24,7 +24,7 @@ from functools import partial
 from pathlib import Path
 
 from bleepstore.auth.parsed_signature import INVOCATION_ID
-from bleepstore.domain.identities import AccessKey, ManagedPolicy, PolicyVersion, Record, User
+from bleepstore.domain.identities import AccessKey, IdentityRecord, ManagedPolicy, PolicyVersion, User
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
 from loadtests import wrk
 from loadtests.conditions import settle
@@ -45,7 +45,7 @@ Rounds = dict[tuple[str, str], list[Result]]
 
 def fill(server: RunningServer, users: int, policies: int) -> list[Signer]:
     """Create the users and their policies. Return a signer for each user."""
-    signers, records = [], list[Record]()
+    signers, records = [], list[IdentityRecord]()
     with identities_of(server) as identities:
         for number in range(policies):
             version = PolicyVersion(1, 1, _policy(number))

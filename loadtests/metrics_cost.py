@@ -21,7 +21,7 @@ from pathlib import Path
 
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S
 from bleepstore.observe.metrics.registry import Metrics
-from bleepstore.s3.outcome import Handled
+from bleepstore.s3.outcome import HandledOutcome
 from loadtests import wrk
 from loadtests.cases import Case, chosen
 from loadtests.conditions import settle
@@ -98,11 +98,11 @@ def _alone() -> dict[str, float]:
     """Return the seconds that one call of each counting function takes, as the lowest of several measurements."""
     requests = Metrics().requests
     requests.begun()
-    get = Handled("", "GET", "GetObject", "bucket", "key", status=200, has_bucket=True)
-    put = Handled(
+    get = HandledOutcome("", "GET", "GetObject", "bucket", "key", status=200, has_bucket=True)
+    put = HandledOutcome(
         "", "PUT", "PutObject", "bucket", "key", status=200, bytes_in=1024, has_bucket=True, object_bytes=1024
     )
-    place, values = requests.repeat_place(get, 1024), requests.values
+    place, values = requests.cached_offset(get, 1024), requests.values
 
     def repeat() -> None:
         values[place] += 1.0 + 0.00003 * PACKED_PER_S

@@ -94,9 +94,9 @@ def object_storages(config: Config, watch_for: WatchFor | None = None, guard: Gu
     main = wrapped(MAIN, object_storage(config.storage.backend, config))
     if not config.storage.backends:
         return main
-    from bleepstore.storage.multi import Places
+    from bleepstore.storage.multi import MultiBackend
 
-    return Places(main, {each.name: wrapped(each.name, _named(each, config)) for each in config.storage.backends})
+    return MultiBackend(main, {each.name: wrapped(each.name, _named(each, config)) for each in config.storage.backends})
 
 
 def _named(backend: Backend, config: Config) -> ObjectStorage:

@@ -21,7 +21,7 @@ def test_uploads_of_killed_backups_are_aborted_and_no_others(
     others = ["of/another/upload", "of/a/store/objects/mine", "of/a/store/snapshots/mine"]
     for key in (f"of/a/store/{blob}", f"of/a/store/{listed}", *others):
         s3.create_multipart_upload(Bucket=bucket, Key=key)
-    target = repo_s3.BucketTarget(bucket, "of/a/store", server.endpoint, "us-east-1")
+    target = repo_s3.S3Repository(bucket, "of/a/store", server.endpoint, "us-east-1")
     target.clean_up()
     assert len(s3.list_multipart_uploads(Bucket=bucket)["Uploads"]) == 5, "they may be of a backup that runs"
     monkeypatch.setattr(repo_s3, "ABANDONED_AFTER_S", -1)

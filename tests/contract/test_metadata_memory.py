@@ -68,5 +68,5 @@ def test_usage_is_told_without_reading_versions() -> None:
 
 
 def _delete_all(keyspace: MemoryKeyspace, scope: bytes, tag: bytes) -> None:
-    rows = keyspace.scan(scope, tag, layout.behind(tag), 100)
+    rows = keyspace.scan(scope, tag, layout.prefix_end(tag), 100)
     keyspace.commit(scope, Batch(writes=dict.fromkeys(key for key, _ in rows)))

@@ -23,12 +23,12 @@ from bleepstore.metadata.engines.memory import MemoryKeyspace, MemoryStore
 from bleepstore.metadata.kv import annotations as keyed_annotations, layout, rename as renaming, shared_blobs
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
 from bleepstore.metadata.kv.append import Appends
-from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.buckets import Buckets
 from bleepstore.metadata.kv.key_rows import History, check_condition
 from bleepstore.metadata.kv.keyspace import Batch, Transaction
-from bleepstore.metadata.kv.listing import Listings, Walk
-from bleepstore.metadata.kv.move import Moving
+from bleepstore.metadata.kv.listing import Listings, PageReader
+from bleepstore.metadata.kv.move import BlobMoves
 from bleepstore.metadata.kv.objects import Objects
 from bleepstore.metadata.kv.rename import Renames
 from bleepstore.metadata.kv.store import KeyValueStore
@@ -112,7 +112,7 @@ def forgets_what_it_condemned(patch: Patch) -> None:
 
 
 def publishes_condemned_blobs(patch: Patch) -> None:
-    patch.setattr(Plumbing, "_register", lambda self, content, bucket_id, home=None: None)
+    patch.setattr(KeyValueBase, "_register", lambda self, content, bucket_id, home=None: None)
 
 
 def sweeps_before_the_time(patch: Patch) -> None:
@@ -137,7 +137,7 @@ def completes_without_a_fence(patch: Patch) -> None:
 
 
 def keeps_a_completed_upload_for_ever(patch: Patch) -> None:
-    patch.setattr(Uploads, "_is_held", lambda self, content: True)
+    patch.setattr(Uploads, "_is_referenced", lambda self, content: True)
 
 
 def follows_the_clock_back(patch: Patch) -> None:
@@ -202,18 +202,18 @@ def guesses_that_a_full_page_is_truncated(patch: Patch) -> None:
 
 
 def lists_a_common_prefix_twice(patch: Patch) -> None:
-    patch.setattr(Walk, "_first", lambda self, start: start)
+    patch.setattr(PageReader, "_first", lambda self, start: start)
 
 
 def ends_a_prefix_at_the_last_letter_of_two_bytes(patch: Patch) -> None:
     """Make the classic mistake of ending a prefix at prefix + U+FFFF, which sorts before all astral characters."""
-    init = Walk.__init__
+    init = PageReader.__init__
 
-    def short(self: Walk, *args: Any) -> None:
+    def short(self: PageReader, *args: Any) -> None:
         init(self, *args)
         self._end = self._prefix + "\uffff".encode()
 
-    patch.setattr(Walk, "__init__", short)
+    patch.setattr(PageReader, "__init__", short)
 
 
 def leaves_a_key_when_a_version_is_gone(patch: Patch) -> None:
@@ -243,9 +243,11 @@ def starts_a_key_again_when_a_version_is_gone(patch: Patch) -> None:
 
 
 def logs_no_removal(patch: Patch) -> None:
-    log = Plumbing._log
+    log = KeyValueBase._log
     patch.setattr(
-        Plumbing, "_log", lambda self, tx, row, op, kind, *rest: kind == "remove" or log(self, tx, row, op, kind, *rest)
+        KeyValueBase,
+        "_log",
+        lambda self, tx, row, op, kind, *rest: kind == "remove" or log(self, tx, row, op, kind, *rest),
     )
 
 
@@ -254,31 +256,31 @@ def leases_to_everybody(patch: Patch) -> None:
 
 
 def moves_without_a_look_at_the_row(patch: Patch) -> None:
-    move = Moving._move_blob
+    move = BlobMoves._move_blob
 
-    def blind(self: Moving, version: Version, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
+    def blind(self: BlobMoves, version: Version, new: BlobRef, now_ms: int, sure_until_s: float) -> bool:
         now = self.look_up(version.bucket, version.key).version  # type: ignore[attr-defined]
         return move(self, now or version, new, now_ms, sure_until_s)
 
-    patch.setattr(Moving, "_move_blob", blind)
+    patch.setattr(BlobMoves, "_move_blob", blind)
 
 
 def leaves_what_was_moved(patch: Patch) -> None:
-    exchange = Moving._exchange
+    exchange = BlobMoves._exchange
 
-    def hoarding(self: Moving, *args: Any) -> Counter[bytes]:
+    def hoarding(self: BlobMoves, *args: Any) -> Counter[bytes]:
         return +exchange(self, *args)
 
-    patch.setattr(Moving, "_exchange", hoarding)
+    patch.setattr(BlobMoves, "_exchange", hoarding)
 
 
 def trusts_in_any_copy(patch: Patch) -> None:
-    exchange = Moving._exchange
-    patch.setattr(Moving, "_exchange", lambda self, *args: exchange(self, *args[:-1], math.inf))
+    exchange = BlobMoves._exchange
+    patch.setattr(BlobMoves, "_exchange", lambda self, *args: exchange(self, *args[:-1], math.inf))
 
 
 def moves_parts_that_nobody_has(patch: Patch) -> None:
-    patch.setattr(Moving, "_has_parts", lambda self, tx, upload_id, *, is_deleted: True)
+    patch.setattr(BlobMoves, "_has_parts", lambda self, tx, upload_id, *, is_deleted: True)
 
 
 def forgets_the_tokens_of_renames(patch: Patch) -> None:

@@ -18,7 +18,7 @@ from bleepstore.config import Config
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef, FileSpan
 from bleepstore.storage.base import BlobMissing, ObjectStorage
-from bleepstore.storage.buffers import BUFFER_BYTES, PLENTY_MAX, Buffers
+from bleepstore.storage.buffers import BUFFER_BYTES, SCARCE_ABOVE, Buffers
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.local.cached_open import open_cached
 from bleepstore.storage.local.files import GIB, MIB, default_reserve_bytes
@@ -203,12 +203,12 @@ def test_a_direct_write_that_is_refused_goes_through_the_cache(local: LocalStora
 
 
 def test_writers_that_wait_give_their_memory_back_where_many_do(local: LocalStorage) -> None:
-    writers = [local.create() for _ in range(3 * PLENTY_MAX)]
+    writers = [local.create() for _ in range(3 * SCARCE_ABOVE)]
     contents = [os.urandom(9_000) for _ in writers]
     for writer, content in zip(writers, contents, strict=True):
         writer.write(content[:5_000])
         writer.pause()
-    assert local.buffers.lent <= PLENTY_MAX + 1
+    assert local.buffers.lent <= SCARCE_ABOVE + 1
     for writer, content in zip(writers, contents, strict=True):
         writer.write(content[5_000:])
         writer.pause()

@@ -17,7 +17,7 @@ import pytest
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import BlobMissing, PlaceGone
 from bleepstore.storage.local.backend import LocalStorage
-from bleepstore.storage.local.temp_dir import HeldDirectory
+from bleepstore.storage.local.temp_dir import LockedDirectory
 from tests.contract.metadata.scene import race, task
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
 from tests.support.components import require, require_root
@@ -285,9 +285,9 @@ def test_a_stale_handle_means_that_the_place_is_gone(
 
 def test_a_start_that_meets_somebody_cleaning_up_gets_its_directory(root: Path, local: LocalStorage) -> None:
     """Each start races with clean-ups. A start gives up after ten attempts, so the race has fewer clean-ups."""
-    held: list[HeldDirectory] = []
+    held: list[LockedDirectory] = []
     for _ in range(30):
-        outcomes = race([lambda: held.append(HeldDirectory(str(root / "tmp"))), *[local.clean_up] * 4])
+        outcomes = race([lambda: held.append(LockedDirectory(str(root / "tmp"))), *[local.clean_up] * 4])
         assert outcomes == [None, 0, 0, 0, 0]
     assert all(Path(each.path, "lock").exists() for each in held)
     for each in held:

@@ -14,7 +14,7 @@ from bleepstore.storage.base import MAIN, BlobInfo, BlobMissing, ObjectStorage, 
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.memory.backend import MemoryStorage
 from bleepstore.storage.metrics import Measured
-from bleepstore.storage.multi import OPEN_AGAIN_S, Named, Places, is_name
+from bleepstore.storage.multi import OPEN_RETRY_S, MultiBackend, NamedBackend, is_name
 from bleepstore.storage.remote.retry import NoWatch
 from tests.contract.storage_contract import (
     FAR_FUTURE_MS,
@@ -40,23 +40,23 @@ class TestNamedStorage(LastingStorageContract):
     is_named = True
 
     def make(self, place: Path) -> ObjectStorage:
-        return Named("cold", LocalStorage(str(place / "objects"), reserve_bytes=0))
+        return NamedBackend("cold", LocalStorage(str(place / "objects"), reserve_bytes=0))
 
     def take_away(self, place: Path) -> Callable[[], object]:
         return move_away(place / "objects")
 
     def make_full(self, place: Path) -> ObjectStorage:
-        return opened(Named("cold", small()))
+        return opened(NamedBackend("cold", small()))
 
 
 class TestNamedMemoryStorage(StorageContract):
     is_named = True
 
     def make(self, place: Path) -> ObjectStorage:
-        return Named("cold", MemoryStorage())
+        return NamedBackend("cold", MemoryStorage())
 
     def make_full(self, place: Path) -> ObjectStorage:
-        return opened(Named("cold", small()))
+        return opened(NamedBackend("cold", small()))
 
 
 class TestMeasuredStorage(LastingStorageContract):
@@ -79,7 +79,7 @@ class TestPlaces(LastingStorageContract):
         return places_in(place)
 
     def make_full(self, place: Path) -> ObjectStorage:
-        return opened(Places(small(), {"cold": MemoryStorage()}))
+        return opened(MultiBackend(small(), {"cold": MemoryStorage()}))
 
 
 class AwayStorage(MemoryStorage):
@@ -102,22 +102,22 @@ class AwayStorage(MemoryStorage):
         return Health(ok=not self.is_away, detail="nobody answers" if self.is_away else "")
 
 
-def places_in(place: Path) -> Places:
-    return Places(
+def places_in(place: Path) -> MultiBackend:
+    return MultiBackend(
         LocalStorage(str(place / "main"), reserve_bytes=0),
         {"cold": LocalStorage(str(place / "cold"), reserve_bytes=0, garbage_grace_s=600), "warm": MemoryStorage()},
     )
 
 
 @pytest.fixture
-def places(tmp_path: Path) -> Iterator[Places]:
+def places(tmp_path: Path) -> Iterator[MultiBackend]:
     made = places_in(tmp_path)
     made.open()
     yield made
     made.close()
 
 
-def test_a_reference_says_where_its_blob_is(places: Places) -> None:
+def test_a_reference_says_where_its_blob_is(places: MultiBackend) -> None:
     refs = {name: put(storage, name.encode()) for name, storage in places.members().items()}
     assert list(refs) == [MAIN, "cold", "warm"]
     assert ":" not in refs[MAIN]
@@ -135,12 +135,12 @@ def test_a_reference_says_where_its_blob_is(places: Places) -> None:
     assert list(places.scan(FAR_FUTURE_MS)) == []
 
 
-def test_together_they_are_as_careful_as_the_most_careful(places: Places) -> None:
+def test_together_they_are_as_careful_as_the_most_careful(places: MultiBackend) -> None:
     assert not places.shared
     assert places.garbage_grace_s == 600
 
 
-def test_bytes_on_a_back_end_that_is_not_configured_are_left_alone(places: Places) -> None:
+def test_bytes_on_a_back_end_that_is_not_configured_are_left_alone(places: MultiBackend) -> None:
     lost = BlobRef("gone:0123456789abcdef0123456789abcdef")
     with pytest.raises(ServiceUnavailable, match="gone.*not configured"):
         places.read(lost)
@@ -160,7 +160,7 @@ def test_a_back_end_without_others_beside_it_leaves_their_bytes_alone() -> None:
         holder.read(lost)
 
 
-def test_a_reference_of_one_is_none_of_another(places: Places) -> None:
+def test_a_reference_of_one_is_none_of_another(places: MultiBackend) -> None:
     ref = put(places, SHORT)
     for name in ("cold", "warm"):
         with pytest.raises(InternalError):
@@ -169,8 +169,8 @@ def test_a_reference_of_one_is_none_of_another(places: Places) -> None:
 
 def test_one_that_is_away_keeps_no_other_from_work() -> None:
     away, now_s = AwayStorage(), [0.0]
-    main, cold = MemoryStorage(), Named("cold", away, monotonic=lambda: now_s[0])
-    places = Places(main, {"cold": away, "warm": MemoryStorage()})
+    main, cold = MemoryStorage(), NamedBackend("cold", away, monotonic=lambda: now_s[0])
+    places = MultiBackend(main, {"cold": away, "warm": MemoryStorage()})
     places.open()
     kept = {put(places, SHORT), put(places.members()["warm"], SHORT)}
     seen = []
@@ -190,7 +190,7 @@ def test_one_that_is_away_keeps_no_other_from_work() -> None:
         put(cold, SHORT)
     assert away.opened == opened  # opening is not retried for every request
     away.is_away = False
-    now_s[0] += OPEN_AGAIN_S
+    now_s[0] += OPEN_RETRY_S
     assert read_all(cold.read(put(cold, SHORT))) == SHORT
     assert cold.check().ok
 
@@ -205,19 +205,19 @@ class MisconfiguredStorage(MemoryStorage):
 
 def test_one_whose_settings_do_not_work_keeps_no_other_from_work(caplog: pytest.LogCaptureFixture) -> None:
     wrong, now_s = MisconfiguredStorage(), [0.0]
-    places = Places(MemoryStorage(), {"cold": wrong})
+    places = MultiBackend(MemoryStorage(), {"cold": wrong})
     places.open()
     assert read_all(places.read(put(places, SHORT))) == SHORT
     (record,) = caplog.records
     assert "/run/secrets/key" in vars(record)["reason"]
 
-    cold = Named("cold", wrong, monotonic=lambda: now_s[0])
+    cold = NamedBackend("cold", wrong, monotonic=lambda: now_s[0])
     cold.open()
     with pytest.raises(ServiceUnavailable, match="cold") as raised:
         put(cold, SHORT)
     assert "/run/secrets" not in raised.value.message
     wrong.is_right = True
-    now_s[0] += OPEN_AGAIN_S
+    now_s[0] += OPEN_RETRY_S
     assert read_all(cold.read(put(cold, SHORT))) == SHORT
 
 

@@ -23,7 +23,7 @@ from bleepstore.admin.minio import (
     policies as minio_policies,
     tokens as minio_tokens,
 )
-from bleepstore.core.archives.tar_reader import File, TarReader
+from bleepstore.core.archives.tar_reader import TarEntry, TarReader
 from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import Identities, OpenId
 from bleepstore.core.identities.sealing_key import IdentityKey
@@ -62,7 +62,7 @@ def read_tar(data: bytes) -> bool:
     return files is not None
 
 
-def _entries(packed: bytes, *, reads: bool) -> list[File] | None:
+def _entries(packed: bytes, *, reads: bool) -> list[TarEntry] | None:
     files = []
     try:
         reader = TarReader(packed, 1 << 20)
@@ -70,7 +70,7 @@ def _entries(packed: bytes, *, reads: bool) -> list[File] | None:
             files.append(file)
             if reads:
                 assert sum(iter(partial(reader.read_into, memoryview(bytearray(4_096))), 0)) == file.size_bytes
-        assert reader.pass_over(4 << 20)
+        assert reader.skip(4 << 20)
     except (InvalidRequest, EntityTooLarge, S3NotImplemented):
         return None
     return files
@@ -132,7 +132,7 @@ def read_admin(data: bytes) -> bool:
         for name in _NAMES:
             for read_theirs in (theirs.optional, theirs.texts, theirs.number):
                 attempt(read_theirs, name)
-    attempt(lambda: checked(minio_policies.readable(text)))
+    attempt(lambda: checked(minio_policies.to_identity_policy(text)))
     paging = attempt(Paging.of, Fields({"limit": text}, ["limit"]))
     assert paging is None or paging.limit <= PAGE_MAX
     if len(data) < minio_sealing.HEADER_BYTES + minio_sealing.TAG_BYTES:  # a longer body costs a key derivation

@@ -19,7 +19,7 @@ NEVER_S = 3_600  # as in tests/support/waiting.py, which is not on the path of e
 TIMEOUTS = {
     "admin.minio.encryption": ("KEY_WAIT_MAX_S",),
     "cli.health": ("TIMEOUT_S",),
-    "core.ownership.monitor": ("FIRST_MEETING_MAX_S",),
+    "core.ownership.monitor": ("FIRST_CONTACT_MAX_S",),
     "core.identities.issuers": ("SILENCE_MAX_S", "FETCH_MAX_S"),
     "core.encryption.data_keys": ("THREAD_WAIT_MAX_S",),
     "keys.aws": ("TIMEOUT_S",),
@@ -34,7 +34,7 @@ TIMEOUTS = {
     "metadata.engines.rqlite_client": ("ANSWER_MAX_S", "CHECK_MAX_S", "NEARBY_MAX_S"),
     "metadata.sqlite.store": ("CHECK_WAIT_MAX_S",),
     "metadata.threads": ("WAIT_MAX_S",),
-    "observe.health": ("ANSWER_MAX_S",),
+    "observe.health": ("CHECK_MAX_S",),
     "observe.singleflight": ("WAIT_MAX_S", "CHEAP_S"),  # a reading that took longer than CHEAP_S would be cached
     "observe.traces": ("SEND_TIMEOUT_S",),
     "runtime": ("QUEUE_WAIT_MAX_S",),

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import gevent
 import pytest
 
-from bleepstore.server.http.next_tick import Turns
+from bleepstore.server.http.next_tick import NextTick
 from tests.conftest import StartServer
 from tests.limits.conftest import Figure
 from tests.limits.laps import Laps
@@ -95,7 +95,7 @@ def test_clients_that_are_far_ahead_starve_nobody(start_server: StartServer, fig
 
 def test_a_turn_waits_for_nothing(figure: Figure) -> None:
     """A timer would cost 50 µs on the quickest of machines, and milliseconds on others."""
-    turns, rounds = Turns(gevent.get_hub()), Laps()
+    turns, rounds = NextTick(gevent.get_hub()), Laps()
     for _ in range(20):
         with rounds:
             for _ in range(TURNS):

@@ -82,7 +82,7 @@ def origins_are_reflected() -> None:
         origin = self._headers.get("origin") or ""
         self._allowed = [("Access-Control-Allow-Origin", origin), ("Access-Control-Allow-Credentials", "true")]
 
-    _put(cors_headers.Page, enter=enter)
+    _put(cors_headers.CrossOriginRequest, enter=enter)
 
 
 def scopes_are_not_compared() -> None:
@@ -253,9 +253,9 @@ def headers_set_internal_metadata() -> None:
 
 def _end_quietly(is_chunked: bool) -> None:
     """Where the connection ends, the body ends, as under gunicorn's own workers with gevent."""
-    receive, read_into, read = wire.Wire.receive, wire.Wire.read_into, wire.Wire.read
+    receive, read_into, read = wire.BodyReader.receive, wire.BodyReader.read_into, wire.BodyReader.read
 
-    def quiet(self: wire.Wire, max_bytes: int) -> bytes:
+    def quiet(self: wire.BodyReader, max_bytes: int) -> bytes:
         try:
             return receive(self, max_bytes)
         except IncompleteBody:
@@ -263,7 +263,7 @@ def _end_quietly(is_chunked: bool) -> None:
                 raise
             return b""
 
-    def quiet_into(self: wire.Wire, room: memoryview) -> int | None:
+    def quiet_into(self: wire.BodyReader, room: memoryview) -> int | None:
         try:
             return read_into(self, room)
         except IncompleteBody:
@@ -272,7 +272,7 @@ def _end_quietly(is_chunked: bool) -> None:
             self._failure, self._rest = None, 0
             return None
 
-    def quiet_read(self: wire.Wire, max_bytes: int) -> bytes:
+    def quiet_read(self: wire.BodyReader, max_bytes: int) -> bytes:
         try:
             return read(self, max_bytes)
         except IncompleteBody:
@@ -281,7 +281,7 @@ def _end_quietly(is_chunked: bool) -> None:
             self._failure, self._rest = None, 0
             return b""
 
-    _put(wire.Wire, receive=quiet, read_into=quiet_into, read=quiet_read)
+    _put(wire.BodyReader, receive=quiet, read_into=quiet_into, read=quiet_read)
 
 
 def short_bodies_end_quietly() -> None:
@@ -384,7 +384,7 @@ def users_are_remembered() -> None:
 
 def nobody_else_has_a_turn() -> None:
     """A request's work is done in one go."""
-    _put(runtime.Pace, pause=lambda _: None)
+    _put(runtime.Yielder, pause=lambda _: None)
 
 
 def markup_may_be_long() -> None:

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 
 from bleepstore.auth.authz import identity as members, identity_policies, resource as access
-from bleepstore.auth.authz.identity import Member
-from bleepstore.auth.authz.identity_policies import Rights
+from bleepstore.auth.authz.identity import IamIdentity
+from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.domain.policy.model import Principals, Statement, Verdict
 from tests.security.aws_rules import Place, Question, Thing, Who
 from tests.security.decisions import ALICE, BUCKET, IAM, STORE, check_decision, questions
@@ -53,22 +53,22 @@ def forgets_denials_of_buckets(patch: pytest.MonkeyPatch) -> None:
 
 
 def adds_limits_to_what_is_allowed(patch: pytest.MonkeyPatch) -> None:
-    def widened(self: Rights, policies: Any, limits: Any = ()) -> None:
+    def widened(self: IdentityPolicies, policies: Any, limits: Any = ()) -> None:
         made(self, None if policies is None else [*policies, *(one for limit in limits for one in limit)])
 
-    made = Rights.__init__
-    patch.setattr(Rights, "__init__", widened)
+    made = IdentityPolicies.__init__
+    patch.setattr(IdentityPolicies, "__init__", widened)
 
 
 def lets_buckets_pass_limits(patch: pytest.MonkeyPatch) -> None:
-    verdict = Rights.verdict
+    verdict = IdentityPolicies.verdict
 
-    def silent(self: Rights, principal: Any, action: str, arn: str, *rest: Any) -> Verdict:
+    def silent(self: IdentityPolicies, principal: Any, action: str, arn: str, *rest: Any) -> Verdict:
         found = verdict(self, principal, action, arn, *rest)
         is_denied = self.deny(principal, action, arn, *rest)
         return Verdict.SILENT if found is Verdict.DENIED and not is_denied else found
 
-    patch.setattr(Rights, "verdict", silent)
+    patch.setattr(IdentityPolicies, "verdict", silent)
 
 
 def takes_an_account_for_all_its_users(patch: pytest.MonkeyPatch) -> None:
@@ -89,26 +89,26 @@ def takes_others_for_those_who_are_named(patch: pytest.MonkeyPatch) -> None:
 
 
 def asks_one_side_across_accounts(patch: pytest.MonkeyPatch) -> None:
-    permits = Member.permits
+    permits = IamIdentity.permits
 
-    def either(self: Member, principal: Any, action: str, bucket: Any, *rest: Any) -> bool:
+    def either(self: IamIdentity, principal: Any, action: str, bucket: Any, *rest: Any) -> bool:
         found = permits(self, principal, action, bucket, *rest)
         return found or (bucket is not None and access.by_policy(principal, action, bucket, *rest) is True)
 
-    patch.setattr(Member, "permits", either)
+    patch.setattr(IamIdentity, "permits", either)
 
 
 def gives_users_all_that_their_account_may(patch: pytest.MonkeyPatch) -> None:
-    permits = Member.permits
+    permits = IamIdentity.permits
 
-    def generous(self: Member, principal: Any, action: str, bucket: Any, *rest: Any) -> bool:
+    def generous(self: IamIdentity, principal: Any, action: str, bucket: Any, *rest: Any) -> bool:
         return permits(self, principal, action, bucket, *rest) or (
             bucket is not None
             and bucket.owner_id != principal.id
             and access.permits(self.account, action, bucket, *rest)
         )
 
-    patch.setattr(Member, "permits", generous)
+    patch.setattr(IamIdentity, "permits", generous)
 
 
 def gives_what_others_own(patch: pytest.MonkeyPatch) -> None:
@@ -129,7 +129,7 @@ def lets_owners_lock_themselves_out(patch: pytest.MonkeyPatch) -> None:
 
 def judges_many_keys_by_the_bucket_alone(patch: pytest.MonkeyPatch) -> None:
     """DeleteObjects in the bucket of another account, whose policy leaves it to this one."""
-    patch.setattr(members.Member, "_judged", lambda _, __, bucket: access.without_policy(bucket))
+    patch.setattr(members.IamIdentity, "_bucket_for_account", lambda _, __, bucket: access.without_policy(bucket))
 
 
 def rule(effect: str, action: str = "s3:*", **more: Any) -> dict[str, Any]:

@@ -10,7 +10,7 @@ import pytest
 
 from bleepstore.core.access_logs import config as access_logs, spool as spools
 from bleepstore.core.access_logs.delivery import Deliverer
-from bleepstore.core.access_logs.spool import Spool, Waiting, read, waiting_files
+from bleepstore.core.access_logs.spool import Spool, SpooledRecord, read, waiting_files
 from bleepstore.domain import encryption
 from bleepstore.domain.config.access_logs import DOCUMENT, Configuration, Source, dump
 from bleepstore.domain.errors import InvalidTargetBucketForLogging
@@ -38,15 +38,15 @@ class Logged:
         new = NewBucket(TARGET, owner_id, "us-east-1", self.world.clock_ms)
         self.world.metadata.create_bucket(new, self.world.op())
 
-    def record(self, request_id: str) -> Waiting:
-        return Waiting(self.source, self.world.clock_ms, request_id, f"record of {request_id}")
+    def record(self, request_id: str) -> SpooledRecord:
+        return SpooledRecord(self.source, self.world.clock_ms, request_id, f"record of {request_id}")
 
     def deliver(self) -> None:
         """Seal what there is, and deliver all that can be delivered."""
         self.spool.seal()
         self.world.later(10)
         for step in self.deliverer.steps:
-            while step.run(self.deliverer._look()):
+            while step.run(self.deliverer._current_moment()):
                 pass
 
     @property

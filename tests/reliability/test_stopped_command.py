@@ -25,7 +25,7 @@ Around = Callable[[], AbstractContextManager[object]]
 # Takes the turn to write, gives it up after a line of input, and goes on after another.
 COMMAND = f"""
 import sys, time
-from bleepstore.cli.suspend import stopping_aside
+from bleepstore.cli.suspend import deferring_suspend
 from bleepstore.metadata.sqlite.store import SqliteStore
 
 store = SqliteStore(sys.argv[1], reserve_bytes=0)

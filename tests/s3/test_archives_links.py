@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from bleepstore.core.archives.hard_links import TARGETS_MAX, HardLinks
-from bleepstore.core.archives.tar_reader import File
+from bleepstore.core.archives.tar_reader import TarEntry
 from bleepstore.domain.errors import InvalidRequest
 from tests.conftest import StartServer
 from tests.s3.tars import tar
@@ -87,9 +87,9 @@ def test_links_of_encrypted_objects(start_server: StartServer) -> None:
 def test_the_number_of_linked_files_is_limited() -> None:
     links = HardLinks(None)
     for number in range(TARGETS_MAX):
-        links.expect(File("link", 0, False, False, str(number)))
+        links.expect(TarEntry("link", 0, False, False, str(number)))
     with pytest.raises(InvalidRequest, match="--hard-dereference"):
-        links.expect(File("link", 0, False, False, "one more"))
+        links.expect(TarEntry("link", 0, False, False, "one more"))
 
 
 def test_a_refusal_names_the_file_and_the_way_out(s3: Any, bucket: str) -> None:

@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 
 from bleepstore import create_app
 from bleepstore.config import load_config
-from bleepstore.s3.fast_path import ShortWay
+from bleepstore.s3.fast_path import FastPath
 from bleepstore.s3.routing.routed import Incoming
 from bleepstore.server.http.body import NO_BODY
 from bleepstore.server.http.limits import WireLimits
@@ -313,7 +313,7 @@ def test_a_form_is_answered_with_the_headers(crowd: Crowd) -> None:
 
 
 @pytest.fixture
-def short_way(start_server: StartServer) -> Iterator[ShortWay]:
+def short_way(start_server: StartServer) -> Iterator[FastPath]:
     """The application in this process, on data of a server that has ended."""
     server = start_server()
     s3 = server.client()
@@ -335,7 +335,7 @@ def short_way(start_server: StartServer) -> Iterator[ShortWay]:
     lifecycle.close()
 
 
-def is_repeated(short_way: ShortWay, target: str, headers: dict[str, str]) -> bool:
+def is_repeated(short_way: FastPath, target: str, headers: dict[str, str]) -> bool:
     """Whether a read that has come often is answered from memory."""
     keys = Keys(ACCESS_KEY, SECRET_KEY)
     head = parse_head(sign(Draft("GET", target, list(headers.items())), keys).head()[:-4], WireLimits())
@@ -353,7 +353,7 @@ def is_repeated(short_way: ShortWay, target: str, headers: dict[str, str]) -> bo
 
 @pytest.mark.any_storage
 @pytest.mark.needs_sqlite
-def test_rules_keep_only_pages_from_answers_in_memory(short_way: ShortWay) -> None:
+def test_rules_keep_only_pages_from_answers_in_memory(short_way: FastPath) -> None:
     for query in ("", "?tagging"):
         assert is_repeated(short_way, f"/plain/k{query}", {})
         assert is_repeated(short_way, f"/plain/k{query}", ORIGIN)

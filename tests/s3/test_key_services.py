@@ -9,7 +9,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.core.encryption.data_keys import Keys
-from bleepstore.domain.encryption import SSE_KMS, SSE_S3, Wish
+from bleepstore.domain.encryption import SSE_KMS, SSE_S3, EncryptionSpec
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.keys.base import KeyUnavailable, MasterKeys, Wrapped
 from bleepstore.keys.ring import KeyRing
@@ -49,7 +49,7 @@ class PlugIn(MasterKeys):
 def test_whoever_has_wrapped_a_key_unwraps_it(kind: str) -> None:
     """Fails if the kind of encryption decides who is asked."""
     own, former, present = KeyRing({"main": bytes(32)}), PlugIn(), PlugIn()
-    made = [keys.make(Wish(kind)) for keys in (Keys(own), Keys(None, former), Keys(None, present))]
+    made = [keys.make(EncryptionSpec(kind)) for keys in (Keys(own), Keys(None, former), Keys(None, present))]
     assert [Keys(own, present, former_kms=former).unwrap(each.encryption) for each in made] == [
         each.key for each in made
     ]
@@ -62,7 +62,7 @@ def test_whoever_has_wrapped_a_key_unwraps_it(kind: str) -> None:
 
 def test_a_timeout_of_a_third_partys_service_is_one_that_clients_retry() -> None:
     plug_in = PlugIn()
-    made = Keys(None, plug_in).make(Wish(SSE_KMS))
+    made = Keys(None, plug_in).make(EncryptionSpec(SSE_KMS))
     plug_in.failure = TimeoutError()
     with pytest.raises(ServiceUnavailable):
         Keys(None, plug_in).unwrap(made.encryption)

@@ -11,8 +11,8 @@ from typing import Any
 from hypothesis import strategies as st
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.auth.authz.identity import Member
-from bleepstore.auth.authz.identity_policies import Rights
+from bleepstore.auth.authz.identity import IamIdentity
+from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import ALL_USERS, Acl, Grant, GranteeType, Permission
 from bleepstore.domain.policy import identity as identity_policies
@@ -156,7 +156,7 @@ def principal_of(who: Who) -> Principal:
     policies = None if who.policies is None else [_load(document) for document in who.policies]
     user = "" if who.is_federated else who.user
     roles = frozenset({who.role, f"{who.role}/{who.session}"}) if who.role else frozenset()
-    member = Member(f"{IAM}:{who.user or who.role}", account, Rights(policies, limits), user, roles)
+    member = IamIdentity(f"{IAM}:{who.user or who.role}", account, IdentityPolicies(policies, limits), user, roles)
     return Principal(who.account, who.user or who.session, is_root=account.is_root and who.is_root, member=member)
 
 

@@ -65,11 +65,11 @@ def main() -> int:
     from bleepstore import cli
     from bleepstore.core.clock import local_clock
     from bleepstore.core.identities import issuers
-    from bleepstore.s3.access.rate_counter import Rate
+    from bleepstore.s3.access.rate_counter import RateCounter
 
-    take, wait_s = Rate.take, Rate.wait_s
-    Rate.take = lambda rate, name, _, count_max=1: take(rate, name, added_s(), count_max)  # type: ignore[method-assign, assignment, misc]
-    Rate.wait_s = lambda rate, name, _: wait_s(rate, name, added_s())  # type: ignore[method-assign, assignment]
+    take, wait_s = RateCounter.take, RateCounter.wait_s
+    RateCounter.take = lambda rate, name, _, count_max=1: take(rate, name, added_s(), count_max)  # type: ignore[method-assign, assignment, misc]
+    RateCounter.wait_s = lambda rate, name, _: wait_s(rate, name, added_s())  # type: ignore[method-assign, assignment]
     issuers.Issuers = partial(issuers.Issuers, added_s)  # type: ignore[misc, assignment]
     local_clock.LocalClock = partial(local_clock.LocalClock, monotonic=monotonic)  # type: ignore[misc, assignment]
     return cli.main(sys.argv[1:])

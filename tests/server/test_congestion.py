@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.server.http.congestion import is_paced, send_freely_within_machine
+from bleepstore.server.http.congestion import disable_pacing_if_local, is_paced
 
 AVAILABLE = Path("/proc/sys/net/ipv4/tcp_available_congestion_control")
 
@@ -36,7 +36,7 @@ def test_a_client_on_this_machine_is_not_paced(listener: socket.socket) -> None:
         accepted, address = listener.accept()
         with accepted:
             assert control(accepted) == "bbr"
-            send_freely_within_machine(accepted, address)
+            disable_pacing_if_local(accepted, address)
             assert control(accepted) == "reno"
 
 
@@ -45,7 +45,7 @@ def test_a_client_elsewhere_keeps_what_the_system_chose(listener: socket.socket)
     with socket.create_connection(listener.getsockname()[:2]):
         accepted, _ = listener.accept()
         with accepted:
-            send_freely_within_machine(accepted, ("192.0.2.7", 40_000))
+            disable_pacing_if_local(accepted, ("192.0.2.7", 40_000))
             assert control(accepted) == "bbr"
 
 
@@ -53,7 +53,7 @@ def test_what_is_no_tcp_is_left_alone() -> None:
     one, other = socket.socketpair()
     with one, other:
         assert not is_paced(one)
-        send_freely_within_machine(one, "")
+        disable_pacing_if_local(one, "")
 
 
 def test_other_congestion_controls_are_not_paced() -> None:

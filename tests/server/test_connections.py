@@ -16,9 +16,9 @@ import gevent.event
 import gevent.socket
 import pytest
 
-from bleepstore.server.http.balancing import SLOTS_MAX, Shares
+from bleepstore.server.http.balancing import SLOTS_MAX, ConnectionBalancer
 from bleepstore.server.http.connection import Connection
-from bleepstore.server.http.greenlet_pool import RUNNERS_KEPT_MAX, Runners
+from bleepstore.server.http.greenlet_pool import IDLE_GREENLETS_MAX, GreenletPool
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from tests.server.application import application
@@ -43,7 +43,7 @@ def pid_of(wire: Wire) -> int:
 
 
 def test_a_worker_is_ahead_while_another_holds_fewer() -> None:
-    shares = Shares()
+    shares = ConnectionBalancer()
     first, second = shares.take([]), shares.take([0])
     assert (first, second) == (0, 1)
     assert not shares.is_ahead(first)
@@ -55,7 +55,7 @@ def test_a_worker_is_ahead_while_another_holds_fewer() -> None:
 
 
 def test_among_many_connections_a_few_more_are_no_lead() -> None:
-    shares = Shares()
+    shares = ConnectionBalancer()
     first, second = shares.take([]), shares.take([0])
     shares.note(second, 80)
     for held, leads in ((80, False), (90, False), (91, True)):
@@ -64,7 +64,7 @@ def test_among_many_connections_a_few_more_are_no_lead() -> None:
 
 
 def test_a_worker_that_has_gone_is_nobody_to_wait_for() -> None:
-    shares = Shares()
+    shares = ConnectionBalancer()
     for slot in range(3):
         assert shares.take(range(slot)) == slot
         shares.note(slot, slot)
@@ -76,7 +76,7 @@ def test_a_worker_that_has_gone_is_nobody_to_wait_for() -> None:
 
 def test_there_are_so_many_slots() -> None:
     with pytest.raises(ValueError, match="empty"):
-        Shares().take(range(SLOTS_MAX))
+        ConnectionBalancer().take(range(SLOTS_MAX))
 
 
 def test_connections_are_spread_evenly_and_a_new_worker_catches_up(start_app: StartApp, opened: ExitStack) -> None:
@@ -177,8 +177,8 @@ def test_a_request_that_has_just_come_is_served_and_not_given_up(opened: ExitSta
 
 
 @pytest.fixture
-def runners() -> Runners:
-    return Runners(gevent.get_hub())
+def runners() -> GreenletPool:
+    return GreenletPool(gevent.get_hub())
 
 
 def in_the_hub(*functions: Callable[[], object]) -> None:
@@ -194,14 +194,14 @@ def in_the_hub(*functions: Callable[[], object]) -> None:
     assert done.wait(PATIENCE_S)
 
 
-def test_a_runner_serves_again(runners: Runners) -> None:
+def test_a_runner_serves_again(runners: GreenletPool) -> None:
     seen: list[Any] = []
     in_the_hub(*[partial(runners.run, lambda: seen.append(gevent.getcurrent()))] * 3)
     assert len(seen) == 3
     assert len(set(map(id, seen))) == 1
 
 
-def test_one_that_waits_leaves_the_callback_and_comes_back(runners: Runners) -> None:
+def test_one_that_waits_leaves_the_callback_and_comes_back(runners: GreenletPool) -> None:
     order: list[str] = []
     free, woken = gevent.event.Event(), gevent.event.Event()
 
@@ -218,7 +218,7 @@ def test_one_that_waits_leaves_the_callback_and_comes_back(runners: Runners) -> 
 
 
 def test_a_failure_is_the_loops_to_report_and_the_runner_serves_on(
-    runners: Runners, monkeypatch: pytest.MonkeyPatch
+    runners: GreenletPool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     faults: list[Any] = []
     seen: list[int] = []
@@ -228,7 +228,7 @@ def test_a_failure_is_the_loops_to_report_and_the_runner_serves_on(
     assert seen == [1]
 
 
-def test_a_runner_on_the_shelf_keeps_nothing(runners: Runners) -> None:
+def test_a_runner_on_the_shelf_keeps_nothing(runners: GreenletPool) -> None:
     class Request:
         def serve(self) -> None:
             """Nothing waits."""
@@ -244,12 +244,12 @@ def test_a_runner_on_the_shelf_keeps_nothing(runners: Runners) -> None:
     assert [each() for each in gone] == [None, None]
 
 
-def test_no_more_runners_are_kept_than_the_bound(runners: Runners) -> None:
+def test_no_more_runners_are_kept_than_the_bound(runners: GreenletPool) -> None:
     free = gevent.event.Event()
-    in_the_hub(*[partial(runners.run, free.wait)] * (RUNNERS_KEPT_MAX + 10))
+    in_the_hub(*[partial(runners.run, free.wait)] * (IDLE_GREENLETS_MAX + 10))
     free.set()
     in_the_hub()  # the loop wakes all runners first
-    assert len(runners._shelf) == RUNNERS_KEPT_MAX
+    assert len(runners._idle) == IDLE_GREENLETS_MAX
 
 
 @pytest.mark.parametrize("seconds", [0, 0.001])

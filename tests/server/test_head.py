@@ -9,7 +9,7 @@ from hypothesis import given, strategies as st
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.parser import RequestHead, check_arriving, parse_head, refused_request
+from bleepstore.server.http.parser import RequestHead, check_arriving, method_and_path, parse_head
 
 LIMITS = WireLimits()
 HEAD = (
@@ -30,7 +30,7 @@ def outcome(block: bytes) -> RequestHead | None:
 @given(st.binary(max_size=300))
 def test_garbage_is_refused_or_read_but_nothing_else_happens(block: bytes) -> None:
     outcome(block)
-    refused_request(block)
+    method_and_path(block)
     if block:
         with contextlib.suppress(S3Error):
             check_arriving(block, LIMITS)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.export.file_reader import ImportRefused, checked
+from bleepstore.core.export.file_reader import ImportRefused, open_checked
 from bleepstore.core.export.importer import Importer
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.domain.errors import ServiceUnavailable
@@ -52,11 +52,11 @@ def test_an_export_can_come_through_a_pipe(tmp_path: Path, path: str, data: byte
 def test_a_file_that_is_cut_anywhere_is_refused(tmp_path: Path, data: bytes) -> None:
     path = tmp_path / "file"
     path.write_bytes(data)
-    with checked(str(path)) as file:
+    with open_checked(str(path)) as file:
         assert file.lines == TEXT.count(b"\n")
     for length in (*range(0, len(data) - 2, 17), len(data) - 2):
         path.write_bytes(data[:length])
-        with pytest.raises(ImportRefused), checked(str(path)):
+        with pytest.raises(ImportRefused), open_checked(str(path)):
             pass
 
 

@@ -17,9 +17,9 @@ import pytest
 
 from bleepstore.domain.errors import BadRequest, IncompleteBody, RequestTimeout
 from bleepstore.server.http import receiver
-from bleepstore.server.http.body import Wire as BodyWire
+from bleepstore.server.http.body import BodyReader as BodyWire
 from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.next_tick import Turns
+from bleepstore.server.http.next_tick import NextTick
 from bleepstore.server.http.parser import parse_head
 from bleepstore.server.http.transport import Transport
 from tests.server.conftest import SHORT_MS, SHORT_S, UNTIMED, AppServer, StartApp, Timed, begin
@@ -126,7 +126,7 @@ def body_in_process(framing: bytes) -> Iterator[tuple[BodyWire, socket.socket]]:
     with ours, theirs:
         ours.setblocking(False)
         head = parse_head(b"PUT /x HTTP/1.1\r\nHost: localhost\r\n" + framing, limits)
-        yield BodyWire(Transport(ours, Turns(gevent.get_hub()), is_secure=False), head, limits), theirs
+        yield BodyWire(Transport(ours, NextTick(gevent.get_hub()), is_secure=False), head, limits), theirs
 
 
 @pytest.mark.parametrize("reader", ["hub", "thread"])

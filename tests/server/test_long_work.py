@@ -82,7 +82,7 @@ def test_downloads_end_when_their_client_has_left(own: RunningServer, s3: Any, b
 
 @pytest.mark.full
 def test_a_user_with_many_policies_reads_an_object_that_is_in_memory(own: RunningServer, s3: Any, bucket: str) -> None:
-    """Such a read begins in a callback of the loop. Fails if `Pace` tries to wait there."""
+    """Such a read begins in a callback of the loop. Fails if `Yielder` tries to wait there."""
     keys = {"aws_access_key_id": own.access_key, "aws_secret_access_key": own.secret_key}
     iam, user = boto3.client("iam", "us-east-1", endpoint_url=own.endpoint, **keys), fresh_name()
     iam.create_user(UserName=user)

@@ -14,7 +14,7 @@ from typing import Any, cast
 import pytest
 
 from bleepstore.s3.routing.routed import Routed
-from bleepstore.server.http.head_cache import BLOCK_MAX_BYTES, GENERATION_MAX_BYTES, PARSED_BYTES, RememberedHeads
+from bleepstore.server.http.head_cache import BLOCK_MAX_BYTES, GENERATION_MAX_BYTES, PARSED_BYTES, HeadCache
 from bleepstore.server.http.parser import RequestHead
 from tests.conftest import StartServer
 from tests.server.clocked import Clock
@@ -181,7 +181,7 @@ class Heads:
     """What a worker remembers, and how often it had to read what a head signed."""
 
     def __init__(self) -> None:
-        self.kept = RememberedHeads()
+        self.kept = HeadCache()
         self.proved = 0
 
     def come(self, block: bytes) -> bool:

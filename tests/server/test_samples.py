@@ -15,8 +15,8 @@ from bleepstore import create_app
 from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.config import load_config
 from bleepstore.domain.errors import S3Error
-from bleepstore.s3.fast_path import ShortWay
-from bleepstore.server.http.head_template import Samples
+from bleepstore.s3.fast_path import FastPath
+from bleepstore.server.http.head_template import TemplateMatcher
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.parser import parse_head
 from tests.server.wire import Answer, Wire
@@ -39,15 +39,15 @@ def read(target: str, keys: Keys, *, signs_id: bool = True, **fields: Any) -> Si
 
 
 @pytest.fixture(scope="module")
-def short_way(tmp_path_factory: pytest.TempPathFactory) -> ShortWay:
+def short_way(tmp_path_factory: pytest.TempPathFactory) -> FastPath:
     path: Path = tmp_path_factory.mktemp("samples")
     options = {"data_dir": str(path), "auth.access_key": KEYS.access_key, "auth.secret_key": KEYS.secret_key}
-    found: ShortWay = create_app(load_config(options, {})).lifecycle.short_way
+    found: FastPath = create_app(load_config(options, {})).lifecycle.short_way
     return found
 
 
-def learned(short_way: ShortWay, request: Signed) -> Samples:
-    samples, block = Samples(), request.head()[:-4]
+def learned(short_way: FastPath, request: Signed) -> TemplateMatcher:
+    samples, block = TemplateMatcher(), request.head()[:-4]
     head = parse_head(block, LIMITS)
     routed = short_way.route(head.method, head.target, head.fields)
     assert routed is not None
@@ -55,7 +55,7 @@ def learned(short_way: ShortWay, request: Signed) -> Samples:
     return samples
 
 
-def is_read_as_parsed(short_way: ShortWay, samples: Samples, block: bytes) -> bool:
+def is_read_as_parsed(short_way: FastPath, samples: TemplateMatcher, block: bytes) -> bool:
     """Whether the head is like the sample. If it is, what was read of it must be what the whole parser says."""
     found = samples.read(block)
     if found is None:
@@ -100,7 +100,7 @@ TARGETS = (
 
 @pytest.mark.parametrize("first", TARGETS)
 @pytest.mark.parametrize("signs_id", [True, False])
-def test_reads_of_one_client_are_alike(short_way: ShortWay, first: str, signs_id: bool) -> None:
+def test_reads_of_one_client_are_alike(short_way: FastPath, first: str, signs_id: bool) -> None:
     signed = partial(read, keys=KEYS, signs_id=signs_id, moment_s=time.time())  # a sample holds only until midnight
     samples = learned(short_way, signed(first))
     for target in TARGETS:
@@ -116,7 +116,7 @@ PIECES = st.sampled_from([b"\r\n", b"\n", b" ", b"\t", b":", b"\0", b"%2F", b"?"
     st.lists(st.tuples(st.integers(0, 700), st.booleans(), PIECES | st.binary(min_size=1, max_size=3)), max_size=3),
 )
 def test_a_mutated_head_is_read_as_the_whole_parser_reads_it_or_left_to_it(
-    short_way: ShortWay, target: str, mutations: list[tuple[int, bool, bytes]]
+    short_way: FastPath, target: str, mutations: list[tuple[int, bool, bytes]]
 ) -> None:
     samples = learned(short_way, read("/bucket/first", KEYS))
     block = read(target, KEYS).head()[:-4]

@@ -13,7 +13,7 @@ from typing import Any
 import gevent
 import pytest
 
-from bleepstore.server.http.next_tick import Turns
+from bleepstore.server.http.next_tick import NextTick
 from tests.conftest import StartServer
 from tests.server.conftest import AppServer, announced, begin, paused
 from tests.server.wire import Wire, get
@@ -117,7 +117,7 @@ def hub() -> Iterator[Any]:
 
 
 def test_what_asks_again_gets_the_next_turn(hub: Any) -> None:
-    turns, seen = Turns(hub), []
+    turns, seen = NextTick(hub), []
 
     def again() -> None:
         seen.append(hub.loop.iteration)
@@ -131,7 +131,7 @@ def test_what_asks_again_gets_the_next_turn(hub: Any) -> None:
 
 
 def test_one_that_fails_takes_nobodys_turn(hub: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    turns, seen, faults = Turns(hub), [], []
+    turns, seen, faults = NextTick(hub), [], []
     monkeypatch.setattr(hub, "handle_error", lambda *fault: faults.append(fault))
     turns.call_next(lambda: seen.append(1))
     turns.call_next(lambda: 1 // 0)
@@ -142,7 +142,7 @@ def test_one_that_fails_takes_nobodys_turn(hub: Any, monkeypatch: pytest.MonkeyP
 
 
 def test_the_loop_sleeps_when_nobody_wants_a_turn(hub: Any) -> None:
-    turns = Turns(hub)
+    turns = NextTick(hub)
     turns.wait_for_next()
     before = hub.loop.iteration
     gevent.sleep(0.02)

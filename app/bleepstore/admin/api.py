@@ -18,7 +18,7 @@ import flask
 
 from bleepstore.admin import buckets, credentials, groups, policies, state, users
 from bleepstore.admin.call import Call, call
-from bleepstore.admin.callers import Callers
+from bleepstore.admin.callers import AdminAuthenticator
 from bleepstore.admin.errors import NotFound
 from bleepstore.admin.server import Server
 from bleepstore.domain.errors import InternalError, MethodNotAllowed, S3Error
@@ -42,7 +42,7 @@ def admin_blueprint(server: Server) -> flask.Blueprint:
     api.add_url_rule("/<path:rest>", _FALLBACK, _fallback_view, methods=ADMIN_METHODS)
     api.add_url_rule("/", _FALLBACK, _fallback_view, methods=ADMIN_METHODS)
     api.record_once(lambda state: _route_by_raw_path(cast("flask.Flask", state.app)))
-    callers = Callers(server)
+    callers = AdminAuthenticator(server)
 
     @api.before_request
     def begin() -> None:

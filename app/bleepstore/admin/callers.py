@@ -25,7 +25,7 @@ BODY_MAX_BYTES: Final = 256 << 10
 TOKEN_NAME: Final = "admin token"  # the caller's name in logs; user names cannot contain a space
 
 
-class Callers:
+class AdminAuthenticator:
     """Authenticates admin API requests. Each worker has one instance."""
 
     def __init__(self, server: Server) -> None:
@@ -79,4 +79,4 @@ def _body(wire: Wire, authenticated: Authenticated, headers: Headers) -> bytes:
         raise PayloadTooLarge(f"The request body must not exceed {BODY_MAX_BYTES} bytes.") from None
 
 
-__all__ = ["Callers"]
+__all__ = ["AdminAuthenticator"]

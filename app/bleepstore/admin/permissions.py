@@ -12,11 +12,20 @@ from functools import partial
 from typing import NoReturn
 
 from bleepstore.auth.authz import admin_actions
-from bleepstore.auth.authz.identity import Member
+from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.core.identities.condition_keys import POLICY_KEY, arn_of_policy, keys_of
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import AccessDenied
-from bleepstore.domain.identities import ARN_PREFIX, ROOT, Actor, Group, Holder, ManagedPolicy, Record, User
+from bleepstore.domain.identities import (
+    ARN_PREFIX,
+    ROOT,
+    Actor,
+    Group,
+    IdentityRecord,
+    ManagedPolicy,
+    PolicyTarget,
+    User,
+)
 from bleepstore.domain.identity_errors import SessionMayNotCallIam
 from bleepstore.domain.names import shown
 from bleepstore.s3.access import policy_context
@@ -45,7 +54,7 @@ class Permissions:
         Users from the server's configuration never may, except for the root user.
         """
         member = self.request.principal.member
-        if self.is_root or not isinstance(member, Member):
+        if self.is_root or not isinstance(member, IamIdentity):
             return self.is_root
         return member.account.is_root and admin_actions.allow(member.rights, action, partial(self._value, {}))
 
@@ -59,7 +68,9 @@ class Permissions:
         if user == ROOT and not self.is_root:
             self._deny(AccessDenied("Only the root user can change the access keys and sessions of the root user."))
 
-    def as_iam(self, action: str, of: type[Record], name: str = "", *, path: str = "/", policy: str = "") -> None:
+    def as_iam(
+        self, action: str, of: type[IdentityRecord], name: str = "", *, path: str = "/", policy: str = ""
+    ) -> None:
         """Check that no policy denies an IAM action, such as "CreateUser", on the identity `name`.
 
         An empty `name` checks a listing. `path` is the path of an identity that does not exist yet. `policy` is the
@@ -72,10 +83,10 @@ class Permissions:
             what = f"the {of.kind} {shown(name)}" if name else f"every {of.kind}"
             self._deny(AccessDenied(f"A policy denies {caller.name} iam:{action} on {what}."))
 
-    def is_denied(self, action: str, of: type[Record], name: str, *, path: str = "/", policy: str = "") -> bool:
+    def is_denied(self, action: str, of: type[IdentityRecord], name: str, *, path: str = "/", policy: str = "") -> bool:
         """Return whether a policy denies an IAM action, with arguments as in `as_iam`. Listings use this to filter."""
         caller = self.request.principal
-        if self.is_root or not isinstance(caller.member, Member):
+        if self.is_root or not isinstance(caller.member, IamIdentity):
             return False
         found = self._find(of, name) if name else None
         arn = f"{ARN_PREFIX}{of.kind}{path}{name}" if found is None else found.arn
@@ -87,7 +98,13 @@ class Permissions:
     # -- Operations that correspond to several IAM actions ---------------------------------------------------------
 
     def change_policies(
-        self, of: type[Holder], name: str, *, added: Iterable[str] = (), removed: Iterable[str] = (), path: str = "/"
+        self,
+        of: type[PolicyTarget],
+        name: str,
+        *,
+        added: Iterable[str] = (),
+        removed: Iterable[str] = (),
+        path: str = "/",
     ) -> None:
         for verb, policies in (("Attach", added), ("Detach", removed)):
             for policy in policies:
@@ -153,7 +170,7 @@ class Permissions:
     def _identities(self) -> Identities:
         return self.request.store.identities()
 
-    def _find(self, of: type[Record], name: str) -> Record | None:
+    def _find(self, of: type[IdentityRecord], name: str) -> IdentityRecord | None:
         if of is User:
             return self._identities.root_user() if name == ROOT else self._identities.user(name)
         return self._identities.policy(name) if of is ManagedPolicy else self._identities.find(of, name)

@@ -17,7 +17,7 @@ from bleepstore.admin.errors import NotFound
 from bleepstore.config.display import shown
 from bleepstore.config.locations import places
 from bleepstore.domain.identity_errors import ValidationError
-from bleepstore.observe.metrics.process_collector import begun_s, read_process
+from bleepstore.observe.metrics.process_collector import read_process, start_time_s
 from bleepstore.observe.metrics.registry import Metrics, live_workers
 from bleepstore.observe.metrics.store_collector import disks_of, read_disk
 from bleepstore.version import __version__
@@ -35,7 +35,7 @@ _LARGEST_MAX = 10_000
 @allowed("admin:ServerInfo")
 def get_status() -> dict[str, Any]:
     parts, config = _parts(), call().server.config
-    began_s = begun_s(os.getppid())  # the start of the master process, which is this worker's parent
+    began_s = start_time_s(os.getppid())  # the start of the master process, which is this worker's parent
     return {
         "status": "ok" if all(each["status"] == "ok" for each in parts.values()) else "error",
         "version": __version__,

@@ -25,7 +25,7 @@ from collections.abc import Mapping
 
 from bleepstore.auth.canonical import sign
 from bleepstore.domain.errors import IncompleteBody, MalformedTrailerError, SignatureDoesNotMatch
-from bleepstore.runtime import Pace
+from bleepstore.runtime import Yielder
 
 CHUNK_MAX_BYTES = 5 << 30  # the largest object that one request can upload
 LINE_MAX_BYTES = 256  # a signed chunk header is 99 bytes long, and the longest checksum trailer is 112
@@ -136,7 +136,7 @@ class ChunkedDecoder:
         if state is _State.BROKEN:
             raise IncompleteBody(_FRAMING)
         payload = []
-        pace = Pace()  # a body of tiny chunks needs many iterations
+        pace = Yielder()  # a body of tiny chunks needs many iterations
         at, end = 0, len(received)
         while at < end:
             if state is _State.DATA:

@@ -7,13 +7,13 @@ from collections.abc import Collection, Mapping
 
 from bleepstore.auth.canonical import query_pairs
 from bleepstore.auth.chunked import UncheckedSigner
-from bleepstore.auth.parsed_signature import Authenticated, Proof
+from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature
 from bleepstore.auth.payload_mode import HEADER, UNSIGNED_PAYLOAD, read_mode
 from bleepstore.auth.signature_parser import presigned_version
 from bleepstore.domain.principals import Principal
 
 
-class Unchecked:
+class DisabledAuthenticator:
     """An `Authenticator` that checks no signatures. Bodies are still decoded and checked against their hash."""
 
     def __init__(self, principal: Principal) -> None:
@@ -34,16 +34,16 @@ class Unchecked:
     def authenticate_form(self, fields: Mapping[str, str]) -> Principal:
         return self._principal
 
-    def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Proof | None:
+    def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
         """Return a parsed signature that describes only the body's framing, or None if the chunks are signed.
 
         Raises: the same errors as `authenticate`.
         """
         _, payload, seed, in_query = self.authenticate(method, raw_path, raw_query, headers)
-        return Proof(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
+        return ParsedSignature(None, b"", payload, -math.inf, math.inf, in_query) if seed is None else None
 
-    def alike(self, _method: str, _headers: Mapping[str, str], _proof: Proof) -> None:
+    def alike(self, _method: str, _headers: Mapping[str, str], _proof: ParsedSignature) -> None:
         """Return None, because no template is needed when signatures are not checked."""
 
-    def verify(self, proof: Proof) -> Authenticated:
+    def verify(self, proof: ParsedSignature) -> Authenticated:
         return Authenticated(self._principal, proof.payload, None, proof.is_presigned)

@@ -27,7 +27,7 @@ class Authenticated(NamedTuple):
     is_presigned: bool = False
 
 
-class Proof(NamedTuple):
+class ParsedSignature(NamedTuple):
     """A request's signature and string to sign, parsed once and reused for byte-identical requests.
 
     Each request is still verified by `Authenticator.verify`. The signature is valid from `since_s` to `until_s`, in
@@ -48,7 +48,7 @@ INVOCATION_ID = "amz-sdk-invocation-id"  # a new value in each AWS SDK request; 
 _MARK = "\0"  # a placeholder for the invocation ID; no header can contain it
 
 
-class SignedAlike:
+class SignatureTemplate:
     """Builds parsed signatures cheaply for requests that resemble a known request.
 
     The requests may differ only in their target, x-amz-date, invocation ID and signature. They must be signed in the
@@ -92,7 +92,9 @@ class SignedAlike:
         self._moment_s, self._before_id, self._after_id, self._text = 0, "", "", ""
         self._set_time(claim.timestamp)
 
-    def proof(self, path: str, query: str, timestamp: str, invocation_id: str, signature: str) -> Proof | None:
+    def proof(
+        self, path: str, query: str, timestamp: str, invocation_id: str, signature: str
+    ) -> ParsedSignature | None:
         """Return a request's parsed signature, or None if its timestamp is malformed or not on the template's day.
 
         `path` and `query` must be canonical.
@@ -104,7 +106,9 @@ class SignedAlike:
         text = f"{self._text}{sha256(request).hexdigest()}".encode("latin-1")
         claim, moment_s = self._claim, self._moment_s
         claim = Claim(claim.scope, timestamp, claim.signed, signature, claim.payload_hash, query)
-        return Proof(claim, text, self._mode, moment_s - SKEW_MAX_S, moment_s + SKEW_MAX_S, False, self._token)
+        return ParsedSignature(
+            claim, text, self._mode, moment_s - SKEW_MAX_S, moment_s + SKEW_MAX_S, False, self._token
+        )
 
     def _set_time(self, timestamp: str) -> bool:
         """Precompute the signed text shared by all requests with this timestamp. Return whether it is valid."""

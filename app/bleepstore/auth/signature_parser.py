@@ -238,7 +238,7 @@ def presigned_version(query: Pairs) -> int:
     return 2 if is_v2 else 0
 
 
-class Form(NamedTuple):
+class PresignedQuery(NamedTuple):
     """A parsed presigned query without its signature. It is cacheable: it depends on neither time nor headers."""
 
     scope: Scope
@@ -272,11 +272,11 @@ def cached_presigned_claim(raw_query: str, headers: Mapping[str, str], region: s
     This is a cached shortcut for `presigned_claim`, which the caller must use if the result is None. Raises:
     AccessDenied (expired, not yet valid).
     """
-    presigned, signature = usual_form(raw_query, region)
+    presigned, signature = cached_presigned_query(raw_query, region)
     return None if presigned is None or presigned.has_token else presigned.claim(signature, headers, now_s)
 
 
-def usual_form(raw_query: str, region: str) -> tuple[Form | None, str]:
+def cached_presigned_query(raw_query: str, region: str) -> tuple[PresignedQuery | None, str]:
     """Return the parsed query and the signature of a presigned query that ends with its signature.
 
     The parsed query is None if the query is invalid or has another layout. It is cached, because the text before the
@@ -310,12 +310,12 @@ SIGNATURE_CHARS = 64
 
 
 @lru_cache(maxsize=256)
-def _cached_query(before: str, region: str) -> Form | None:
+def _cached_query(before: str, region: str) -> PresignedQuery | None:
     """Parse a presigned query up to its signature.
 
     Return None if it is invalid. The caller then parses the whole query, which raises the error.
     """
-    plain = _PLAIN_FORM(before)
+    plain = _PLAIN_QUERY(before)
     try:
         if plain is not None:
             return _read_plain_query(plain, region)
@@ -327,14 +327,14 @@ def _cached_query(before: str, region: str) -> Form | None:
 
 # Matches a query that has only the signature parameters, as signers write it. Such a query is already canonical. With
 # many users or signing times the cache misses often, and this pattern takes a quarter of the time of `_read_query`.
-_PLAIN_FORM = re.compile(
+_PLAIN_QUERY = re.compile(
     f"X-Amz-Algorithm={ALGORITHM}"
     r"&X-Amz-Credential=([A-Za-z0-9._~-]++)%2F([0-9]{8})%2F([A-Za-z0-9-]++)%2F([a-z0-9]++)%2F([a-z0-9_]++)"
     r"&X-Amz-Date=([0-9TZ]++)&X-Amz-Expires=([0-9]++)&X-Amz-SignedHeaders=([a-z0-9-]++(?:%3B[a-z0-9-]++)*+)"
 ).fullmatch
 
 
-def _read_plain_query(plain: re.Match[str], region: str) -> Form | None:
+def _read_plain_query(plain: re.Match[str], region: str) -> PresignedQuery | None:
     """Parse a match of _PLAIN_QUERY, as `_read_query` would. If it is invalid, return None or raise S3Error."""
     access_key, date, scope_region, service, terminal, timestamp, expires, names = plain.groups()
     scope = Scope(access_key, date, scope_region, service, terminal)
@@ -343,10 +343,10 @@ def _read_plain_query(plain: re.Match[str], region: str) -> Form | None:
         return None
     expires_s = _expires(expires)
     check_scope(scope, timestamp, region, AuthorizationQueryParametersError, "")
-    return Form(scope, timestamp, moment_s, expires_s, signed, None, plain.string, False)
+    return PresignedQuery(scope, timestamp, moment_s, expires_s, signed, None, plain.string, False)
 
 
-def _read_query(amz: Mapping[str, str], query: Pairs, region: str) -> Form:
+def _read_query(amz: Mapping[str, str], query: Pairs, region: str) -> PresignedQuery:
     algorithm = amz["x-amz-algorithm"]
     if algorithm == ECDSA:
         raise S3NotImplemented(f"{ECDSA} is not supported. Please use {ALGORITHM}.", Header="X-Amz-Algorithm")
@@ -374,7 +374,7 @@ def _read_query(amz: Mapping[str, str], query: Pairs, region: str) -> Form:
     check_scope(scope, timestamp, region, AuthorizationQueryParametersError, where)
     text = canonical_query([pair for pair in query if pair[0] != "X-Amz-Signature"])
     has_token = "x-amz-security-token" in amz
-    return Form(scope, timestamp, moment_s, expires_s, signed, amz.get(payload_mode.HEADER), text, has_token)
+    return PresignedQuery(scope, timestamp, moment_s, expires_s, signed, amz.get(payload_mode.HEADER), text, has_token)
 
 
 def _amz_parameters(query: Pairs) -> dict[str, str]:

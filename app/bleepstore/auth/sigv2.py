@@ -50,7 +50,7 @@ _SUBRESOURCES = frozenset(
 Pairs = Sequence[tuple[str, str | None]]  # decoded; the value is None if there is no "="
 
 
-class EitherVersion(Authenticator):
+class DualVersionAuthenticator(Authenticator):
     """Accepts both Signature Version 2 and Version 4.
 
     `domains` lists the base domains of virtual-hosted requests. `subresources` lists all the sub-resources that the
@@ -241,4 +241,4 @@ def _sign(secret: bytes, text: bytes) -> bytes:
     return base64.b64encode(hmac.new(secret, text, hashlib.sha1).digest())
 
 
-__all__ = ["PARAMETERS", "EitherVersion"]
+__all__ = ["PARAMETERS", "DualVersionAuthenticator"]

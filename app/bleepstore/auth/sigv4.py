@@ -28,20 +28,20 @@ from bleepstore.auth.canonical import (
 )
 from bleepstore.auth.chunked import ChunkSigner
 from bleepstore.auth.credentials import Credential, read_timestamp
-from bleepstore.auth.parsed_signature import Authenticated, Proof, SignedAlike
+from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature, SignatureTemplate
 from bleepstore.auth.payload_mode import PayloadHashMissing, read_mode
 from bleepstore.auth.signature_parser import (
     SKEW_MAX_S,
     Claim,
     Pairs,
     cached_presigned_claim,
+    cached_presigned_query,
     form_claim,
     header_claim,
     header_time,
     presigned_claim,
     presigned_version,
     signature_v2,
-    usual_form,
 )
 from bleepstore.auth.signer_cache import TOKEN, known_signer, query_signed_in_header, unsigned_headers
 from bleepstore.domain.errors import (
@@ -112,7 +112,7 @@ class Authenticator:
         self._report_stage: ReportStage | None = None
         self._timing_interval = self._until_timed = 1
 
-    def tell_stages(self, report: ReportStage, one_of: int) -> None:
+    def report_stages(self, report: ReportStage, one_of: int) -> None:
         """Report stage durations for one in `one_of` requests. Byte-identical repeats are not counted."""
         self._report_stage = report
         self._timing_interval = self._until_timed = one_of
@@ -230,7 +230,7 @@ class Authenticator:
         seed = ChunkSigner(key, timestamp, scope.text, signature) if mode.has_signatures else None
         return Authenticated(credential.principal, mode, seed)
 
-    def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Proof | None:
+    def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> ParsedSignature | None:
         """Parse a request's signature for reuse by byte-identical requests. Return None if it cannot be reused.
 
         The request must have no query parameters except those of a signature. A request with signed chunks cannot be
@@ -238,9 +238,9 @@ class Authenticator:
         """
         authorization, now_s = headers.get("authorization"), self._now_s()
         if authorization is None and not raw_query:
-            return Proof(None, b"", _anonymous(headers).payload, -math.inf, math.inf, is_presigned=False)
+            return ParsedSignature(None, b"", _anonymous(headers).payload, -math.inf, math.inf, is_presigned=False)
         if authorization is None:
-            presigned, signature = usual_form(raw_query, self._region)
+            presigned, signature = cached_presigned_query(raw_query, self._region)
             if presigned is None or presigned.has_token:
                 return None
             claim = presigned.claim(signature, headers, now_s)
@@ -256,9 +256,9 @@ class Authenticator:
             return None
         _check_signed(headers, claim.signed)
         _, text = _signed_texts(method, canonical_path(raw_path), headers, claim)
-        return Proof(claim, text, mode, since_s, until_s, authorization is None, headers.get(TOKEN))
+        return ParsedSignature(claim, text, mode, since_s, until_s, authorization is None, headers.get(TOKEN))
 
-    def alike(self, method: str, headers: Mapping[str, str], proof: Proof) -> SignedAlike | None:
+    def alike(self, method: str, headers: Mapping[str, str], proof: ParsedSignature) -> SignatureTemplate | None:
         """Return a template for parsing the signatures of requests that resemble this one.
 
         `proof` is this request's parsed signature, and the request must have no query. Return None unless it was signed
@@ -267,9 +267,9 @@ class Authenticator:
         claim = proof.claim
         if claim is None or proof.is_presigned or "x-amz-date" not in claim.signed:
             return None
-        return SignedAlike(method, headers, claim, proof.payload, self._is_timed)
+        return SignatureTemplate(method, headers, claim, proof.payload, self._is_timed)
 
-    def verify(self, proof: Proof) -> Authenticated | None:
+    def verify(self, proof: ParsedSignature) -> Authenticated | None:
         """Return the caller if the credential, time and signature are currently valid, otherwise None.
 
         After None, call `authenticate` to get the specific error.

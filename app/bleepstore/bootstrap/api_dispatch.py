@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS
 from bleepstore.s3.routing.routed import Api, Incoming
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 _FORM: Final = "application/x-www-form-urlencoded"
 
@@ -35,7 +35,7 @@ def _is_for_minio_admin(incoming: Incoming) -> bool:
 
 
 def _api(matches: Any, module: str) -> Api:
-    return Api(matches, Later(module))
+    return Api(matches, LazyModule(module))
 
 
 APIS: Final = (_api(_is_for_iam, "bleepstore.iam.wire"), _api(_is_for_minio_admin, "bleepstore.admin.minio.api"))

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from bleepstore.config.model import Encryption
     from bleepstore.core.encryption.data_keys import Keys
     from bleepstore.core.identities.directory import Identities
-    from bleepstore.core.ownership.monitor import Custodian
+    from bleepstore.core.ownership.monitor import OwnershipMonitor
     from bleepstore.core.store import Store
     from bleepstore.domain.config.lifecycle import Configuration
     from bleepstore.domain.principals import Principal
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from bleepstore.s3.outcome import Recorder
     from bleepstore.s3.parsing.proxies import TrustedProxies
     from bleepstore.s3.pipeline import Pipeline, Settings
-    from bleepstore.s3.wsgi_app import Front
+    from bleepstore.s3.wsgi_app import WsgiApp
     from bleepstore.storage.base import ObjectStorage
 
 DEFAULT_REGION = "us-east-1"
@@ -48,10 +48,10 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
     """
     from bleepstore import registry, runtime
     from bleepstore.config.kinds import chosen
-    from bleepstore.config.spool_dir import waiting_dir
+    from bleepstore.config.spool_dir import access_log_spool_dir
     from bleepstore.core.access_logs.spool import Spool
     from bleepstore.core.clock.local_clock import LocalClock
-    from bleepstore.core.ownership.delete_gate import Trusting
+    from bleepstore.core.ownership.delete_gate import OpenDeleteGate
     from bleepstore.core.placement import Placement, Rule
     from bleepstore.core.store import KnownUsers, Limits, Store, no_identities
 
@@ -79,7 +79,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
     identities = _identities(config, metadata, None if metrics is None else metrics.identity_changed)
     directory = KnownUsers(names, lambda name: identities().is_known(name)) if identities else KnownUsers(names)
     is_encrypted = config.storage.encrypted_at_rest
-    spool_dir = waiting_dir(config)
+    spool_dir = access_log_spool_dir(config)
     clock = LocalClock(runtime.now_ms, is_trusted=config.server.trust_clock)
     return Store(
         metadata,
@@ -90,7 +90,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         directory,
         is_encrypted,
         placement=Placement(storage, rules) if rules else None,
-        custody=monitor or Trusting(),
+        custody=monitor or OpenDeleteGate(),
         keys=_keys(config.encryption),
         access_logs=None if spool_dir is None else Spool(spool_dir, is_alone=config.data_dir is None),
         identities=identities or no_identities,
@@ -187,22 +187,22 @@ def check_master_keys(config: Config, store: Store, *, may_read_all: bool = True
         key_checks.check(store.metadata, _ring(config.encryption), may_read_all=may_read_all, records=records)
 
 
-def _ownership_monitor(config: Config, metadata: MetadataStore) -> Custodian:
+def _ownership_monitor(config: Config, metadata: MetadataStore) -> OwnershipMonitor:
     """Return the monitor that checks that the storage locations belong to this store. It has no locations yet."""
     import socket
 
     from bleepstore.config.locations import places
     from bleepstore.core.ownership.marker_store import home_in
-    from bleepstore.core.ownership.monitor import Custodian
+    from bleepstore.core.ownership.monitor import OwnershipMonitor
 
     seen_as = f"{places(config)['metadata']} on {socket.gethostname()}"
-    return Custodian(metadata, partial(home_in, config.data_dir), seen_as=seen_as, adopt=config.storage.adopt)
+    return OwnershipMonitor(metadata, partial(home_in, config.data_dir), seen_as=seen_as, adopt=config.storage.adopt)
 
 
-def _guard(config: Config, monitor: Custodian) -> Callable[[str, ObjectStorage], ObjectStorage]:
+def _guard(config: Config, monitor: OwnershipMonitor) -> Callable[[str, ObjectStorage], ObjectStorage]:
     from bleepstore.config.locations import places
     from bleepstore.storage.base import MAIN
-    from bleepstore.storage.guard import Guarded
+    from bleepstore.storage.guard import GuardedBackend
 
     locations = places(config)
 
@@ -211,20 +211,20 @@ def _guard(config: Config, monitor: Custodian) -> Callable[[str, ObjectStorage],
         if not storage.keeps_mark:
             return storage
         monitor.add(name, storage, locations["storage" if name == MAIN else f"storage.{name}"])
-        return Guarded(name, storage, monitor)
+        return GuardedBackend(name, storage, monitor)
 
     return guard
 
 
-def create_app(config: Config) -> Front:
+def create_app(config: Config) -> WsgiApp:
     """Return the server's WSGI application. No engine or backend is opened until `Lifecycle.open` is called."""
     from bleepstore.bootstrap.request_logging import request_recorder
     from bleepstore.config.addresses import domains_in
     from bleepstore.observe.metrics.registry import for_config
-    from bleepstore.s3.fast_path import ShortWay
+    from bleepstore.s3.fast_path import FastPath
     from bleepstore.s3.pipeline import Settings
     from bleepstore.s3.routing.service_paths import METRICS_PATHS
-    from bleepstore.s3.wsgi_app import Front
+    from bleepstore.s3.wsgi_app import WsgiApp
 
     _require_oidc(config)
     counters = for_config(config)
@@ -250,7 +250,7 @@ def create_app(config: Config) -> Front:
     probes = _health_checks(store) if config.observability.health_check else None
     # If several processes share the metadata, recovery has already created the default buckets.
     prepare = None if store.metadata.shared else partial(ensure_default_buckets, config, store)
-    lifecycle = Lifecycle(store, ShortWay(pipeline) if config.server.short_way else None, prepare, metrics, traces)
+    lifecycle = Lifecycle(store, FastPath(pipeline) if config.server.short_way else None, prepare, metrics, traces)
 
     if metrics is not None:
         _register_scraped(config, store, metrics)
@@ -281,7 +281,7 @@ def create_app(config: Config) -> Front:
     elsewhere = METRICS_PATHS if config.observability.metrics_bind else ()
     count = None if metrics is None else metrics.requests.service
     # Without authentication, "/" lists the buckets for everyone, so browsers are not redirected to the start page.
-    return Front(
+    return WsgiApp(
         make_flask,
         lifecycle,
         probes,
@@ -375,7 +375,7 @@ def _pipeline(
     settings: Settings,
     record: Recorder,
 ) -> Pipeline:
-    from bleepstore.auth.disabled import Unchecked
+    from bleepstore.auth.disabled import DisabledAuthenticator
     from bleepstore.auth.sigv4 import Authenticator
     from bleepstore.bootstrap.api_dispatch import APIS
     from bleepstore.s3.pipeline import Pipeline
@@ -390,19 +390,21 @@ def _pipeline(
     known = (_credential_finder(config, store), server.region, server.signing_hosts, time.time, find_session)
     authenticator = Authenticator(*known)
     if config.auth.allow_v2:
-        from bleepstore.auth.sigv2 import EitherVersion
+        from bleepstore.auth.sigv2 import DualVersionAuthenticator
         from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
 
         takes_headers = config.auth.allow_v2 != "presigned"
-        authenticator = EitherVersion(*known, settings.domains, BUCKET_SUBRESOURCES, takes_headers=takes_headers)
+        authenticator = DualVersionAuthenticator(
+            *known, settings.domains, BUCKET_SUBRESOURCES, takes_headers=takes_headers
+        )
     requests, failures = _limits(config, metrics)
     if metrics is not None:
         from bleepstore.observe.metrics.families import AUTH_SAMPLED_OF
 
-        authenticator.tell_stages(metrics.auth_stage, AUTH_SAMPLED_OF)
+        authenticator.report_stages(metrics.auth_stage, AUTH_SAMPLED_OF)
     return Pipeline(
         Router(rule for blueprint in BLUEPRINTS for rule in blueprint.rules),
-        authenticator if config.auth.enabled else Unchecked(root(config)),
+        authenticator if config.auth.enabled else DisabledAuthenticator(root(config)),
         store,
         settings,
         record,

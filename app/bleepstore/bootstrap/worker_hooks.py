@@ -11,11 +11,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from bleepstore.core.access_logs.spool import Spool
-    from bleepstore.core.gc.sweep_steps import Watch
+    from bleepstore.core.gc.sweep_steps import StepObserver
     from bleepstore.core.store import Store
     from bleepstore.observe.metrics.registry import Metrics
     from bleepstore.observe.traces import Traces
-    from bleepstore.s3.fast_path import ShortWay
+    from bleepstore.s3.fast_path import FastPath
 
 
 @runtime_checkable
@@ -31,7 +31,7 @@ class Lifecycle:
     def __init__(
         self,
         store: Store,
-        short_way: ShortWay | None = None,
+        short_way: FastPath | None = None,
         prepare: Callable[[], object] | None = None,
         counters: Metrics | None = None,
         traces: Traces | None = None,
@@ -55,21 +55,21 @@ class Lifecycle:
         import socket
 
         from bleepstore import runtime
-        from bleepstore.core.gc.orphans import remember_names
+        from bleepstore.core.gc.orphans import record_backend_names
         from bleepstore.core.gc.sweep import Sweeper
         from bleepstore.core.lifecycle.worker import LifecycleRunner
-        from bleepstore.core.ownership.monitor import Custodian
+        from bleepstore.core.ownership.monitor import OwnershipMonitor
 
         # Open the metadata in a pool thread. SQLite then allocates from a heap of its own instead of filling gaps in
         # memory pages that are shared with the master.
         runtime.offload(self.store.metadata.open)
         holder = f"{socket.gethostname()}:{os.getpid()}"
-        if isinstance(self.store.custody, Custodian):
+        if isinstance(self.store.custody, OwnershipMonitor):
             runtime.spawn(self.store.custody.watch_forever, holder)
         if _open_storage(self.store):  # if the metadata is unavailable, each of these calls would wait for it again
             _read_clock(self.store)
             _prepare_identities(self.store)
-            remember_names(self.store)
+            record_backend_names(self.store)
         if self._prepare is not None:
             self._prepare()
         counters = self.counters
@@ -145,7 +145,7 @@ def _prepare_identities(store: Store) -> None:
             runtime.spawn(store.identities().prepare)
 
 
-def _deliver_access_logs(store: Store, spool: Spool, holder: str, watch: Watch | None) -> None:
+def _deliver_access_logs(store: Store, spool: Spool, holder: str, watch: StepObserver | None) -> None:
     """Wait until access logging is used, then deliver the logs. Most servers never import the delivery code."""
     from bleepstore import runtime
 

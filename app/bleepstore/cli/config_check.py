@@ -19,13 +19,13 @@ from bleepstore.cli import config_show
 from bleepstore.cli.failures import reason_of
 from bleepstore.cli.invocation import OK, PROBLEMS, Invocation
 from bleepstore.core.export.import_state import require_finished
-from bleepstore.core.ownership.monitor import Custodian
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.metadata.base import STORE_NOTE, MetadataDenied, MetadataMissing, MetadataStore
 from bleepstore.metadata.sqlite.connections import SchemaOutdated
 from bleepstore.server import bind_errors, permission_errors, startup_log
 from bleepstore.server.certificate import check_certificate
-from bleepstore.server.recovery import unusable_back_ends
+from bleepstore.server.recovery import backend_warnings
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -45,7 +45,7 @@ def check(invocation: Invocation) -> int:
         _warn("auth.enabled is false: anyone who can reach the server has full access")
     for data in config.elsewhere:
         _warn(f"{data.path} is not in the configuration file's directory; add this line to the file: {data.line}")
-    for event, fields in startup_log.doubts(config):
+    for event, fields in startup_log.config_warnings(config):
         _warn(f"{event}: {'; '.join(fields.values())}")
     problems = [] if invocation.options.offline else [*_machine_problems(config), *_data_problems(config)]
     for problem in problems:
@@ -57,9 +57,9 @@ def check(invocation: Invocation) -> int:
 
 
 def _machine_problems(config: Config) -> Iterator[str]:
-    if reason := permission_errors.complaint(config):
+    if reason := permission_errors.write_problem(config):
         yield reason
-    for error, reason in bind_errors.obstacles(config):
+    for error, reason in bind_errors.bind_failures(config):
         if error.errno == errno.EADDRINUSE:
             _warn(f"unless this server is running already, {reason}")
         else:
@@ -129,12 +129,12 @@ def _check_store(config: Config, store: Store) -> None:
     metadata = store.metadata
     _check_server(metadata)
     require_finished(metadata)
-    unavailable = store.custody.foresee() if isinstance(store.custody, Custodian) else {}
-    for text in unusable_back_ends(unavailable):
+    unavailable = store.custody.dry_run_start() if isinstance(store.custody, OwnershipMonitor) else {}
+    for text in backend_warnings(unavailable):
         _warn(text)
     check_master_keys(config, store, records=False)
     if metadata.keeps_identities:
-        store.identities().key.require_fit()
+        store.identities().key.require_decryptable()
 
 
 def _warn(text: str) -> None:

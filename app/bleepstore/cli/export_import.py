@@ -99,7 +99,7 @@ def export(invocation: Invocation) -> int:
 def import_(invocation: Invocation) -> int:
     from bleepstore import registry
     from bleepstore.cli.failures import print_error
-    from bleepstore.core.export.file_reader import ImportRefused, checked
+    from bleepstore.core.export.file_reader import ImportRefused, open_checked
     from bleepstore.core.export.importer import Importer, abandon, bucket_being_filled
     from bleepstore.domain.errors import S3Error
     from bleepstore.server.locks import DataLock, DataLocked
@@ -111,7 +111,7 @@ def import_(invocation: Invocation) -> int:
     with ExitStack() as stack:
         try:
             scratch = config.data_dir if config.data_dir is not None and os.path.isdir(config.data_dir) else None
-            file = None if options.abandon else stack.enter_context(checked(options.file, scratch))
+            file = None if options.abandon else stack.enter_context(open_checked(options.file, scratch))
             if config.data_dir is not None:
                 file_modes.make_directories(config.data_dir)
                 stack.enter_context(DataLock(config.data_dir).exclusive(wait_ms=0))
@@ -138,14 +138,14 @@ def import_(invocation: Invocation) -> int:
 def _blob_finder(config: Config) -> Callable[[BlobRef], bool]:
     """Return a function that checks whether a blob exists. It creates the backends lazily: most imports need none."""
     from bleepstore import registry
-    from bleepstore.core.ownership.check import is_there
+    from bleepstore.core.ownership.check import blob_exists
 
     storage = cache(partial(registry.object_storages, config))
 
     def has_blob(blob: BlobRef) -> bool:
         holder = storage().holder(blob)
         # A backend without an ownership marker cannot be read before `open`, so assume that it has the blob.
-        return not holder.keeps_mark or is_there(holder, blob)
+        return not holder.keeps_mark or blob_exists(holder, blob)
 
     return has_blob
 

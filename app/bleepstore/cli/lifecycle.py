@@ -14,7 +14,7 @@ from bleepstore.cli.tables import short_date
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core import iterate
 from bleepstore.core.lifecycle import rules as lifecycle
-from bleepstore.domain.config.lifecycle import Action, Verdict, abortion, check
+from bleepstore.domain.config.lifecycle import Action, Verdict, check, upload_abort
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.object_lock import Lock
 from bleepstore.util.text_files import read_bytes
@@ -63,7 +63,7 @@ def _read(path: str) -> Configuration:
 def _next_actions(store: Store, bucket: str, rules: Configuration) -> Iterator[tuple[Verdict, str, bool]]:
     """Yield the next action for each version and incomplete upload, its target, and whether a legal hold delays it."""
     day_ms = store.limits.lifecycle_day_s * 1_000
-    for version, verdicts, _ in lifecycle.judged_bucket(store.metadata, bucket, rules, day_ms):
+    for version, verdicts, _ in lifecycle.evaluate_bucket(store.metadata, bucket, rules, day_ms):
         if verdicts:
             verdict = min(verdicts)
             lock = (version.lock if verdict.action is Action.DELETE_VERSION else None) or Lock()
@@ -72,7 +72,7 @@ def _next_actions(store: Store, bucket: str, rules: Configuration) -> Iterator[t
             is_named = verdict.action in (Action.DELETE_VERSION, Action.DELETE_MARKER)
             yield verdict, f"{version.key} {version.version_id}" if is_named else version.key, bool(lock.legal_hold)
     for upload in iterate.uploads_of(store.metadata, bucket):
-        aborted = abortion(rules, upload, day_ms)
+        aborted = upload_abort(rules, upload, day_ms)
         if aborted is not None:
             yield aborted, f"{upload.key} {upload.upload_id}", False
 

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from bleepstore.bootstrap.factory import build_store
 from bleepstore.cli.failures import print_error, reason_of
-from bleepstore.cli.suspend import stopping_aside
+from bleepstore.cli.suspend import deferring_suspend
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.paths import METADATA_PATHS
 from bleepstore.core.clock.store_clock import StoreClock
-from bleepstore.core.ownership.monitor import Custodian
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import STORE_NOTE
 
@@ -24,12 +24,12 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
     from bleepstore.core.gc.sweep_steps import SweepReport
     from bleepstore.core.maintenance.fsck import Finding, FsckReport
-    from bleepstore.core.maintenance.lost_and_found import SalvageReport
+    from bleepstore.core.maintenance.lost_and_found import AdoptionReport
     from bleepstore.core.maintenance.move_bucket import MoveReport
     from bleepstore.core.objects.rename_prefix import RenameReport
     from bleepstore.core.store import Store
 
-    Report: TypeAlias = FsckReport | SweepReport | MoveReport | SalvageReport | RenameReport
+    Report: TypeAlias = FsckReport | SweepReport | MoveReport | AdoptionReport | RenameReport
 
 PROGRESS_EVERY_S = 1.0
 
@@ -77,7 +77,7 @@ def _renew_checksums(config: Config) -> bool:
     """Rewrite the checksums of all database pages, and return whether that succeeded. Raises: ConfigError."""
     import apsw
 
-    from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
+    from bleepstore.metadata.sqlite.rewrite_checksums import renew_checksums_on_request
     from bleepstore.server.locks import DataLock, DataLocked
 
     path = config.metadata.sqlite.path
@@ -87,7 +87,7 @@ def _renew_checksums(config: Config) -> bool:
         )
     try:
         with DataLock(config.data_dir).exclusive(wait_ms=0):
-            reseal_as_told(path)
+            renew_checksums_on_request(path)
     except (DataLocked, S3Error, apsw.Error) as error:
         print_error(error)
         return False
@@ -97,10 +97,10 @@ def _renew_checksums(config: Config) -> bool:
 def _adopt(config: Config, store: Store) -> bool:
     """Turn orphans into objects, and return whether that succeeded."""
     from bleepstore.bootstrap.factory import root
-    from bleepstore.core.maintenance.lost_and_found import salvage
+    from bleepstore.core.maintenance.lost_and_found import adopt_orphans
 
     try:
-        report = salvage(store, root(config).id, Progress())
+        report = adopt_orphans(store, root(config).id, Progress())
     except S3Error as error:
         print_error(error)
         return False
@@ -218,8 +218,8 @@ def opened(config: Config) -> Iterator[Store]:
         raise ConfigError(f"{setting}: {path} does not exist; specify the data directory with --data-dir")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     store = build_store(config)
-    if isinstance(store.custody, Custodian):
-        store.custody.only_look()
+    if isinstance(store.custody, OwnershipMonitor):
+        store.custody.forbid_takeover()
     in_memory = [name for name, member in store.storage.members().items() if not member.shared]
     if in_memory:
         # This process sees the objects' rows but not their bytes, so all objects would seem damaged.
@@ -235,7 +235,7 @@ def opened(config: Config) -> Iterator[Store]:
             StoreClock(store).peek()
         except S3Error as error:
             raise ConfigError(reason_of(error)) from error
-        opened.enter_context(stopping_aside(store.metadata))
+        opened.enter_context(deferring_suspend(store.metadata))
         yield store
 
 

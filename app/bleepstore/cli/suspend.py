@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def stopping_aside(metadata: MetadataStore) -> Iterator[None]:
+def deferring_suspend(metadata: MetadataStore) -> Iterator[None]:
     """Defer SIGTSTP while this process holds the write lock, because stopping then would block the server's writes.
 
     Does nothing outside the main thread, or if SIGTSTP is ignored or already has a handler.
@@ -54,4 +54,4 @@ def _ignore(*_: object) -> None:
     """Do nothing. Python writes a signal to the wakeup pipe only if the signal has a handler."""
 
 
-__all__ = ["stopping_aside"]
+__all__ = ["deferring_suspend"]

@@ -14,7 +14,7 @@ from bleepstore.config.model import Config
 _SECRETS: Final = re.compile(r"(?<=//)[^/@]*@|(?<=password=)[^&\s]*|(?<=AccountKey=)[^;]*")
 
 
-def waiting_dir(config: Config) -> str | None:
+def access_log_spool_dir(config: Config) -> str | None:
     """Return the directory for spooled access log records, or None if the server keeps nothing on disk.
 
     A server without local data files does not lock its data directory, so several stores may share that directory. Each
@@ -30,4 +30,4 @@ def waiting_dir(config: Config) -> str | None:
     return os.path.join(home, f"{engine}-{sha256(text.encode()).hexdigest()[:12]}")
 
 
-__all__ = ["waiting_dir"]
+__all__ = ["access_log_spool_dir"]

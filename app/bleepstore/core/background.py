@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from bleepstore import runtime
 from bleepstore.core.clock.store_clock import Moment, StoreClock
-from bleepstore.core.gc.sweep_steps import Step, Watch
+from bleepstore.core.gc.sweep_steps import Step, StepObserver
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 
@@ -42,7 +42,7 @@ class Background:
         *,
         monotonic: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], object] = runtime.sleep,
-        watch: Watch | None = None,
+        watch: StepObserver | None = None,
     ) -> None:
         self._name = name
         self._log = logging.getLogger(f"bleepstore.{name}")
@@ -79,7 +79,7 @@ class Background:
         if step.before is None:
             step.before, step.began_s = asdict(self._counts), now_s
         try:
-            result = step.run(self._look())
+            result = step.run(self._current_moment())
         except Exception as error:
             # Keep the loop alive, so that the work resumes once the fault is gone.
             wait_s = step.postpone(now_s)
@@ -106,9 +106,9 @@ class Background:
                 self._watch.did(name, count)
         step.before = None
 
-    def _look(self) -> Moment:
+    def _current_moment(self) -> Moment:
         """Return the current time to pass to a step."""
-        return self._clock.look()
+        return self._clock.read()
 
     def _take_lease(self, now: Moment) -> bool:
         holds_lease = self._store.metadata.lease(self._name, self._holder, now.steady_ms, LEASE_TTL_MS)
@@ -130,7 +130,7 @@ class Background:
                 if is_done:
                     return
                 with suppress(S3Error):  # the next renewal may succeed
-                    self._take_lease(self._clock.look())
+                    self._take_lease(self._clock.read())
 
         if self._holds_lease:
             runtime.spawn(renew)

@@ -7,13 +7,13 @@ from collections.abc import Callable
 from typing import Final, Self
 
 from bleepstore.core.clock.ticks import TICK_S, Ticks
-from bleepstore.core.ownership.check import Place, PlaceForeign
+from bleepstore.core.ownership.check import PlaceForeign, StorageLocation
 from bleepstore.metadata.base import MetadataStore
 
 LEASE: Final = "start"
 LEASE_TTL_MS: Final = 10_000  # the longest that a server killed during startup delays the next one
 POLL_S: Final = 0.25
-TURN_MAX_S: Final = 60.0  # after waiting this long, a server starts without the lease
+LEASE_WAIT_MAX_S: Final = 60.0  # after waiting this long, a server starts without the lease
 SILENCE_S: Final = 3 * TICK_S  # if the tick counter does not change for this long, no other server is running
 
 
@@ -30,7 +30,7 @@ class Peers:
         self._holder = secrets.token_hex(8)
 
     def __enter__(self) -> Self:
-        for _ in range(round(TURN_MAX_S / POLL_S)):
+        for _ in range(round(LEASE_WAIT_MAX_S / POLL_S)):
             if self._lease(LEASE_TTL_MS):
                 break
             self._sleep(POLL_S)
@@ -54,7 +54,7 @@ class Peers:
         return self._metadata.lease(LEASE, self._holder, self._now_ms(), ttl_ms)
 
 
-def not_shared(place: Place, theirs: str) -> PlaceForeign:
+def unshared_storage_error(place: StorageLocation, theirs: str) -> PlaceForeign:
     """Return the error for a storage location that differs from `theirs`, the location that the running servers use."""
     return PlaceForeign(
         "The storage is not the one that the other servers use.",

@@ -11,7 +11,7 @@ from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.encryption.data_keys import Keys
 from bleepstore.core.helper_threads import Helpers
-from bleepstore.core.ownership.delete_gate import Custody, Trusting
+from bleepstore.core.ownership.delete_gate import DeleteGate, OpenDeleteGate
 from bleepstore.core.placement import Placement
 from bleepstore.domain.errors import S3NotImplemented
 from bleepstore.metadata.base import MetadataStore
@@ -93,7 +93,7 @@ class Store:
     helpers: Helpers = field(default_factory=Helpers)
     placement: Placement | None = None  # None if there is only one backend
     monotonic: Callable[[], float] = time.monotonic  # in seconds; shared by all processes on this machine
-    custody: Custody = field(default_factory=Trusting)  # decides whether blobs may be deleted
+    custody: DeleteGate = field(default_factory=OpenDeleteGate)  # decides whether blobs may be deleted
     keys: Keys = field(default_factory=Keys)
     access_logs: Spool | None = None  # None if there is no data directory for the spool
     identities: Callable[[], Identities] = no_identities

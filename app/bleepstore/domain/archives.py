@@ -37,7 +37,7 @@ _DOS_EPOCH_S: Final = 315_532_800  # 1980
 _PARENT_COMPONENT: Final = re.compile(r"(?:^|(?<=[/\\]))\.\.(?=[/\\]|$)")
 
 
-class Member(NamedTuple):
+class ArchiveMember(NamedTuple):
     """One file in an archive. `name` comes from `member_name`."""
 
     name: str
@@ -62,7 +62,7 @@ def member_name(key: str, size_bytes: int) -> str:
     return f"{key[:-1]}%2F" if size_bytes and key.endswith("/") else key
 
 
-def tar_header(member: Member) -> bytes:
+def tar_header(member: ArchiveMember) -> bytes:
     name, size_bytes, modified_s = member
     if len(name) <= _USTAR_NAME_MAX and name.isascii() and size_bytes <= _USTAR_SIZE_MAX and "\0" not in name:
         # Build the header by hand: `tarfile` takes ten times as long, which matters for small files.
@@ -82,7 +82,7 @@ def tar_padding(size_bytes: int) -> bytes:
     return bytes(-size_bytes % BLOCK_BYTES)
 
 
-def zip_header(member: Member, crc: int | None) -> bytes:
+def zip_header(member: ArchiveMember, crc: int | None) -> bytes:
     """Return a file's local header. If `crc` is None, a `zip_descriptor` must follow the file's content."""
     name = member.name.encode()
     is_long = member.size_bytes >= _32_BITS
@@ -108,12 +108,12 @@ def zip_header(member: Member, crc: int | None) -> bytes:
     )
 
 
-def zip_descriptor(member: Member, crc: int) -> bytes:
+def zip_descriptor(member: ArchiveMember, crc: int) -> bytes:
     numbers = "QQ" if member.size_bytes >= _32_BITS else "LL"
     return struct.pack(f"<4sL{numbers}", b"PK\7\x08", crc, member.size_bytes, member.size_bytes)
 
 
-def zip_record(member: Member, crc: int, offset: int, *, has_descriptor: bool) -> bytes:
+def zip_record(member: ArchiveMember, crc: int, offset: int, *, has_descriptor: bool) -> bytes:
     """Return a file's central directory record. `offset` is the position of its local header."""
     name, size_bytes = member.name.encode(), member.size_bytes
     long = [number for number in (size_bytes, size_bytes, offset) if number >= _32_BITS]
@@ -161,6 +161,6 @@ def _dos_time(modified_s: int) -> tuple[int, int]:
     return hour << 11 | minute << 5 | second // 2, min(year - 1980, 127) << 9 | month << 5 | day
 
 
-def _stamp(member: Member) -> bytes:
+def _stamp(member: ArchiveMember) -> bytes:
     """Return the "extended timestamp" extra field, which is in UTC."""
     return struct.pack("<HHBl", 0x5455, 5, 1, min(member.modified_s, 2**31 - 1))

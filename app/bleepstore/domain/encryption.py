@@ -57,7 +57,7 @@ class Encryption(NamedTuple):
     seal: Seal | None = None
 
 
-class Wish(NamedTuple):
+class EncryptionSpec(NamedTuple):
     """The encryption that a client or a bucket's default requests. An empty `key_id` selects the default master key."""
 
     kind: str
@@ -167,7 +167,7 @@ __all__ = [
     "DataKey",
     "Encryption",
     "Seal",
-    "Wish",
+    "EncryptionSpec",
     "bucket_key_in",
     "check_context",
     "context_pairs",

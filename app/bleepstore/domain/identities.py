@@ -34,7 +34,7 @@ class Kind(enum.StrEnum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Record:
+class IdentityRecord:
     """The fields common to all identities. An `id` is never reused, even for a new user with a deleted user's name."""
 
     kind: ClassVar[Kind]
@@ -70,7 +70,7 @@ def frozen(value: Any) -> Any:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Holder(Record):
+class PolicyTarget(IdentityRecord):
     """A user, group or role. `policies` names its managed policies, and `inline` maps names to its inline policies."""
 
     policies: tuple[str, ...] = ()
@@ -78,7 +78,7 @@ class Holder(Record):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class User(Holder):
+class User(PolicyTarget):
     """An IAM user. `boundary` names the managed policy that is the user's permissions boundary.
 
     `is_fixed` marks a user who is defined in the server's configuration and can only be changed there. It is never
@@ -99,7 +99,7 @@ class User(Holder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Group(Holder):
+class Group(PolicyTarget):
     """An IAM group. `members` is only a count, because membership is stored in each user's record."""
 
     kind = Kind.GROUP
@@ -109,7 +109,7 @@ class Group(Holder):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Role(Holder):
+class Role(PolicyTarget):
     """An IAM role. `trust` is the trust policy, which defines who may assume the role."""
 
     kind = Kind.ROLE
@@ -127,7 +127,7 @@ class PolicyVersion(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ManagedPolicy(Record):
+class ManagedPolicy(IdentityRecord):
     """A managed policy, with its `versions` in ascending order.
 
     `uses` counts the identities to which the policy is attached, and `boundaries` those that have it as their
@@ -172,7 +172,7 @@ def replacement_warning(name: str) -> str:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class AccessKey(Record):
+class AccessKey(IdentityRecord):
     """An access key.
 
     `name` is the access key id, `user` is its owner (possibly ROOT), and `sealed` is the encrypted secret.
@@ -202,8 +202,8 @@ class AccessKey(Record):
 
     def dump(self) -> str:
         if not self.inherited:
-            return Record.dump(self)
-        return Record.dump(replace(self, policy=json.dumps([*self.inherited, self.policy]), inherited=()))
+            return IdentityRecord.dump(self)
+        return IdentityRecord.dump(replace(self, policy=json.dumps([*self.inherited, self.policy]), inherited=()))
 
     @classmethod
     def load(cls, text: str) -> Self:
@@ -214,7 +214,7 @@ class AccessKey(Record):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class UserSessions(Record):
+class UserSessions(IdentityRecord):
     """The revocation and rename state of a user's sessions.
 
     `name` is the user's unique id. Most users have no such record.
@@ -231,7 +231,7 @@ class UserSessions(Record):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Provider(Record):
+class Provider(IdentityRecord):
     """An OpenID Connect provider. `name` is the issuer's URL without its scheme, as in the provider's ARN."""
 
     kind = Kind.PROVIDER

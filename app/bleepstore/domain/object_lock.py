@@ -93,7 +93,7 @@ def check_change(old: Lock | None, new: Lock, now_ms: int, *, bypasses_governanc
         raise ObjectLocked
 
 
-def of_new_object(requested: Lock | None, configuration: Configuration | None, created_ms: int) -> Lock | None:
+def lock_for_new_object(requested: Lock | None, configuration: Configuration | None, created_ms: int) -> Lock | None:
     """Return a new object's lock: the requested lock, plus the bucket's default retention if none was requested."""
     retention = None if configuration is None else configuration.retention
     if retention is None or (requested is not None and requested.mode is not None):
@@ -138,5 +138,5 @@ __all__ = [
     "dump_configuration",
     "load",
     "load_configuration",
-    "of_new_object",
+    "lock_for_new_object",
 ]

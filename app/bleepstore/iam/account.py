@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 
 from bleepstore.core.identities import attachments, policies, users
-from bleepstore.domain.identities import Group, ManagedPolicy, Provider, Record, Role, User
+from bleepstore.domain.identities import Group, IdentityRecord, ManagedPolicy, Provider, Role, User
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.policy.identity import IDENTITY_POLICY_MAX_CHARS
 from bleepstore.iam import responses
@@ -83,14 +83,14 @@ def _lists() -> dict[str, list[str]]:
     return {name: [kind for _, kind, its in _PARTS if its == name] for _, _, name in _PARTS}
 
 
-def _of_kind(call: Call, kind: str, marker: str) -> Iterator[tuple[str, Record]]:
+def _of_kind(call: Call, kind: str, marker: str) -> Iterator[tuple[str, IdentityRecord]]:
     """Yield what there is of a kind after the marker, by name."""
     last, _, name = marker.partition("/")
     if kind < last:
         return
     after = name if kind == last else ""
     identities = call.identities
-    found: Iterable[Record]
+    found: Iterable[IdentityRecord]
     if kind == "policy-aws":
         found = identities.built_in_policies(after)
     elif kind == "user":
@@ -101,7 +101,7 @@ def _of_kind(call: Call, kind: str, marker: str) -> Iterator[tuple[str, Record]]
         yield kind, each
 
 
-def _in_detail(call: Call, found: Record, uses: Uses) -> str:
+def _in_detail(call: Call, found: IdentityRecord, uses: Uses) -> str:
     identities = call.identities
     if isinstance(found, ManagedPolicy):
         versions = (responses.version(each, found.default) for each in reversed(found.versions))

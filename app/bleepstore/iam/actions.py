@@ -8,7 +8,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from bleepstore.iam.call import Call
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 # Returns the content of the result element, as XML; None for actions that have no result.
 View = Callable[[Call], str | None]
@@ -24,12 +24,12 @@ class Action(NamedTuple):
 
 def _of(service: str, module: str, *names: str) -> Iterator[tuple[str, Action]]:
     """Yield the actions whose views are in a module, under their names in snake_case."""
-    code = Later(f"bleepstore.iam.{module}")
+    code = LazyModule(f"bleepstore.iam.{module}")
     for name in names:
         yield name, Action(service, partial(_call, code, _snake(name)))
 
 
-def _call(code: Later, name: str, call: Call) -> str | None:
+def _call(code: LazyModule, name: str, call: Call) -> str | None:
     result: str | None = getattr(code, name)(call)
     return result
 

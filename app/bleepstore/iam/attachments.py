@@ -7,7 +7,7 @@ from functools import partial
 
 from bleepstore.core.identities import attachments
 from bleepstore.core.identities.condition_keys import BOUNDARY_KEY, POLICY_KEY
-from bleepstore.domain.identities import Group, Holder, Role, User
+from bleepstore.domain.identities import Group, PolicyTarget, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.domain.names import shown
 from bleepstore.iam import responses, targets
@@ -17,29 +17,29 @@ from bleepstore.s3.xml.text import element
 View = Callable[[Call], str | None]
 
 
-def _for_each(view: Callable[[type[Holder], Call], str | None]) -> tuple[View, View, View]:
+def _for_each(view: Callable[[type[PolicyTarget], Call], str | None]) -> tuple[View, View, View]:
     """Return the view for users, for groups and for roles."""
     return partial(view, User), partial(view, Group), partial(view, Role)
 
 
-def _attach(of: type[Holder], call: Call) -> None:
+def _attach(of: type[PolicyTarget], call: Call) -> None:
     holder, arn = _with_policy(of, call)
     attachments.attach_policy(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
 
 
-def _detach(of: type[Holder], call: Call) -> None:
+def _detach(of: type[PolicyTarget], call: Call) -> None:
     holder, arn = _with_policy(of, call)
     attachments.detach_policy(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
 
 
-def _with_policy(of: type[Holder], call: Call) -> tuple[Holder, str]:
+def _with_policy(of: type[PolicyTarget], call: Call) -> tuple[PolicyTarget, str]:
     """Return the identity that the call names, and the ARN of the policy that it is to get or to lose."""
     call.need(targets.PARAMETERS[of])
     arn = call.need("PolicyArn")
     return targets.target(call, of, {POLICY_KEY: (arn,)}), arn
 
 
-def _list_attached(of: type[Holder], call: Call) -> str:
+def _list_attached(of: type[PolicyTarget], call: Call) -> str:
     call.need(targets.PARAMETERS[of])
     names, prefix = responses.after(call, targets.target(call, of).policies), call.get("PathPrefix", "/")
     found = (name for name in names if _path_of(call, name).startswith(prefix))
@@ -51,28 +51,28 @@ def _path_of(call: Call, policy: str) -> str:
     return "/" if found is None else found.path
 
 
-def _put(of: type[Holder], call: Call) -> None:
+def _put(of: type[PolicyTarget], call: Call) -> None:
     name, text = call.need("PolicyName"), call.need("PolicyDocument")
     attachments.put_inline_policy(call.identities, call.by, of, _named(of, call).name, name, text)
 
 
-def _get(of: type[Holder], call: Call) -> str:
+def _get(of: type[PolicyTarget], call: Call) -> str:
     name, holder = call.need("PolicyName"), _named(of, call)
     if name not in holder.inline:
         raise NoSuchEntity(f"The {of.kind} policy with name {shown(name)} cannot be found.")
     return f"{element(targets.PARAMETERS[of], holder.name)}{responses.inline(holder, name)}"
 
 
-def _delete(of: type[Holder], call: Call) -> None:
+def _delete(of: type[PolicyTarget], call: Call) -> None:
     name = call.need("PolicyName")
     attachments.delete_inline_policy(call.identities, call.by, of, _named(of, call).name, name)
 
 
-def _list(of: type[Holder], call: Call) -> str:
+def _list(of: type[PolicyTarget], call: Call) -> str:
     return responses.page(call, "PolicyNames", responses.after(call, _named(of, call).inline), lambda name: name)
 
 
-def _named(of: type[Holder], call: Call) -> Holder:
+def _named(of: type[PolicyTarget], call: Call) -> PolicyTarget:
     """Return the identity that the call names. It does not mean the caller if it names none, as at AWS."""
     call.need(targets.PARAMETERS[of])
     return targets.target(call, of)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from bleepstore.core.identities import policies
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.transaction import check_name
-from bleepstore.domain.identities import Group, Holder, ManagedPolicy, Role, User
+from bleepstore.domain.identities import Group, ManagedPolicy, PolicyTarget, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity, ValidationError
 from bleepstore.domain.names import shown
 from bleepstore.iam import responses, targets
@@ -107,13 +107,13 @@ class Uses(NamedTuple):
         return uses
 
 
-def all_holders(identities: Identities, after: str = "", containing: str = "") -> Iterator[Holder]:
+def all_holders(identities: Identities, after: str = "", containing: str = "") -> Iterator[PolicyTarget]:
     """Yield all groups, roles and users, from the first one after `after`, which is "KIND/NAME".
 
     `containing` is as for `Identities.all`.
     """
     kind, _, name = after.partition("/")
-    kinds: tuple[type[Holder], ...] = (Group, Role, User)
+    kinds: tuple[type[PolicyTarget], ...] = (Group, Role, User)
     for of in kinds:
         if of.kind >= kind:
             yield from paced(identities.all(of, name if of.kind == kind else "", containing))
@@ -171,7 +171,7 @@ def list_entities_for_policy(call: Call) -> str:
     if usage not in _USAGES:
         raise ValidationError("PolicyUsageFilter is PermissionsPolicy or PermissionsBoundary.")
 
-    def has_it(holder: Holder) -> bool:
+    def has_it(holder: PolicyTarget) -> bool:
         if not holder.path.startswith(prefix) or wanted.lower() not in ("", holder.kind):
             return False
         is_limited = isinstance(holder, User | Role) and holder.boundary == policy.name
@@ -181,7 +181,7 @@ def list_entities_for_policy(call: Call) -> str:
         call, filter(has_it, all_holders(call.identities, call.get("Marker"), f'"{policy.name}"'))
     )
 
-    def told(of: type[Holder]) -> str:
+    def told(of: type[PolicyTarget]) -> str:
         kind = of.kind.title()
         entries = (
             f"{element(f'{kind}Name', holder.name)}{element(f'{kind}Id', holder.id)}"

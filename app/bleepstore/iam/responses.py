@@ -9,7 +9,7 @@ from urllib.parse import quote
 from bleepstore.core.identities.condition_keys import arn_of_policy
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.dates import iso_date
-from bleepstore.domain.identities import Group, Holder, ManagedPolicy, PolicyVersion, Record, Role, User
+from bleepstore.domain.identities import Group, IdentityRecord, ManagedPolicy, PolicyTarget, PolicyVersion, Role, User
 from bleepstore.domain.types import Tags
 from bleepstore.iam.call import Call
 from bleepstore.s3.xml.text import boolean, element, optional
@@ -98,7 +98,7 @@ def role_in_full(found: Role, identities: Identities) -> str:
     return f"{role(found)}{boundary(found, identities)}{tags(found.tags) if found.tags else ''}"
 
 
-def _common(kind: str, found: Record) -> str:
+def _common(kind: str, found: IdentityRecord) -> str:
     return (
         f"{element('Path', found.path)}{element(f'{kind}Name', found.name)}{element(f'{kind}Id', found.id)}"
         f"{element('Arn', found.arn)}{date('CreateDate', found.created_ms)}"
@@ -118,7 +118,7 @@ def attached(name: str, identities: Identities) -> str:
     return f"{element('PolicyName', name)}{element('PolicyArn', arn_of_policy(identities, name))}"
 
 
-def inline(holder: Holder, name: str) -> str:
+def inline(holder: PolicyTarget, name: str) -> str:
     return f"{element('PolicyName', name)}{document('PolicyDocument', holder.inline[name])}"
 
 

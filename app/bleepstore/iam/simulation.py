@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from itertools import chain, count
 
-from bleepstore.auth.authz.identity_policies import Rights
+from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import Identities, tag_values
 from bleepstore.domain.identities import ARN_PREFIX, ROOT, Group, Role, User
@@ -17,7 +17,7 @@ from bleepstore.domain.policy.model import Policy, Verdict
 from bleepstore.domain.principals import Principal
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
-from bleepstore.runtime import Pace, paced
+from bleepstore.runtime import Yielder, paced
 from bleepstore.s3.xml.text import element
 
 _SOURCE = re.compile(rf"{ARN_PREFIX}(user|group|role)/(?:[!-~]*/)?([^/]+)")
@@ -69,7 +69,7 @@ def _simulate(call: Call, policies: list[Policy], limits: list[list[Policy]], ke
         raise InvalidInput("ActionNames are actions such as s3:GetObject, without wildcards.")
     known = {**keys, **_context(call)}
     nobody = Principal(call.identities.root.id, ROOT)  # policies of identities name no principals
-    pace = Pace()
+    pace = Yielder()
 
     def decide(action: str, arn: str) -> str:
         pace.pause()
@@ -77,7 +77,7 @@ def _simulate(call: Call, policies: list[Policy], limits: list[list[Policy]], ke
         def values(name: str) -> tuple[str, ...] | None:
             return known.get(name.lower())
 
-        if Rights(policies, limits).verdict(nobody, action, arn, values) is Verdict.ALLOWED:
+        if IdentityPolicies(policies, limits).verdict(nobody, action, arn, values) is Verdict.ALLOWED:
             return "allowed"
         verdicts = (each.verdict(nobody, action, arn, values) for each in paced(chain(policies, *limits)))
         return "explicitDeny" if Verdict.DENIED in verdicts else "implicitDeny"

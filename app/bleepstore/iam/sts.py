@@ -31,12 +31,12 @@ from bleepstore.iam.sts_sessions import (
 )
 from bleepstore.iam.sts_trust import log_refusal, may_assume, may_federate, warn_of_useless_session
 from bleepstore.s3.xml.text import element
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.iam import openid
 else:
-    openid = Later("bleepstore.iam.openid")
+    openid = LazyModule("bleepstore.iam.openid")
 
 _ROLE_ARN = re.compile(r"arn:aws[a-z-]*:iam::([0-9]*):role/(?:[!-~]*/)?([\w+=,.@-]+)", re.ASCII)
 _SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)

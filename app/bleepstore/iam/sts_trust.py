@@ -10,12 +10,12 @@ import logging
 from collections.abc import Sequence
 from typing import Final
 
-from bleepstore.auth.authz.identity import Member
-from bleepstore.auth.authz.identity_policies import Rights
+from bleepstore.auth.authz.identity import IamIdentity
+from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.domain.identities import Role
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.policy import identity as identity_policies
-from bleepstore.domain.policy.model import Ruling, Statement, Verdict
+from bleepstore.domain.policy.model import PolicyEvaluator, Statement, Verdict
 from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.principals import Principal
 from bleepstore.iam.call import ARN_SHOWN_MAX, Call, Keys
@@ -51,7 +51,7 @@ def may_federate(call: Call, role: Role, action: str, places: frozenset[str], va
     `places` are the provider's names, as in `Principals.roles`.
     """
     account = call.identities.root
-    member = Member("", account, Rights(()), roles=places)
+    member = IamIdentity("", account, IdentityPolicies(()), roles=places)
     caller = Principal(account.id, member=member)
     known = _with_request(call, values)
     trust = identity_policies.load_trust(role.trust)
@@ -91,7 +91,7 @@ def _fields(call: Call) -> dict[str, str]:
 def _allow(statements: Sequence[Statement], principal: Principal, action: str, values: Values) -> bool:
     """Return whether one of the statements allows the action, whatever others deny."""
     about = [each for each in statements if not each.denies and each.is_about(principal, action.lower())]
-    return Ruling(about, values).verdict(_ROLE) is Verdict.ALLOWED
+    return PolicyEvaluator(about, values).verdict(_ROLE) is Verdict.ALLOWED
 
 
 def _with_request(call: Call, values: Keys) -> Values:

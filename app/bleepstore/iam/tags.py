@@ -6,12 +6,12 @@ from collections.abc import Callable
 from functools import partial
 
 from bleepstore.core.identities import attachments
-from bleepstore.domain.identities import Record, Role, User
+from bleepstore.domain.identities import IdentityRecord, Role, User
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
 from bleepstore.iam.targets import Keys
 
-Find = Callable[[Call, Keys], Record]
+Find = Callable[[Call, Keys], IdentityRecord]
 
 
 def _tag(find: Find, call: Call) -> None:
@@ -31,12 +31,12 @@ def _list(find: Find, call: Call) -> str:
     return f"{responses.tags(find(call, {}).tags)}{responses.rest('')}"
 
 
-def _user(call: Call, keys: Keys) -> Record:
+def _user(call: Call, keys: Keys) -> IdentityRecord:
     call.need("UserName")
     return targets.target(call, User, keys)
 
 
-def _role(call: Call, keys: Keys) -> Record:
+def _role(call: Call, keys: Keys) -> IdentityRecord:
     return targets.target(call, Role, keys)
 
 

@@ -14,17 +14,17 @@ from bleepstore.core.identities.condition_keys import BOUNDARY_KEY, keys_of
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.policies import policy_by_arn
 from bleepstore.domain.errors import AccessDenied
-from bleepstore.domain.identities import ARN_PREFIX, ROOT, Group, ManagedPolicy, Provider, Record, Role, User
+from bleepstore.domain.identities import ARN_PREFIX, ROOT, Group, IdentityRecord, ManagedPolicy, Provider, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity, UnmodifiableEntity, ValidationError
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.types import Tags
 from bleepstore.iam.call import Call
 
-PARAMETERS: Final[Mapping[type[Record], str]] = {User: "UserName", Group: "GroupName", Role: "RoleName"}
+PARAMETERS: Final[Mapping[type[IdentityRecord], str]] = {User: "UserName", Group: "GroupName", Role: "RoleName"}
 _POLICY_ARN = re.compile(r"arn:aws:iam::(?:aws|[0-9]{12}):policy/(?:[!-~]*/)?[^/]+")
 _PROVIDER_PREFIX = f"{ARN_PREFIX}oidc-provider/"
 
-R = TypeVar("R", bound=Record)
+R = TypeVar("R", bound=IdentityRecord)
 Keys = Mapping[str, tuple[str, ...]]
 
 TAGS_KEY: Final = "aws:tagkeys"
@@ -67,7 +67,7 @@ def _own_name(call: Call) -> str:
     return name
 
 
-def new(call: Call, of: type[Record], *, tags: Tags = (), boundary: str = "") -> tuple[str, str]:
+def new(call: Call, of: type[IdentityRecord], *, tags: Tags = (), boundary: str = "") -> tuple[str, str]:
     """Return the name and the path of an identity that is to be created. Raises: AccessDenied, ValidationError."""
     name, path = call.need(PARAMETERS[of]), call.get("Path", "/")
     keys = {BOUNDARY_KEY: (boundary,)} if boundary else {}

@@ -22,7 +22,7 @@ STOP_MAX_S: Final = 1.0  # how long `stop` waits for a read in progress
 UNKNOWN: Final = 1  # an odd generation forbids caching (`MetadataStore.identities_generation`)
 
 
-class Watched:
+class PolledGeneration:
     """Polls a shared counter. `read` fetches it and may block, so it runs in a thread that `value` starts."""
 
     def __init__(self, read: Callable[[], int], monotonic: Callable[[], float] = time.monotonic) -> None:
@@ -79,4 +79,4 @@ class Watched:
             self._number, self._until_s = self._read() * 2, began_s + LIFETIME_S
 
 
-__all__ = ["LIFETIME_S", "UNKNOWN", "Watched"]
+__all__ = ["LIFETIME_S", "UNKNOWN", "PolledGeneration"]

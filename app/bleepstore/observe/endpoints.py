@@ -18,7 +18,7 @@ from bleepstore.observe.health import NOTHING_HERE, PROBES, SERVICE_HEADERS, Hea
 from bleepstore.observe.metrics.minio import MinioCollector
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics
 from bleepstore.observe.metrics.token import ANYBODY, CHALLENGE
-from bleepstore.observe.singleflight import Shared
+from bleepstore.observe.singleflight import SingleFlight
 
 ASSETS = Path(__file__).parent / "assets"
 ASSET_AGE_S = 3_600
@@ -109,7 +109,7 @@ class Scrapes:
 
     def __init__(self, server: str) -> None:
         self._server = server
-        self._shared: Shared[tuple[bytes, str]] = Shared()
+        self._shared: SingleFlight[tuple[bytes, str]] = SingleFlight()
 
     def get(self, metrics: Metrics, accept: str, page: str) -> tuple[bytes, str]:
         """Return the rendered metrics and their content type.

@@ -21,7 +21,7 @@ from bleepstore.domain.types import Health
 from bleepstore.version import __version__
 
 KEEP_S = 1.0
-ANSWER_MAX_S = 5.0  # a check that takes longer counts as failed
+CHECK_MAX_S = 5.0  # a check that takes longer counts as failed
 WAIT_STEP_S = 0.01
 
 ALIVE = b'{"status": "ok"}'
@@ -101,7 +101,7 @@ class HealthChecks:
 
         After CHECK_MAX_S, report the unresponsive component as failed, along with any that has never been checked.
         """
-        while self._began_s == began_s and self._clock() - began_s < ANSWER_MAX_S:
+        while self._began_s == began_s and self._clock() - began_s < CHECK_MAX_S:
             if self._finished_s is not None:
                 return self._reports
             self._sleep(WAIT_STEP_S)

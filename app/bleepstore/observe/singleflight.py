@@ -18,7 +18,7 @@ KEPT_FOR = 20  # an expensive reading is cached for this multiple of its CPU tim
 CHEAP_S = 0.01
 
 
-class Shared(Generic[T]):
+class SingleFlight(Generic[T]):
     """Runs one computation at a time per `kind`, and shares its result with all callers that arrive meanwhile.
 
     A result may therefore date from just before the call. Use it only on the gevent hub, and with few kinds.
@@ -70,7 +70,7 @@ def _outcome_of(call: _Call[T]) -> _Outcome[T] | None:
     return call.outcome
 
 
-class Kept(Generic[T]):
+class CachedReading(Generic[T]):
     """A thread-safe wrapper that caches the result of `read` only when it was expensive to compute.
 
     The result is cached for KEPT_FOR times its CPU time, so expensive readings use at most a twentieth of one CPU.

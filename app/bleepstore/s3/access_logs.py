@@ -16,7 +16,7 @@ from urllib.parse import unquote
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
 from bleepstore.core.access_logs.config import source_of
-from bleepstore.core.access_logs.spool import Spool, Waiting
+from bleepstore.core.access_logs.spool import Spool, SpooledRecord
 from bleepstore.core.store import Store
 from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Record
 from bleepstore.domain.errors import S3Error
@@ -25,7 +25,7 @@ from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.runtime import paced
 from bleepstore.s3.access import authorize
-from bleepstore.s3.outcome import PLAIN, Handled, Protocols
+from bleepstore.s3.outcome import PLAIN, HandledOutcome, Protocols
 from bleepstore.s3.request import Headers, S3Request
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
 from bleepstore.s3.xml import Deleted, NotDeleted
@@ -104,7 +104,7 @@ class RequestLog:
         self._first_byte_s: float | None = None
         self._is_stored = False
 
-    def begin(self, outcome: Handled, whole_bytes: int | None) -> None:
+    def begin(self, outcome: HandledOutcome, whole_bytes: int | None) -> None:
         if self._first_byte_s is not None:
             return
         self._first_byte_s = time.perf_counter()
@@ -113,20 +113,20 @@ class RequestLog:
         else:
             self._store(outcome, whole_bytes)
 
-    def end(self, outcome: Handled) -> None:
+    def end(self, outcome: HandledOutcome) -> None:
         if not self._is_stored:
             self._store(outcome, outcome.bytes_out)
 
-    def _store(self, outcome: Handled, sent_bytes: int) -> None:
+    def _store(self, outcome: HandledOutcome, sent_bytes: int) -> None:
         self._is_stored = True
         record = self._record(outcome, sent_bytes, time.perf_counter() - outcome.started)
         self._spool.add([self._waiting(outcome, record)])
 
-    def _waiting(self, outcome: Handled, record: Record) -> Waiting:
+    def _waiting(self, outcome: HandledOutcome, record: Record) -> SpooledRecord:
         source = source_of(self._bucket, self._bucket.documents[DOCUMENT])
-        return Waiting(source, record.time_ms, outcome.request_id, record.line())
+        return SpooledRecord(source, record.time_ms, outcome.request_id, record.line())
 
-    def _record(self, outcome: Handled, sent_bytes: int | None, seconds: float | None) -> Record:
+    def _record(self, outcome: HandledOutcome, sent_bytes: int | None, seconds: float | None) -> Record:
         headers, request, protocols = self._headers, self._request, self._protocols
         client = Client(outcome.remote_address, outcome.principal, outcome.request_id, headers, self._raw_target)
         time_ms = int((time.time() - time.perf_counter() + outcome.started) * 1_000)
@@ -146,7 +146,7 @@ class RequestLog:
             acl_required="Yes" if request is not None and outcome.status < 400 and _needed_acl(request) else None,
         )
 
-    def _turn_around_ms(self, outcome: Handled) -> int | None:
+    def _turn_around_ms(self, outcome: HandledOutcome) -> int | None:
         """Return the time from the end of the request to the first response byte, or None if the request had a body."""
         if self._first_byte_s is None or outcome.bytes_in:
             return None
@@ -242,10 +242,12 @@ def _additional_record(request: S3Request, bucket: Bucket, name: str) -> Record:
 def _store(request: S3Request, bucket: Bucket, records: Iterable[Record]) -> None:
     spool, source = request.store.access_logs, source_of(bucket, bucket.documents[DOCUMENT])
     if spool is not None:
-        spool.add([Waiting(source, record.time_ms, record.request_id, record.line()) for record in paced(records)])
+        spool.add(
+            [SpooledRecord(source, record.time_ms, record.request_id, record.line()) for record in paced(records)]
+        )
 
 
-def operation(outcome: Handled, raw_target: str, headers: Headers) -> str:
+def operation(outcome: HandledOutcome, raw_target: str, headers: Headers) -> str:
     """Return the operation's name in AWS's logs, such as REST.GET.OBJECT, even for requests rejected before routing."""
     method = outcome.method
     if outcome.operation in WEBSITE_OPERATIONS:
@@ -289,7 +291,7 @@ def _signature(headers: Headers, raw_target: str) -> tuple[str | None, str | Non
     return ("SigV2", "QueryString") if "signature" in names else (None, None)
 
 
-def _object_size(outcome: Handled, request: S3Request | None) -> int | None:
+def _object_size(outcome: HandledOutcome, request: S3Request | None) -> int | None:
     if outcome.object_bytes is not None:
         return outcome.object_bytes
     version = None if request is None else request.version
@@ -303,7 +305,7 @@ def _needed_acl(request: S3Request) -> bool:
     if not request.enforces_access or principal.id in owners or access.is_enforced(bucket):
         return False
     action = request.rule.action_for(request.query)
-    return not access.allows(principal, action, bucket, request.target.key, authorize.About(request))
+    return not access.allows(principal, action, bucket, request.target.key, authorize.PolicyContext(request))
 
 
 __all__ = [

@@ -20,7 +20,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import HOST_ID
 from bleepstore.domain.principals import Principal
 from bleepstore.s3 import xml
-from bleepstore.s3.outcome import Handled, Outcome
+from bleepstore.s3.outcome import HandledOutcome, Outcome
 from bleepstore.s3.request import Headers, S3Response
 from bleepstore.s3.routing.routed import Api, Incoming
 
@@ -50,7 +50,7 @@ class ErrorResponder:
         self._store = store
         self._failures = failures
 
-    def respond(self, error: S3Error, incoming: Incoming, outcome: Handled, api: Api | None) -> S3Response:
+    def respond(self, error: S3Error, incoming: Incoming, outcome: HandledOutcome, api: Api | None) -> S3Response:
         """Record an error in `outcome` and return its response, in the format of `api` (S3's format if None)."""
         record_signer(error, outcome)
         if self._failures is not None:
@@ -62,7 +62,7 @@ class ErrorResponder:
         region = "" if error.status == 304 else self._region(error, outcome, incoming)
         return render_error(error, incoming, outcome.request_id, region)
 
-    def _region(self, error: S3Error, outcome: Handled, incoming: Incoming) -> str:
+    def _region(self, error: S3Error, outcome: HandledOutcome, incoming: Incoming) -> str:
         """Return the region that clients must sign for if the request's bucket exists, otherwise an empty string.
 
         A client that is configured for the wrong region learns the right one from any error response.

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from bleepstore.s3.outcome import Repeat
+from bleepstore.s3.outcome import CachedResponse
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
 from bleepstore.s3.response import SentBody, start_line
-from bleepstore.s3.routing.routed import Incoming, Routed, RoutedAlike
+from bleepstore.s3.routing.routed import Incoming, Routed, TemplateRouter
 from bleepstore.s3.routing.service_paths import SERVICE_PATHS, SERVICE_PREFIX
 
 # The frequent data operations. Bucket configuration, web pages and health probes take the WSGI path.
@@ -30,7 +30,7 @@ HOT_OPERATIONS = frozenset(
 Start = Callable[[str, list[tuple[str, str]]], object]  # WSGI's start_response, without the optional argument
 
 
-class ShortWay:
+class FastPath:
     """The interface through which the HTTP server calls the pipeline directly."""
 
     def __init__(self, pipeline: Pipeline) -> None:
@@ -57,11 +57,11 @@ class ShortWay:
         """
         return self._pipeline.prove(routed, headers)
 
-    def alike(self, routed: Routed, headers: Headers) -> RoutedAlike | None:
+    def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
         """Return a router for reads similar to this one, or None if it is not signed in the Authorization header."""
         return self._pipeline.alike(routed, headers)
 
-    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> Repeat | None:
+    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
         """Return the complete response if it is cached. Otherwise return None, and the caller must call `answer`."""
         return self._pipeline.repeat(routed, headers, remote_address)
 

@@ -12,7 +12,7 @@ from typing import Any
 import flask
 from werkzeug.routing import BaseConverter, Rule as FlaskRule
 
-from bleepstore.s3.outcome import PLAIN, Ending
+from bleepstore.s3.outcome import PLAIN, RequestTracker
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Response
 from bleepstore.s3.response import SentBody, start_line
@@ -101,7 +101,7 @@ def _view(pipeline: Pipeline) -> Callable[..., Any]:
 class _WsgiResponse:
     """An S3 response as a WSGI application. Werkzeug's `Response` would alter the headers and HEAD responses."""
 
-    def __init__(self, response: S3Response, tracker: Ending) -> None:
+    def __init__(self, response: S3Response, tracker: RequestTracker) -> None:
         self._response = response
         self._tracker = tracker
 

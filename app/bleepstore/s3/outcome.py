@@ -31,10 +31,10 @@ def over_tls(version: str | None, cipher: tuple[str, str, int] | None) -> tuple[
 class AccessLog(Protocol):
     """Writes one request's record to its bucket's access log. See `bleepstore.s3.access_logs`."""
 
-    def begin(self, outcome: Handled, whole_bytes: int | None) -> None:
+    def begin(self, outcome: HandledOutcome, whole_bytes: int | None) -> None:
         """Record the start of the response. `whole_bytes` is the body's size, or None if the body is streamed."""
 
-    def end(self, outcome: Handled) -> None: ...
+    def end(self, outcome: HandledOutcome) -> None: ...
 
 
 @dataclass(slots=True)
@@ -56,7 +56,7 @@ class Outcome:
 
 
 @dataclass(slots=True)
-class Handled(Outcome):
+class HandledOutcome(Outcome):
     """The outcome of a request that was not served from the response cache, with extra fields for metrics and traces.
 
     `has_bucket` is true if the bucket was looked up and exists. `object_bytes` is the size of the object written.
@@ -79,28 +79,28 @@ class Counts(Protocol):
 
     def begun(self) -> None: ...
     def over(self) -> None: ...
-    def whole(self, request: Handled, seconds: float, sent_bytes: int) -> None: ...
-    def first(self, request: Handled, seconds: float) -> int: ...
-    def last(self, place: int, seconds: float, sent_bytes: int) -> None: ...
-    def repeat_place(self, request: Handled, sent_bytes: int) -> int: ...
-    def again(self, repeat_place: int, seconds: float, sent_bytes: int) -> None: ...
+    def whole(self, request: HandledOutcome, seconds: float, sent_bytes: int) -> None: ...
+    def first(self, request: HandledOutcome, seconds: float) -> int: ...
+    def last(self, offset: int, seconds: float, sent_bytes: int) -> None: ...
+    def cached_offset(self, request: HandledOutcome, sent_bytes: int) -> int: ...
+    def again(self, cached_offset: int, seconds: float, sent_bytes: int) -> None: ...
 
 
-class Ending:
+class RequestTracker:
     """Updates metrics and logs when a response starts and when it ends.
 
     Call `begin` before sending the first byte, and call the instance itself when sending has ended. A request is then
     always counted before its client can see it complete. If `counts` is None, no metrics are collected.
     """
 
-    __slots__ = ("_counts", "_is_begun", "_place", "_record", "outcome")
+    __slots__ = ("_counts", "_is_begun", "_offset", "_record", "outcome")
 
-    def __init__(self, outcome: Handled, counts: Counts | None, record: Recorder) -> None:
+    def __init__(self, outcome: HandledOutcome, counts: Counts | None, record: Recorder) -> None:
         self.outcome = outcome
         self._counts = counts
         self._record = record
         self._is_begun = False
-        self._place = 0  # index of the metric record for a streamed response
+        self._offset = 0  # index of the metric record for a streamed response
         if counts is not None:
             counts.begun()
 
@@ -117,7 +117,7 @@ class Ending:
         self._is_begun = True
         seconds = time.perf_counter() - self.outcome.started
         if whole_bytes is None:
-            self._place = counts.first(self.outcome, seconds)
+            self._offset = counts.first(self.outcome, seconds)
         else:
             counts.whole(self.outcome, seconds, whole_bytes)
 
@@ -133,8 +133,8 @@ class Ending:
         self._record(outcome, seconds)
 
     def _count_end(self, counts: Counts, seconds: float, sent_bytes: int) -> None:
-        if self._place:
-            counts.last(self._place, seconds, sent_bytes)
+        if self._offset:
+            counts.last(self._offset, seconds, sent_bytes)
         elif not self._is_begun:
             # The response could not be sent, so the server sends InternalError instead.
             self.outcome.status, self.outcome.code = InternalError.status, InternalError.code
@@ -142,7 +142,7 @@ class Ending:
         counts.over()
 
 
-class Repeat(NamedTuple):
+class CachedResponse(NamedTuple):
     """A complete 200 response from the cache, already counted in the metrics. Call `finish` after sending it."""
 
     described: Described

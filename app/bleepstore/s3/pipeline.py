@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from bleepstore.auth import payload_mode
 from bleepstore.auth.authz import resource as access
-from bleepstore.auth.parsed_signature import Authenticated, Proof, SignedAlike
+from bleepstore.auth.parsed_signature import Authenticated, ParsedSignature, SignatureTemplate
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
@@ -34,16 +34,16 @@ from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.observe.metrics.cached_responses import PACKED_PER_S, QUICK_S
 from bleepstore.s3.access.authorize import authorise, look_up_target
 from bleepstore.s3.error_responses import MINIO_ADMIN_PATHS, ErrorResponder, with_admin_hint
-from bleepstore.s3.outcome import Counts, Ending, Handled, Outcome, Recorder, Repeat
+from bleepstore.s3.outcome import CachedResponse, Counts, HandledOutcome, Outcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
-from bleepstore.s3.parsing.headers import refuse_unbuilt
+from bleepstore.s3.parsing.headers import reject_write_offset
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, add_encrypted_at_rest, describe, finalise
-from bleepstore.s3.routing.routed import TAGS_FORM, Api, Incoming, Routed, RoutedAlike, form_of
+from bleepstore.s3.routing.routed import TAGS_FORM, Api, Incoming, Routed, TemplateRouter, form_of
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Needs, Rule
 from bleepstore.s3.routing.target import ACCOUNT_ID, is_control, parse_target
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.s3 import access_logs
@@ -52,28 +52,30 @@ if TYPE_CHECKING:
     from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
     from bleepstore.s3.web import cors_headers, preflight
 else:
-    access_logs = Later("bleepstore.s3.access_logs")
-    cors_headers = Later("bleepstore.s3.web.cors_headers")
-    preflight = Later("bleepstore.s3.web.preflight")
+    access_logs = LazyModule("bleepstore.s3.access_logs")
+    cors_headers = LazyModule("bleepstore.s3.web.cors_headers")
+    preflight = LazyModule("bleepstore.s3.web.preflight")
 
 _CONTROL = Api(
     lambda incoming: is_control(incoming.raw_target, incoming.headers),
-    Later("bleepstore.s3.routing.control"),
+    LazyModule("bleepstore.s3.routing.control"),
 )
 
 _log = logging.getLogger("bleepstore.s3")
 
 
 class Authenticates(Protocol):
-    """The authenticator interface: `auth.sigv4.Authenticator`, or `Unchecked` if authentication is disabled."""
+    """The authenticator interface: `auth.sigv4.Authenticator`, or `DisabledAuthenticator` if authentication is disabled."""
 
     def authenticate(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Authenticated: ...
 
-    def proof(self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]) -> Proof | None: ...
+    def proof(
+        self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
+    ) -> ParsedSignature | None: ...
 
-    def alike(self, method: str, headers: Mapping[str, str], proof: Proof) -> SignedAlike | None: ...
+    def alike(self, method: str, headers: Mapping[str, str], proof: ParsedSignature) -> SignatureTemplate | None: ...
 
-    def verify(self, proof: Proof) -> Authenticated | None: ...
+    def verify(self, proof: ParsedSignature) -> Authenticated | None: ...
 
     def authenticate_for(
         self, services: Collection[str], method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
@@ -186,7 +188,7 @@ class Pipeline:
             return None
         return routed._replace(proof=proof)
 
-    def alike(self, routed: Routed, headers: Headers) -> RoutedAlike | None:
+    def alike(self, routed: Routed, headers: Headers) -> TemplateRouter | None:
         """Return a router for reads similar to this one, or None if it is not signed in the Authorization header."""
         method = routed.rule.method
         try:
@@ -197,9 +199,9 @@ class Pipeline:
         if signed is None:
             return None
         read_target = partial(parse_target, host=headers.get("host") or "", domains=self._settings.domains)
-        return RoutedAlike(signed, partial(self.route, method, headers=headers), read_target)
+        return TemplateRouter(signed, partial(self.route, method, headers=headers), read_target)
 
-    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> Repeat | None:
+    def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
         """Return the cached response to a plain read (see `Routed.form`), or None. Never blocks.
 
         The caller is authenticated and authorised as in `handle`. If the result is None, call `handle`, which serves
@@ -242,9 +244,9 @@ class Pipeline:
             self._values[place] += 1.0 + seconds * PACKED_PER_S  # inlined: a call would double the cost
         elif place and self._counts is not None:
             self._counts.again(place, seconds, len(body))
-        return Repeat(described, body, outcome, self._record, seconds)
+        return CachedResponse(described, body, outcome, self._record, seconds)
 
-    def handle(self, incoming: Incoming, routed: Routed | None = None) -> tuple[S3Response, Ending]:
+    def handle(self, incoming: Incoming, routed: Routed | None = None) -> tuple[S3Response, RequestTracker]:
         """Handle a request and return the response with its `RequestTracker`.
 
         The caller must notify the tracker when sending begins and ends. `routed` is the result of `route` or `prove`
@@ -253,13 +255,17 @@ class Pipeline:
         remote_address = incoming.remote_address
         if self._proxies is not None:
             remote_address = self._proxies.client(incoming.headers, remote_address)
-        outcome = Handled(new_request_id(), incoming.method, remote_address=remote_address)
+        outcome = HandledOutcome(new_request_id(), incoming.method, remote_address=remote_address)
         if self._settings.traces:
             outcome.traceparent = incoming.headers.get("traceparent") or ""
-        tracker = Ending(outcome, self._counts, self._record)
+        tracker = RequestTracker(outcome, self._counts, self._record)
         api = None if routed is not None else next((each for each in self._apis if each.matches(incoming)), None)
         is_cross_origin = incoming.headers.get("origin") and incoming.method != "OPTIONS"
-        page = cors_headers.Page(incoming.method, incoming.headers, self._origins) if is_cross_origin else None
+        page = (
+            cors_headers.CrossOriginRequest(incoming.method, incoming.headers, self._origins)
+            if is_cross_origin
+            else None
+        )
         try:
             try:
                 if self._limits is not None:
@@ -287,7 +293,11 @@ class Pipeline:
         return response, tracker
 
     def _dispatch(
-        self, incoming: Incoming, outcome: Handled, routed: Routed | None, page: cors_headers.Page | None
+        self,
+        incoming: Incoming,
+        outcome: HandledOutcome,
+        routed: Routed | None,
+        page: cors_headers.CrossOriginRequest | None,
     ) -> S3Response:
         headers = incoming.headers
         rule: Rule | None
@@ -341,7 +351,7 @@ class Pipeline:
             self._on_bucket(outcome, found.bucket, incoming, page, request)
         authorise(request)
         if target.key is not None and rule.operation != "PutObject":
-            refuse_unbuilt(headers)
+            reject_write_offset(headers)
         try:
             response: S3Response = rule.view(request)
         finally:
@@ -360,9 +370,9 @@ class Pipeline:
     def _dispatch_unhashed(
         self,
         incoming: Incoming,
-        outcome: Handled,
+        outcome: HandledOutcome,
         routed: Routed | None,
-        page: cors_headers.Page | None,
+        page: cors_headers.CrossOriginRequest | None,
         api: Api | None,
     ) -> S3Response:
         """Handle a signed request without x-amz-content-sha256, by receiving and hashing its body first."""
@@ -380,10 +390,10 @@ class Pipeline:
 
     def _on_bucket(
         self,
-        outcome: Handled,
+        outcome: HandledOutcome,
         bucket: Bucket,
         incoming: Incoming,
-        page: cors_headers.Page | None,
+        page: cors_headers.CrossOriginRequest | None,
         request: S3Request | None = None,
     ) -> None:
         outcome.has_bucket = True
@@ -399,7 +409,9 @@ class Pipeline:
             return incoming.is_secure
         return self._proxies.is_secure(incoming.headers, incoming.remote_address, is_secure=incoming.is_secure)
 
-    def _cache_response(self, request: S3Request, form: str | None, response: S3Response, outcome: Handled) -> None:
+    def _cache_response(
+        self, request: S3Request, form: str | None, response: S3Response, outcome: HandledOutcome
+    ) -> None:
         """Cache a response's headers for `repeat`, if the metadata engine has cached the underlying lookup."""
         found = request.looked_up
         if form is None or found is None or (found.described is not None and form in found.described):
@@ -416,14 +428,19 @@ class Pipeline:
         body_bytes = 0 if request.method == "HEAD" else response.content_length or 0
         place = 0
         if self._counts is not None:
-            place = self._counts.repeat_place(outcome, body_bytes)
+            place = self._counts.cached_offset(outcome, body_bytes)
             self._values = self._counts.values
         described = describe(response, place, has_document=form == TAGS_FORM)
         if described is not None:
             found.described = {**(found.described or {}), form: described}
 
     def _authenticate(
-        self, method: str, target: Target, headers: Headers, proof: Proof | None, services: Collection[str] = ()
+        self,
+        method: str,
+        target: Target,
+        headers: Headers,
+        proof: ParsedSignature | None,
+        services: Collection[str] = (),
     ) -> Authenticated:
         """Authenticate the caller. If `proof` fails verification, run the full check to raise the specific error."""
         authenticated = None if proof is None else self._authenticator.verify(proof)

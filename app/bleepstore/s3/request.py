@@ -49,7 +49,7 @@ OBJECT_PROPERTY_PREFIXES = (
 _OPTIONAL = frozenset({"x-amz-acl", "x-amz-storage-class", "x-amz-tagging"})
 
 
-class Names(NamedTuple):
+class HeaderNames(NamedTuple):
     """A request's header names, in lower case and in the order received, with facts derived from them.
 
     Clients send the same names repeatedly with different values, so many requests share one instance. `by_beginning`
@@ -64,7 +64,7 @@ class Names(NamedTuple):
     by_beginning: dict[str | tuple[str, ...], tuple[str, ...]]
 
     @classmethod
-    def of(cls, names: Iterable[str]) -> Names:
+    def of(cls, names: Iterable[str]) -> HeaderNames:
         lower = tuple([name.lower() for name in names])
         unique = dict.fromkeys(lower)
         amz_names = tuple([name for name in unique if name.startswith("x-amz-")])
@@ -86,16 +86,16 @@ class Headers:
 
     def __init__(self, items: Iterable[tuple[str, str]]) -> None:
         items = tuple(items)
-        self._set(Names.of(name for name, _ in items), [value.strip(" \t") for _, value in items])
+        self._set(HeaderNames.of(name for name, _ in items), [value.strip(" \t") for _, value in items])
 
     @classmethod
-    def of(cls, names: Names, values: Sequence[str]) -> Headers:
+    def of(cls, names: HeaderNames, values: Sequence[str]) -> Headers:
         """Build headers from `names` and a parallel sequence of values, which must already be stripped."""
         headers = cls.__new__(cls)
         headers._set(names, values)
         return headers
 
-    def _set(self, names: Names, given: Sequence[str]) -> None:
+    def _set(self, names: HeaderNames, given: Sequence[str]) -> None:
         self._names, self._given = names, given
         values = dict(zip(names.names, given))  # noqa: B905 - `strict` would double its time
         if not names.are_unique:

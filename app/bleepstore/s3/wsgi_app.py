@@ -58,7 +58,7 @@ class _LazyApp:
             return self._app
 
 
-class Front:
+class WsgiApp:
     """The WSGI application. It dispatches to websites, health probes, the admin API and the Flask application.
 
     The worker uses `lifecycle` (see `bleepstore.Lifecycle`). `health` is None if probes are disabled. `elsewhere` lists

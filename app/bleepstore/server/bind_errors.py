@@ -31,7 +31,7 @@ _log = logging.getLogger("bleepstore.server")
 _HANDED_OVER = ("GUNICORN_FD", "LISTEN_PID")  # set if the sockets are passed in, for example by systemd
 
 
-def complaint(settings: Any, config: Config) -> str | None:
+def bind_problem(settings: Any, config: Config) -> str | None:
     """Return why the server cannot listen on the addresses in Gunicorn's `settings`, or None if it can.
 
     If server.admin_bind is "auto" and that address is unavailable, it is removed from `settings` with a warning
@@ -57,7 +57,7 @@ def complaint(settings: Any, config: Config) -> str | None:
     return None
 
 
-def obstacles(config: Config) -> Iterator[tuple[OSError, str]]:
+def bind_failures(config: Config) -> Iterator[tuple[OSError, str]]:
     """Yield the error and an explanation for each required address that cannot be bound at the moment."""
     for each in listeners(config):
         address = host_and_port(each.bind)

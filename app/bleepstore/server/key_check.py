@@ -50,7 +50,7 @@ def _check(config: Config, has_new_keys: bool) -> str:
         store.metadata.open()
         try:
             if store.metadata.keeps_identities:
-                store.identities().key.require_fit()
+                store.identities().key.require_decryptable()
             if has_new_keys:
                 # Keep the check short: the master cannot replace workers while it waits for the result.
                 check_master_keys(config, store, may_read_all=False)

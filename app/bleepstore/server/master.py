@@ -22,9 +22,9 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.observe import logging
 from bleepstore.observe.metrics import registry as metrics
 from bleepstore.s3 import xml
-from bleepstore.server.bind_errors import complaint
+from bleepstore.server.bind_errors import bind_problem
 from bleepstore.server.certificate import check_certificate
-from bleepstore.server.http.balancing import Shares
+from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.listeners import names_of
 from bleepstore.server.locks import DataLock, DataLocked
@@ -63,7 +63,7 @@ class MasterState:
     server_id: str
     lifeline_read: int
     lifeline_write: int
-    shares: Shares
+    shares: ConnectionBalancer
     config: Config  # as it was at startup
 
 
@@ -85,10 +85,10 @@ class MasterHooks:
         except ConfigError as error:
             sys.stderr.write(f"bleepstore: cannot start: {error}\n")
             sys.exit(1)
-        server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), Shares(), self.config)
+        server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)
         if needs_recovery(self.config) and not recover_in_child(self.config, server.master_state.server_id):
             sys.exit(1)
-        reason = complaint(server.cfg, self.config)
+        reason = bind_problem(server.cfg, self.config)
         if reason is not None:
             sys.stderr.write(f"bleepstore: cannot start: {reason}\n")
             sys.exit(1)

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
 
 
-def complaint(config: Config) -> str | None:
+def write_problem(config: Config) -> str | None:
     """Return why this process cannot write to the configured data directories, or None if no problem is found.
 
     In an existing store only the lock file is checked, because every start writes it. The engines check their own

@@ -17,7 +17,7 @@ from bleepstore.bootstrap.factory import build_store, check_master_keys, ensure_
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.export.import_state import require_finished
 from bleepstore.core.ownership.check import PlaceForeign
-from bleepstore.core.ownership.monitor import Custodian
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore, MetadataUnavailable
 from bleepstore.server.locks import DataLock, DataLocked
@@ -46,8 +46,8 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
     try:
         require_finished(store.metadata)
         _warn_of_unread_sqlite(config, store.metadata)
-        unavailable = store.custody.start() if isinstance(store.custody, Custodian) else {}
-        for text in unusable_back_ends(unavailable):
+        unavailable = store.custody.start() if isinstance(store.custody, OwnershipMonitor) else {}
+        for text in backend_warnings(unavailable):
             _print(text)
         check_master_keys(config, store)
         if store.metadata.note("identity_key") is not None and store.metadata.keeps_identities:
@@ -67,7 +67,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
         store.metadata.close()
 
 
-def unusable_back_ends(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[str]:
+def backend_warnings(unavailable: Mapping[str, PlaceUnavailable]) -> Iterator[str]:
     """Yield a warning for each unavailable backend. Only requests for its buckets will fail, with ServiceUnavailable.
 
     Raises: PlaceForeign if the main backend belongs to another store.
@@ -122,7 +122,7 @@ def recover_in_child(config: Config, server_id: str) -> bool:
     if child == 0:
         status = EXIT_REFUSED
         try:
-            sort_beside_data(config)
+            use_data_dir_for_temp_files(config)
             status = recover(config, server_id, master_pid)
         except Exception:
             traceback.print_exc()
@@ -132,7 +132,7 @@ def recover_in_child(config: Config, server_id: str) -> bool:
     return os.waitstatus_to_exitcode(ended) == 0
 
 
-def sort_beside_data(config: Config) -> None:
+def use_data_dir_for_temp_files(config: Config) -> None:
     """Make SQLite put its temporary files in the data directory, unless SQLITE_TMPDIR is already set.
 
     A migration sorts more data than fits in memory. The data directory has room for it, and may be the only directory

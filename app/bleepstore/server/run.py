@@ -24,10 +24,10 @@ def serve(config: Config, reread: Reread | None = None) -> NoReturn:
 
     `reread` reloads the configuration on SIGHUP.
     """
-    from bleepstore.server.permission_errors import complaint
+    from bleepstore.server.permission_errors import write_problem
     from bleepstore.server.settings import gunicorn_settings
 
-    reason = complaint(config)
+    reason = write_problem(config)
     if reason is not None:
         sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(reason)}\n")
         raise SystemExit(1)

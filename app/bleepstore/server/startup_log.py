@@ -22,11 +22,11 @@ def warn(config: Config) -> None:
     """Log warnings about settings that have no effect or are fragile. Called before anything is opened."""
     for data in config.elsewhere:
         _log.warning("config.data_elsewhere", extra={"path": data.path, "write_into_the_configuration": data.line})
-    for event, fields in doubts(config):
+    for event, fields in config_warnings(config):
         _log.warning(event, extra=fields)
 
 
-def doubts(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
+def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield a log event and its fields for each setting that may not do what the operator intended."""
     for path in config.literal_paths:
         yield "config.path_not_expanded", {"path": path, "reason": "it exists with exactly this name"}

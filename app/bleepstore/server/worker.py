@@ -25,10 +25,10 @@ from gunicorn.workers.base import Worker
 
 from bleepstore import runtime
 from bleepstore.bootstrap.worker_hooks import Lifecycle
-from bleepstore.core.ownership.monitor import Custodian
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.s3.routing.service_paths import WEBSITE
 from bleepstore.server.http.accept import Acceptor, fitting_limits
-from bleepstore.server.http.balancing import Shares
+from bleepstore.server.http.balancing import ConnectionBalancer
 from bleepstore.server.http.limits import WireLimits
 from bleepstore.server.http.worker_state import Service
 from bleepstore.server.listeners import S3, SERVICE_CONNECTIONS_MAX
@@ -59,7 +59,7 @@ class BleepWorker(Worker):  # type: ignore[misc]  # gunicorn has no types
     data_dir: str | None = None
     server_id: str | None = None
     lifeline: int | None = None
-    shares: Shares | None = None
+    shares: ConnectionBalancer | None = None
     slot = 0
     listener_names: tuple[str, ...] = (S3,)
     _is_troubled = False
@@ -239,7 +239,7 @@ def _lifecycle_of(application: object) -> Lifecycle | None:
 def _is_outdated(lifecycle: Lifecycle) -> bool:
     """Return whether the metadata was rolled back while this worker was running."""
     gate = lifecycle.store.custody
-    return isinstance(gate, Custodian) and gate.is_outdated
+    return isinstance(gate, OwnershipMonitor) and gate.is_outdated
 
 
 def _exit(status: int) -> NoReturn:

@@ -289,7 +289,7 @@ class Absent(ObjectStorage):
         raise self._not_configured()
 
     def _not_configured(self) -> ServiceUnavailable:
-        return ServiceUnavailable(f"The storage back end {self.name}, which has the bytes, is not configured.")
+        return ServiceUnavailable(f"The storage backend {self.name}, which has the bytes, is not configured.")
 
 
 def name_in(ref: BlobRef) -> str:

@@ -10,7 +10,7 @@ import mmap
 
 BUFFER_BYTES = 1 << 20
 FREE_MAX = 8  # maximum number of unused buffers kept for reuse
-PLENTY_MAX = 24  # above this many buffers in use, idle writers release theirs
+SCARCE_ABOVE = 24  # above this many buffers in use, idle writers release theirs
 
 
 class Buffers:
@@ -27,7 +27,7 @@ class Buffers:
 
     @property
     def are_scarce(self) -> bool:
-        return len(self._lent) > PLENTY_MAX
+        return len(self._lent) > SCARCE_ABOVE
 
     def take(self) -> memoryview:
         """Return a page-aligned buffer of BUFFER_BYTES. Its content is undefined."""

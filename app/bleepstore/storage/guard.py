@@ -18,7 +18,9 @@ from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import BlobInfo, BlobWriter, ObjectStorage, PlaceGone, PlaceUnavailable
 from bleepstore.storage.remote.probe import Probe
 
-LOOK_EVERY_S: Final = 1.0  # minimum time between two checks of the storage location, however many requests are waiting
+CHECK_INTERVAL_S: Final = (
+    1.0  # minimum time between two checks of the storage location, however many requests are waiting
+)
 
 T = TypeVar("T")
 
@@ -27,10 +29,10 @@ _log = getLogger("bleepstore.places")
 
 class OwnershipChecks(Protocol):
     def recognise(self, name: str) -> None: ...
-    def why_unsettled(self, name: str) -> str: ...
+    def why_suspended(self, name: str) -> str: ...
 
 
-class Guarded(ObjectStorage):
+class GuardedBackend(ObjectStorage):
     """Wraps the backend `below`, and passes calls on only while its storage location is available and ours.
 
     `backend` is the backend's name in the metadata. References passed to this class have no `name:` prefix.
@@ -83,7 +85,7 @@ class Guarded(ObjectStorage):
             health = self._below.check()
             if not health.ok and self._probe is None:
                 self._check_location()  # raises a clearer error if the storage location is the cause
-            why = self._monitor.why_unsettled(self._backend) if health.ok else ""
+            why = self._monitor.why_suspended(self._backend) if health.ok else ""
         except S3Error as error:
             return Health(ok=False, detail=error.message)
         return Health(ok=True, detail=f"nothing is deleted here: {why}") if why else health
@@ -152,7 +154,7 @@ class Guarded(ObjectStorage):
         """
         now_s = self._monotonic()
         is_transient = self._error is not None and not isinstance(self._error, PlaceUnavailable)
-        if self._checked_s is None or is_transient or now_s - self._checked_s >= LOOK_EVERY_S:
+        if self._checked_s is None or is_transient or now_s - self._checked_s >= CHECK_INTERVAL_S:
             self._check_location(now_s)
         elif self._error is not None:
             raise self._error

@@ -19,7 +19,7 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import MAIN, Absent, BlobInfo, BlobWriter, ObjectStorage, name_in
 
-OPEN_AGAIN_S: Final = 5.0  # delay before retrying a backend that could not be opened
+OPEN_RETRY_S: Final = 5.0  # delay before retrying a backend that could not be opened
 
 is_name = re.compile(r"[a-z][a-z0-9-]{0,31}", re.ASCII).fullmatch
 
@@ -28,7 +28,7 @@ _FAILURES = (S3Error, OSError)
 _log = getLogger("bleepstore.storage")
 
 
-class Places(ObjectStorage):
+class MultiBackend(ObjectStorage):
     """Routes each call to the backend that the blob's reference names. New blobs go to the main backend.
 
     To write to a named backend, get it from `members`.
@@ -38,7 +38,7 @@ class Places(ObjectStorage):
         """`named` maps names to unwrapped backends. Each name must satisfy `is_name` and differ from MAIN."""
         assert all(is_name(name) and name != MAIN for name in named)
         self._main = main
-        self._named = {name: Named(name, below) for name, below in named.items()}
+        self._named = {name: NamedBackend(name, below) for name, below in named.items()}
         self._members = {MAIN: main, **self._named}
         self.name = main.name
         self.shared = all(each.shared for each in self._members.values())
@@ -124,7 +124,7 @@ class Places(ObjectStorage):
         return count
 
 
-class Named(ObjectStorage):
+class NamedBackend(ObjectStorage):
     """Wraps a named backend: adds and strips the `name:` prefix of references, and retries a failed `open`."""
 
     def __init__(self, name: str, below: ObjectStorage, *, monotonic: Callable[[], float] = time.monotonic) -> None:
@@ -209,7 +209,7 @@ class Named(ObjectStorage):
         """
         if not self._is_open:
             with self._opening:
-                if self._tried_s is None or self._monotonic() - self._tried_s >= OPEN_AGAIN_S:
+                if self._tried_s is None or self._monotonic() - self._tried_s >= OPEN_RETRY_S:
                     self._try_to_open()
             if not self._is_open:
                 raise ServiceUnavailable(f"The storage backend {self.name} cannot be used: {self._open_error}")
@@ -259,4 +259,4 @@ class NamedWriter(BlobWriter):
         self._below.discard()
 
 
-__all__ = ["Named", "NamedWriter", "Places", "is_name"]
+__all__ = ["NamedBackend", "NamedWriter", "MultiBackend", "is_name"]

@@ -33,7 +33,7 @@ def open_file(path: str | os.PathLike[str], flags: int) -> int:
         fd = os.open(path, flags | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, file_mode(directory))
     except FileExistsError:
         return os.open(path, flags | os.O_CREAT | os.O_CLOEXEC, file_mode(directory))
-    give(fd, directory)
+    inherit_owner(fd, directory)
     return fd
 
 
@@ -50,10 +50,10 @@ def make_directory(path: str | os.PathLike[str], owned_like: str | None = None) 
     """
     parent = os.path.dirname(os.path.abspath(path))
     os.mkdir(path, directory_mode(parent))
-    give(os.fspath(path), owned_like or parent)
+    inherit_owner(os.fspath(path), owned_like or parent)
 
 
-def give(target: int | str, directory: str) -> None:
+def inherit_owner(target: int | str, directory: str) -> None:
     """If this process runs as root, change the owner of a new file or directory to the owner of `directory`."""
     if os.geteuid() != 0:
         return

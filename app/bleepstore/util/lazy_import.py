@@ -17,7 +17,7 @@ from types import ModuleType
 from typing import Any
 
 
-class Later:
+class LazyModule:
     """A proxy that imports a module on first attribute access, and caches each attribute that it returns."""
 
     def __init__(self, name: str) -> None:

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from bleepstore.core.export.exporter import Exporter
-from bleepstore.core.export.file_reader import Checked, checked
+from bleepstore.core.export.file_reader import CheckedFile, open_checked
 from bleepstore.core.export.importer import Importer, Report
 from bleepstore.domain import acl, annotations, quotas
 from bleepstore.domain.encryption import Encryption, Seal
@@ -38,11 +38,11 @@ def export(store: MetadataStore, *, has_secrets: bool = True) -> list[str]:
 
 
 @contextlib.contextmanager
-def written(lines: Sequence[str]) -> Iterator[Checked]:
+def written(lines: Sequence[str]) -> Iterator[CheckedFile]:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "file"
         path.write_text("".join(lines), encoding="utf-8", newline="")
-        with checked(str(path)) as file:
+        with open_checked(str(path)) as file:
             yield file
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from bleepstore.auth.canonical import joined_headers
 from bleepstore.auth.credentials import Credential
-from bleepstore.auth.disabled import Unchecked
-from bleepstore.auth.sigv4 import Authenticator, Proof
+from bleepstore.auth.disabled import DisabledAuthenticator
+from bleepstore.auth.sigv4 import Authenticator, ParsedSignature
 from tests.support.signing import Draft, Keys, Signed, presign, sign
 from tests.unit.auth.examples import CREDENTIAL, NOW_S, REGION
 
@@ -46,7 +46,7 @@ def _headers(request: Signed) -> dict[str, str]:
     return joined_headers((name.lower(), value) for name, value in request.headers)
 
 
-def proof_of(authenticator: Authenticator, request: Signed) -> Proof:
+def proof_of(authenticator: Authenticator, request: Signed) -> ParsedSignature:
     proof = authenticator.proof(*read(authenticator, request))
     assert proof is not None
     return proof
@@ -110,7 +110,7 @@ def test_who_signs_nothing_stays_nobody(authenticator: Authenticator) -> None:
 
 @pytest.mark.parametrize("signer", [sign, presign])
 def test_where_nothing_is_checked_a_proof_is_anybodys(authenticator: Authenticator, signer: object) -> None:
-    unchecked = Unchecked(CREDENTIAL.principal)
+    unchecked = DisabledAuthenticator(CREDENTIAL.principal)
     request = read(authenticator, signer(draft(), Keys("nobody", "guessed")))  # type: ignore[operator]
     proof = unchecked.proof(*request)
     assert proof is not None

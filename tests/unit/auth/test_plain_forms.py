@@ -6,7 +6,13 @@ import pytest
 from hypothesis import example, given, settings, strategies as st
 
 from bleepstore.auth.canonical import query_pairs
-from bleepstore.auth.signature_parser import _PLAIN_FORM, SIGNATURE_CHARS, Form, presigned_claim, usual_form
+from bleepstore.auth.signature_parser import (
+    _PLAIN_QUERY,
+    SIGNATURE_CHARS,
+    PresignedQuery,
+    cached_presigned_query,
+    presigned_claim,
+)
 from bleepstore.domain.errors import S3Error
 
 REGION = "us-east-1"
@@ -38,7 +44,7 @@ parts = st.sampled_from(
 def test_both_ways_of_reading_say_the_same(old: str, new: str) -> None:
     before = GOOD.replace(old, new)
     raw = f"{before}&X-Amz-Signature={SIGNATURE}"
-    form, signature = usual_form(raw, REGION)
+    form, signature = cached_presigned_query(raw, REGION)
     try:
         expected = presigned_claim(query_pairs(raw), {}, REGION, NOW_S)
     except S3Error:
@@ -48,7 +54,7 @@ def test_both_ways_of_reading_say_the_same(old: str, new: str) -> None:
     assert form.claim(signature, {}, NOW_S) == expected
 
 
-def refused(form: Form) -> bool:
+def refused(form: PresignedQuery) -> bool:
     try:
         form.claim(SIGNATURE, {}, NOW_S)
     except S3Error:
@@ -61,4 +67,4 @@ def refused(form: Form) -> bool:
     [("", True), ("%3Bx-amz-date", True), ("&X-Amz-Expires=1", False), ("&x-id=GetObject", False), ("%3bhost", False)],
 )
 def test_what_has_anything_else_in_it_is_read_like_any_other(more: str, is_plain: bool) -> None:
-    assert (_PLAIN_FORM(GOOD + more) is not None) == is_plain
+    assert (_PLAIN_QUERY(GOOD + more) is not None) == is_plain

@@ -25,7 +25,7 @@ def draft(method: str = "GET", target: str = "/bucket/key", **fields: Any) -> Dr
 def authenticator(*, examines_fully: bool) -> Authenticator:
     made = Authenticator({CREDENTIAL.access_key: CREDENTIAL}.get, REGION, (), lambda: NOW_S)
     if examines_fully:
-        made.tell_stages(lambda _stage, _seconds: None, 1)  # timed requests are always verified in full
+        made.report_stages(lambda _stage, _seconds: None, 1)  # timed requests are always verified in full
     return made
 
 

@@ -14,7 +14,7 @@ from hypothesis import given, strategies as st
 
 from bleepstore.auth.canonical import joined_headers
 from bleepstore.auth.payload_mode import UNSIGNED
-from bleepstore.auth.sigv2 import EitherVersion
+from bleepstore.auth.sigv2 import DualVersionAuthenticator
 from bleepstore.auth.sigv4 import Authenticated, no_sessions
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -40,7 +40,7 @@ Headers = Sequence[tuple[str, str]]
 def authenticate(method: str, target: str, headers: Headers, now_s: float = OF_2007) -> Authenticated:
     known = {CREDENTIAL.access_key: CREDENTIAL}
     path, _, query = target.partition("?")
-    made = EitherVersion(known.get, REGION, (), lambda: now_s, no_sessions, (DOMAIN,), BUCKET_SUBRESOURCES)
+    made = DualVersionAuthenticator(known.get, REGION, (), lambda: now_s, no_sessions, (DOMAIN,), BUCKET_SUBRESOURCES)
     return made.authenticate(method, path, query, joined_headers(headers))
 
 

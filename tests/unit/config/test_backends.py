@@ -13,7 +13,7 @@ from bleepstore.config import Config, ConfigError, load_config
 from bleepstore.config.backend_checks import config_of
 from bleepstore.registry import object_storages
 from bleepstore.storage.local.backend import LocalStorage
-from bleepstore.storage.multi import Places
+from bleepstore.storage.multi import MultiBackend
 
 COLD = {"backend": "aws", "aws": {"bucket": "our-archive", "secret_access_key": "hush-hush"}}
 WARM = {"backend": "local", "local": {"root_dir": "/srv/warm"}}
@@ -118,7 +118,7 @@ def test_the_data_directory_is_the_main_back_ends_alone() -> None:
 def test_the_registry_builds_them_by_their_own_settings(tmp_path: Path) -> None:
     entry = {"backend": "local", "local": {"root_dir": str(tmp_path / "warm")}, "garbage_grace_s": 5}
     storage = object_storages(loaded({"warm": entry}, data_dir=str(tmp_path)))
-    assert isinstance(storage, Places)
+    assert isinstance(storage, MultiBackend)
     storage.open()
     with storage.members()["warm"].create() as writer:
         ref = writer.commit()

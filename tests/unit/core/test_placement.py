@@ -8,9 +8,9 @@ from bleepstore.core.placement import DOCUMENT, MAIN, Placement, Rule, document
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Bucket
 from bleepstore.storage.memory.backend import MemoryStorage
-from bleepstore.storage.multi import Places
+from bleepstore.storage.multi import MultiBackend
 
-PLACES = Places(MemoryStorage(), {name: MemoryStorage() for name in ("cold", "warm", "new")})
+PLACES = MultiBackend(MemoryStorage(), {name: MemoryStorage() for name in ("cold", "warm", "new")})
 
 
 def bucket(name: str, backend: str | None = None) -> Bucket:

@@ -55,7 +55,7 @@ class World:
         self.storage.open()
         self.seconds = 0.0  # of the monotonic clock
         self.store = Store(self.metadata, self.storage, self.now_ms, Limits(), monotonic=lambda: self.seconds)
-        StoreClock(self.store).look()
+        StoreClock(self.store).read()
         self._numbers = itertools.count(1)
         self.metadata.create_bucket(NewBucket(BUCKET, OWNER, "us-east-1", self.clock_ms), self.op())
 

@@ -10,7 +10,7 @@ import pytest
 
 from bleepstore import runtime
 from bleepstore.metadata import polled_generation
-from bleepstore.metadata.polled_generation import UNKNOWN, Watched
+from bleepstore.metadata.polled_generation import UNKNOWN, PolledGeneration
 from tests.support.waiting import PATIENCE_S, eventually
 
 
@@ -18,7 +18,7 @@ def test_a_change_is_acknowledged_when_no_process_trusts_the_old_number(monkeypa
     monkeypatch.setattr(polled_generation, "LIFETIME_S", 0.3)
     monkeypatch.setattr(polled_generation, "REFRESH_S", 0.05)
     shared = [1]
-    one, other = Watched(lambda: shared[0]), Watched(lambda: shared[0])
+    one, other = PolledGeneration(lambda: shared[0]), PolledGeneration(lambda: shared[0])
     assert eventually(lambda: one.value() == other.value() == 2)
     for number in range(2, 7):
         assert one.change(lambda number=number: bool(shared.__setitem__(0, number)) or True)  # type: ignore[misc]
@@ -38,7 +38,7 @@ def test_without_an_answer_the_number_is_soon_unknown(monkeypatch: pytest.Monkey
             raise OSError
         return 7
 
-    number = Watched(read)
+    number = PolledGeneration(read)
     assert eventually(lambda: number.value() == 14)
     is_away[0] = True
     assert eventually(lambda: number.value() == UNKNOWN)
@@ -59,7 +59,7 @@ def test_a_stop_waits_for_the_read_under_way(monkeypatch: pytest.MonkeyPatch) ->
         happened.append("read")
         return 7
 
-    number = Watched(read)
+    number = PolledGeneration(read)
     number.value()
     assert has_begun.wait(PATIENCE_S)
     threading.Timer(0.1, may_end.set).start()
@@ -79,7 +79,7 @@ def test_a_stop_gives_up_on_a_read_that_hangs(monkeypatch: pytest.MonkeyPatch) -
         has_ended.set()
         return 7
 
-    number = Watched(read)
+    number = PolledGeneration(read)
     number.value()
     assert has_begun.wait(PATIENCE_S)
     number.stop()
@@ -97,7 +97,7 @@ def test_nobody_reads_while_nobody_asks(monkeypatch: pytest.MonkeyPatch) -> None
         now_s[0] += 1
         return 1
 
-    number = Watched(read, lambda: now_s[0])
+    number = PolledGeneration(read, lambda: now_s[0])
     assert number.value() == UNKNOWN
     started[0]()  # ends by itself, because nobody asks again
     assert reads[0] == polled_generation.IDLE_S
@@ -108,7 +108,7 @@ def test_nobody_reads_while_nobody_asks(monkeypatch: pytest.MonkeyPatch) -> None
 def test_a_change_that_did_not_happen_waits_for_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
     sleeps: list[float] = []
     monkeypatch.setattr(polled_generation, "runtime", SimpleNamespace(sleep=sleeps.append))
-    assert not Watched(lambda: 1).change(lambda: False)
+    assert not PolledGeneration(lambda: 1).change(lambda: False)
     assert sleeps == []
-    assert Watched(lambda: 1).change(lambda: True)
+    assert PolledGeneration(lambda: 1).change(lambda: True)
     assert sleeps == [polled_generation.LIFETIME_S]

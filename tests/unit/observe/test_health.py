@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable
 
 from bleepstore.domain.types import Health
-from bleepstore.observe.health import ANSWER_MAX_S, KEEP_S, HealthChecks
+from bleepstore.observe.health import CHECK_MAX_S, KEEP_S, HealthChecks
 
 
 class Clock:
@@ -107,7 +107,7 @@ def test_whoever_asks_while_a_check_runs_gets_the_last_word_and_then_a_failure()
     def check() -> Health:
         if hangs[0]:
             meanwhile.append(probe[0].readiness()[0])
-            clock.now_s += ANSWER_MAX_S
+            clock.now_s += CHECK_MAX_S
             meanwhile.append(probe[0].readiness()[0])
         return well()
 
@@ -125,7 +125,7 @@ def test_an_optional_part_that_hangs_takes_no_other_with_it() -> None:
     probe: list[HealthChecks] = []
 
     def hangs() -> Health:
-        clock.now_s += ANSWER_MAX_S
+        clock.now_s += CHECK_MAX_S
         meanwhile.extend([probe[0].readiness(), probe[0].health()])
         return well()
 
@@ -152,4 +152,4 @@ def test_the_first_probes_wait_for_the_first_check() -> None:
     probe.append(checks(clock, storage=hangs))
     assert probe[0].readiness()[0] == 200
     assert meanwhile == [503]
-    assert clock.now_s >= 100 + ANSWER_MAX_S
+    assert clock.now_s >= 100 + CHECK_MAX_S

@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from bleepstore.observe import singleflight as sharing
-from bleepstore.observe.singleflight import CHEAP_S, KEPT_FOR, Kept, Shared
+from bleepstore.observe.singleflight import CHEAP_S, KEPT_FOR, CachedReading, SingleFlight
 from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until
 
 
@@ -26,8 +26,8 @@ class Reading:
         self.made += 1
         return self.made
 
-    def kept(self) -> Kept[int]:
-        return Kept(self, lambda: self.now_s, lambda: self.spent_s)
+    def kept(self) -> CachedReading[int]:
+        return CachedReading(self, lambda: self.now_s, lambda: self.spent_s)
 
 
 def test_a_cheap_reading_is_made_each_time() -> None:
@@ -48,7 +48,7 @@ def test_a_dear_reading_takes_a_twentieth_of_the_time() -> None:
 
 def test_a_reading_that_fails_is_not_kept() -> None:
     numbers = [0, 1]
-    kept = Kept(lambda: 7 // numbers.pop(0))
+    kept = CachedReading(lambda: 7 // numbers.pop(0))
     with pytest.raises(ZeroDivisionError):
         kept()
     assert kept() == 7
@@ -60,7 +60,7 @@ def test_who_asks_meanwhile_gets_the_same_answer_and_who_asks_for_another_kind_h
     waiting, outcome_of = list[object](), sharing._outcome_of
     monkeypatch.setattr(sharing, "_outcome_of", lambda making: waiting.append(making) or outcome_of(making))
     monkeypatch.setattr(sharing, "WAIT_MAX_S", NEVER_S)
-    shared: Shared[int] = Shared()
+    shared: SingleFlight[int] = SingleFlight()
     has_begun, may_end, made = threading.Event(), threading.Event(), []
 
     def make() -> int:
@@ -86,7 +86,7 @@ def test_who_asks_meanwhile_gets_the_same_answer_and_who_asks_for_another_kind_h
 
 
 def test_a_failure_is_everybodys_who_waited_and_nobodys_later() -> None:
-    shared: Shared[int] = Shared()
+    shared: SingleFlight[int] = SingleFlight()
     with pytest.raises(ZeroDivisionError):
         shared.get("text", lambda: 1 // 0)
     assert shared.get("text", lambda: 3) == 3

@@ -17,7 +17,7 @@ from bleepstore import runtime
 from bleepstore.admin.minio import call as minio_call
 from bleepstore.auth import post_policy
 from bleepstore.auth.authz import admin_actions
-from bleepstore.auth.authz.identity_policies import S3_ARN, Rights
+from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
 from bleepstore.core.identities import policies, users
 from bleepstore.core.identities.attachments import attach_policy
 from bleepstore.core.identities.directory import Identities
@@ -42,7 +42,7 @@ def calls_between_pauses(work: Callable[[], object]) -> list[int]:
     counts = [0]
 
     def count(frame: FrameType, event: str, _: object) -> None:
-        if event == "call" and frame.f_code is runtime.Pace.pause.__code__:
+        if event == "call" and frame.f_code is runtime.Yielder.pause.__code__:
             counts.append(0)
         counts[-1] += event in ("call", "c_call")
 
@@ -64,8 +64,8 @@ def long_policy(name: str, effect: str = "Allow") -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": statements})
 
 
-def long_rights(count: int) -> Rights:
-    return Rights([identity_policies.load(long_policy(f"b{number}")) for number in range(count)])
+def long_rights(count: int) -> IdentityPolicies:
+    return IdentityPolicies([identity_policies.load(long_policy(f"b{number}")) for number in range(count)])
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,7 @@ def long_rights(count: int) -> Rights:
         lambda rights: admin_actions.allow(rights, "admin:ServerInfo", VALUES),
     ],
 )
-def test_more_policies_keep_others_waiting_no_longer(ask: Callable[[Rights], object]) -> None:
+def test_more_policies_keep_others_waiting_no_longer(ask: Callable[[IdentityPolicies], object]) -> None:
     """Fails if `is_long` is never true."""
     few, many = (max(calls_between_pauses(partial(ask, long_rights(count)))) for count in (10, 40))
     assert many < 1.5 * few
@@ -87,11 +87,11 @@ def test_more_policies_keep_others_waiting_no_longer(ask: Callable[[Rights], obj
 
 def test_long_policies_add_up_and_a_denial_wins() -> None:
     many = long_rights(10).policies or ()
-    rights = Rights([*many, identity_policies.load(long_policy("b3", "Deny"))], [many[:5]])
+    rights = IdentityPolicies([*many, identity_policies.load(long_policy("b3", "Deny"))], [many[:5]])
     assert rights.is_long
     verdicts = [rights.verdict(ANN, "s3:GetObject", f"{S3_ARN}{at}/ann/k", VALUES) for at in ("b2-7", "b3-7", "b8-7")]
     assert verdicts == [Verdict.ALLOWED, Verdict.DENIED, Verdict.DENIED]
-    assert Rights(many).verdict(ANN, "s3:GetObject", f"{S3_ARN}b2-7/bob/k", VALUES) is Verdict.SILENT
+    assert IdentityPolicies(many).verdict(ANN, "s3:GetObject", f"{S3_ARN}b2-7/bob/k", VALUES) is Verdict.SILENT
 
 
 def test_others_run_while_policies_are_compiled() -> None:

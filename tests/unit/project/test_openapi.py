@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from bleepstore.auth.authz.resource import ACTIONS, Grounds
+from bleepstore.auth.authz.resource import ACTIONS, Requirement
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS
 from bleepstore.domain.errors import S3Error
 from bleepstore.s3.access.authorize import SIGNED_ONLY
@@ -23,7 +23,7 @@ OPERATIONS = operations()
 PATHS = {Level.SERVICE: "/", Level.BUCKET: "/{bucket}", Level.OBJECT: "/{bucket}/{key}"}
 STATUS = {error.code: error.status for error in errors(S3Error)}
 # What ACLs can never open to everybody.
-OF_USERS = {Grounds.SIGNED_IN, Grounds.BUCKET_OWNER, Grounds.OBJECT_OWNER}
+OF_USERS = {Requirement.SIGNED_IN, Requirement.BUCKET_OWNER, Requirement.OBJECT_OWNER}
 
 BOTH = pytest.mark.parametrize(
     ("rule", "operation"),
@@ -58,7 +58,7 @@ def test_an_operation_takes_the_query_parameters_of_its_route(rule: Rule, operat
 def test_an_operation_asks_for_the_permission_of_its_route(rule: Rule, operation: Documented) -> None:
     assert operation.node["x-iam-action"] == rule.action
     assert operation.node.get("x-iam-version-action", "") == rule.version_action
-    opens = {ACTIONS.get(action, Grounds.BUCKET_OWNER) for action in (rule.action, rule.version_action) if action}
+    opens = {ACTIONS.get(action, Requirement.BUCKET_OWNER) for action in (rule.action, rule.version_action) if action}
     signed: list[dict[str, list[str]]] = [{"signature": []}, {"presigned": []}]
     is_for_users = opens <= OF_USERS or rule.operation in SIGNED_ONLY
     assert operation.node.get("security", signed) == (signed if is_for_users else [*signed, {}])

@@ -22,7 +22,7 @@ from bleepstore.s3.parsing.headers import (
     checksum_algorithm,
     object_headers,
     read_attributes,
-    refuse_unbuilt,
+    reject_write_offset,
     response_overrides,
 )
 from bleepstore.s3.request import Headers, Query
@@ -136,9 +136,9 @@ def test_a_website_redirect_is_a_path_or_a_url() -> None:
 
 def test_a_write_at_an_offset_is_refused() -> None:
     with pytest.raises(S3NotImplemented) as refusal:
-        refuse_unbuilt(headers(x_amz_write_offset_bytes="0"))
+        reject_write_offset(headers(x_amz_write_offset_bytes="0"))
     assert refusal.value.fields["Header"] == "x-amz-write-offset-bytes"
-    refuse_unbuilt(headers(x_amz_meta_x_amz_write_offset_bytes="a name of the client's own"))
+    reject_write_offset(headers(x_amz_meta_x_amz_write_offset_bytes="a name of the client's own"))
 
 
 @pytest.mark.parametrize("name", ["CRC32", "crc64nvme", "SHA256", "SHA512", "XXHASH128"])

@@ -8,29 +8,29 @@ import pytest
 
 from bleepstore.domain.principals import Principal
 from bleepstore.s3.access import rate_counter
-from bleepstore.s3.access.rate_counter import Rate
+from bleepstore.s3.access.rate_counter import RateCounter
 from bleepstore.s3.access.rate_limits import RequestLimits, network_of
 
 
-def taken(rate: Rate, name: str, now_s: float, tries: int) -> int:
+def taken(rate: RateCounter, name: str, now_s: float, tries: int) -> int:
     return sum(rate.take(name, now_s) for _ in range(tries))
 
 
 @pytest.mark.parametrize("count", [1, 3, 10, 997, 1_000_000])
 def test_a_burst_has_as_many_requests_as_the_limit_and_a_second_later_there_are_as_many_again(count: int) -> None:
-    rate, tries = Rate(count, 1.0), min(count + 5, 2_000)
+    rate, tries = RateCounter(count, 1.0), min(count + 5, 2_000)
     assert taken(rate, "ann", 1_000_000.0, tries) == min(count, tries)
     assert taken(rate, "ann", 1_000_001.0, tries) == min(count, tries)
 
 
 def test_in_the_long_run_exactly_the_limit_is_let_through() -> None:
-    rate = Rate(10, 1.0)
+    rate = RateCounter(10, 1.0)
     allowed = sum(rate.take("ann", 100 + tick / 100) for tick in range(6_000))  # 100 a second for a minute
     assert 600 <= allowed <= 610
 
 
 def test_a_refused_request_does_not_count() -> None:
-    rate = Rate(2, 1.0)
+    rate = RateCounter(2, 1.0)
     assert taken(rate, "ann", 5.0, 1_000) == 2
     assert rate.wait_s("ann", 5.0) == pytest.approx(0.25, abs=0.26)
     assert rate.take("ann", 5.0 + rate.wait_s("ann", 5.0) + 0.001)
@@ -46,13 +46,13 @@ def test_answers_from_memory_are_limited_as_exactly_as_others() -> None:
 
 
 def test_names_do_not_count_for_each_other() -> None:
-    rate = Rate(1, 60.0)
+    rate = RateCounter(1, 60.0)
     assert all(rate.take(f"10.0.{number // 256}.{number % 256}", 7.0) for number in range(1_000))
     assert not any(rate.take(f"10.0.{number // 256}.{number % 256}", 8.0) for number in range(1_000))
 
 
 def test_processes_that_are_forked_later_count_together() -> None:
-    rate = Rate(100, 60.0)
+    rate = RateCounter(100, 60.0)
     for _ in range(2):  # one after the other, because two additions at one instant may count as one
         pid = os.fork()
         if pid == 0:
@@ -63,7 +63,7 @@ def test_processes_that_are_forked_later_count_together() -> None:
 
 def test_more_names_than_slots_evict_those_that_were_quiet_for_longest(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rate_counter, "_MASK", 0x7)  # one neighbourhood for all
-    rate = Rate(1, 60.0)
+    rate = RateCounter(1, 60.0)
     assert all(rate.take(f"name {number}", 10.0 + number) for number in range(8))
     assert not rate.take("name 7", 18.0)
     assert rate.take("name 8", 18.0)  # in the slot of name 0

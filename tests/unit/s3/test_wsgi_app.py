@@ -14,13 +14,13 @@ from bleepstore.domain.types import Health
 from bleepstore.observe.endpoints import service_blueprint
 from bleepstore.observe.health import HealthChecks
 from bleepstore.observe.metrics.registry import NoMetrics
-from bleepstore.s3.wsgi_app import Front
+from bleepstore.s3.wsgi_app import WsgiApp
 
 CALLERS = 8
 SIGNED = {"HTTP_AUTHORIZATION": "AWS4-HMAC-SHA256 Credential=…"}
 
 
-def front(made: list[Any], *, ok: bool = True, is_watched: bool = True) -> Front:
+def front(made: list[Any], *, ok: bool = True, is_watched: bool = True) -> WsgiApp:
     """One whose Flask answers service paths only, and is noted in `made`."""
     health = HealthChecks({"metadata": lambda: Health(ok=ok)}) if is_watched else None
 
@@ -30,7 +30,7 @@ def front(made: list[Any], *, ok: bool = True, is_watched: bool = True) -> Front
         made.append(application)
         return application
 
-    return Front(make, None, health, ("s3.example.com",))
+    return WsgiApp(make, None, health, ("s3.example.com",))
 
 
 def call(application: Callable[..., Any], path: str, method: str = "GET", **further: str) -> tuple[int, Any, bytes]:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.config import load_config
-from bleepstore.server.recovery import sort_beside_data
+from bleepstore.server.recovery import use_data_dir_for_temp_files
 
 
 def test_a_migration_sorts_in_the_data_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -16,11 +16,11 @@ def test_a_migration_sorts_in_the_data_directory(tmp_path: Path, monkeypatch: py
     monkeypatch.setenv("SQLITE_TMPDIR", "")  # so that it is as before afterwards
     monkeypatch.delenv("SQLITE_TMPDIR")
     config = load_config({"data_dir": str(tmp_path)}, {})
-    sort_beside_data(config)
+    use_data_dir_for_temp_files(config)
     assert os.environ["SQLITE_TMPDIR"] == str(config.data_dir) == str(tmp_path)
 
 
 def test_an_operator_may_name_another_place_for_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SQLITE_TMPDIR", "/elsewhere")
-    sort_beside_data(load_config({"data_dir": str(tmp_path)}, {}))
+    use_data_dir_for_temp_files(load_config({"data_dir": str(tmp_path)}, {}))
     assert os.environ["SQLITE_TMPDIR"] == "/elsewhere"

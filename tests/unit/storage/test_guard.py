@@ -9,7 +9,7 @@ import apsw
 import pytest
 
 from bleepstore.storage.base import ObjectStorage
-from bleepstore.storage.guard import LOOK_EVERY_S, Guarded
+from bleepstore.storage.guard import CHECK_INTERVAL_S, GuardedBackend
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.sqlite.backend import SqliteStorage
 from tests.contract.storage_contract import SHORT, put, read_all
@@ -24,7 +24,7 @@ class KnowsThePlace:
         if self.below.read_mark() is None:
             self.below.write_mark(b"mine")
 
-    def why_unsettled(self, name: str) -> str:
+    def why_suspended(self, name: str) -> str:
         return ""
 
 
@@ -39,7 +39,7 @@ def test_health_recovers_without_a_request(tmp_path: Path, kind: str, has_mark: 
     )
     custodian = KnowsThePlace()
     custodian.below = below
-    storage = Guarded("main", below, custodian, monotonic=lambda: now_s[0])
+    storage = GuardedBackend("main", below, custodian, monotonic=lambda: now_s[0])
     storage.open()
     ref = put(storage, SHORT)
     below.settle(10)
@@ -52,7 +52,7 @@ def test_health_recovers_without_a_request(tmp_path: Path, kind: str, has_mark: 
     if not has_mark:
         forget_mark(place)
     for _ in range(3):
-        now_s[0] += 10 * LOOK_EVERY_S
+        now_s[0] += 10 * CHECK_INTERVAL_S
         storage.check()
     assert below.is_current()
     assert below.read_mark() == b"mine"

@@ -14,7 +14,7 @@ import pytest
 from bleepstore.cli import lifecycle
 from bleepstore.config import ConfigError, load_config
 from bleepstore.config.sources import SECRET_FILES
-from bleepstore.core.export.file_reader import ImportRefused, checked, parse
+from bleepstore.core.export.file_reader import ImportRefused, open_checked, parse
 from bleepstore.server.certificate import check_certificate
 from bleepstore.server.worker import _tls_context
 from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
@@ -103,14 +103,17 @@ def test_a_service_account_of_google_is_read(tmp_path: Path, way: str) -> None:
 
 @pytest.mark.parametrize("way", WAYS)
 def test_an_export_has_the_same_records(tmp_path: Path, way: str) -> None:
-    with saved_as(way, EXPORT, tmp_path / "input") as path, checked(path) as file:
+    with saved_as(way, EXPORT, tmp_path / "input") as path, open_checked(path) as file:
         assert [parse(line) for _, line in file.numbered()] == [parse(line) for line in EXPORT.encode().splitlines()]
 
 
 def test_a_compressed_export_may_be_utf_16_and_its_errors_count_empty_lines(tmp_path: Path) -> None:
     first, _, *rest = EXPORT.splitlines(keepends=True)
     (tmp_path / "input").write_bytes(gzip.compress(ENCODED["powershell"]("".join(["\n", first, '\n{"a" 1}\n', *rest]))))
-    with pytest.raises(ImportRefused, match="line 4: is not valid JSON at column 6"), checked(str(tmp_path / "input")):
+    with (
+        pytest.raises(ImportRefused, match="line 4: is not valid JSON at column 6"),
+        open_checked(str(tmp_path / "input")),
+    ):
         pass
 
 

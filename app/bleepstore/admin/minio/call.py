@@ -198,14 +198,14 @@ def status(is_enabled: bool) -> str:
     return "enabled" if is_enabled else "disabled"
 
 
-def answer(value: object = None) -> S3Response:
+def json_response(value: object = None) -> S3Response:
     """Return a 200 response with `value` as JSON, or with no body if `value` is None."""
     if value is None:
         return S3Response()
     return S3Response(200, [("Content-Type", "application/json")], json.dumps(value).encode())
 
 
-def done() -> S3Response:
+def no_content() -> S3Response:
     """Return 204 No Content, which the clients expect for some changes."""
     return S3Response(204)
 

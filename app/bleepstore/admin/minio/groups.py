@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.admin.minio.call import NO_USER, Call, MinioError, absent, answer, joined, status
+from bleepstore.admin.minio.call import NO_USER, Call, MinioError, absent, joined, json_response, status
 from bleepstore.core.identities import groups, minio_users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group
@@ -27,7 +27,7 @@ def update(call: Call) -> S3Response:
             minio_users.add_members(call.identities, call.by, name, members, call.now_ms)
         except NoSuchEntity as error:
             raise absent(NO_USER, error.message) from None
-        return answer()
+        return json_response()
     call.permissions.require("admin:RemoveUserFromGroup")
     if members:
         call.permissions.as_iam("RemoveUserFromGroup", Group, name)
@@ -36,7 +36,7 @@ def update(call: Call) -> S3Response:
             minio_users.remove_members(call.identities, call.by, name, members)
         except NoSuchEntity as error:
             raise absent(NO_USER, error.message) from None
-        return answer()
+        return json_response()
     call.permissions.delete(Group, name)
     try:
         groups.delete_group(call.identities, call.by, name, with_policies=True)
@@ -44,18 +44,18 @@ def update(call: Call) -> S3Response:
         raise MinioError(
             "XMinioAdminGroupNotEmpty", 400, f"The group {name} still has members. Remove them first."
         ) from None
-    return answer()
+    return json_response()
 
 
 def list_all(call: Call) -> S3Response:
     call.permissions.as_iam("ListGroups", Group)
-    return answer([group.name for group in call.identities.all(Group)])
+    return json_response([group.name for group in call.identities.all(Group)])
 
 
 def info(call: Call) -> S3Response:
     call.permissions.as_iam("GetGroup", Group, call.need("group"))
     group = call.identities.need(Group, call.need("group"))
-    return answer(
+    return json_response(
         {
             "name": group.name,
             "status": status(group.is_enabled),
@@ -71,4 +71,4 @@ def set_status(call: Call) -> S3Response:
     call.permissions.require("admin:EnableGroup" if is_enabled else "admin:DisableGroup")
     call.permissions.switch_group(call.need("group"), is_enabled=is_enabled)
     groups.enable_group(call.identities, call.by, call.need("group"), is_enabled=is_enabled)
-    return answer()
+    return json_response()

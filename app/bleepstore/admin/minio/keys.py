@@ -10,8 +10,8 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from bleepstore import runtime
-from bleepstore.admin.minio.call import NO_KEY, BadRequest, Call, Fields, MinioError, done, read_status
-from bleepstore.admin.minio.policies import readable
+from bleepstore.admin.minio.call import NO_KEY, BadRequest, Call, Fields, MinioError, no_content, read_status
+from bleepstore.admin.minio.policies import to_identity_policy
 from bleepstore.core.identities import users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import ROOT, AccessKey, User
@@ -77,14 +77,14 @@ def update(call: Call) -> S3Response:
         expires_ms=expires_ms,
         never_expires=bool(expiration) and expires_ms is None,
     )
-    return done()
+    return no_content()
 
 
 def delete(call: Call) -> S3Response:
     key = _need(call)
     call.permissions.as_iam("DeleteAccessKey", User, key.user)
     users.delete_key(call.identities, call.by, key.name)
-    return done()
+    return no_content()
 
 
 def info(call: Call) -> S3Response:
@@ -174,7 +174,7 @@ def _policy(fields: Fields, name: str) -> str | None:
         return None
     if value in _NO_POLICY:
         return ""
-    return readable(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
+    return to_identity_policy(value if isinstance(value, str) else json.dumps(value, ensure_ascii=False))
 
 
 def _expiry(call: Call, text: str) -> int | None:

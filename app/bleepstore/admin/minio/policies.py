@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from bleepstore import runtime
-from bleepstore.admin.minio.call import NO_GROUP, NO_POLICY, BadRequest, Call, Fields, absent, answer
+from bleepstore.admin.minio.call import NO_GROUP, NO_POLICY, BadRequest, Call, Fields, absent, json_response
 from bleepstore.core.identities import minio_users, policies
 from bleepstore.core.identities.directory import BUILT_IN
 from bleepstore.domain.dates import iso_date
-from bleepstore.domain.identities import Group, Holder, ManagedPolicy, User
+from bleepstore.domain.identities import Group, ManagedPolicy, PolicyTarget, User
 from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.domain.policy.parser import with_aws_id
 from bleepstore.s3.request import S3Response
@@ -28,11 +28,11 @@ _ENTITIES = (
 def put(call: Call) -> S3Response:
     """Create or replace a policy."""
     call.permissions.put_policy(call.need("name"))
-    policies.put_policy(call.identities, call.by, call.need("name"), readable(call.text()), call.now_ms)
-    return answer()
+    policies.put_policy(call.identities, call.by, call.need("name"), to_identity_policy(call.text()), call.now_ms)
+    return json_response()
 
 
-def readable(text: str) -> str:
+def to_identity_policy(text: str) -> str:
     """Convert a MinIO policy to a valid identity policy: rename "ID" to "Id", and drop wildcard principals.
 
     MinIO ignores principals in identity policies, and many such policies were adapted from bucket policies.
@@ -56,14 +56,14 @@ def remove(call: Call) -> S3Response:
     if _need(call, name).is_builtin:
         raise BadRequest(f"The policy {name} comes with the server and cannot be removed.")
     policies.delete_policy(call.identities, call.by, name)
-    return answer()
+    return json_response()
 
 
 def list_all(call: Call) -> S3Response:
     call.permissions.as_iam("ListPolicies", ManagedPolicy)
     found = {**BUILT_IN, **{each.name: each for each in call.identities.all(ManagedPolicy)}}
     names = (name for name in sorted(found) if not call.permissions.is_denied("GetPolicyVersion", ManagedPolicy, name))
-    return answer({name: json.loads(found[name].document) for name in runtime.paced(names)})
+    return json_response({name: json.loads(found[name].document) for name in runtime.paced(names)})
 
 
 def info(call: Call) -> S3Response:
@@ -72,8 +72,8 @@ def info(call: Call) -> S3Response:
     policy = _need(call, call.need("name"))
     document = json.loads(policy.document)
     if call.get("v") != "2":
-        return answer(document)
-    return answer(
+        return json_response(document)
+    return json_response(
         {
             "PolicyName": policy.name,
             "Policy": document,
@@ -86,9 +86,9 @@ def info(call: Call) -> S3Response:
 def replace(call: Call) -> S3Response:
     """Replace all policies of a user or group. Older clients call this for `mc admin policy set`."""
     names = [name for name in call.get("policyName").split(",") if name]
-    of: type[Holder] = Group if call.get("isGroup") == "true" else User
+    of: type[PolicyTarget] = Group if call.get("isGroup") == "true" else User
     _change(call, of, call.need("userOrGroup"), names, lambda _: names)
-    return answer()
+    return json_response()
 
 
 def attach(call: Call) -> S3Response:
@@ -148,11 +148,11 @@ def _of_group(group: Group) -> dict[str, Any]:
     return {"group": group.name, "policies": list(group.policies)}
 
 
-def _having(policy: str, holders: Iterable[Holder]) -> list[str]:
+def _having(policy: str, holders: Iterable[PolicyTarget]) -> list[str]:
     return [each.name for each in holders if policy in each.policies]
 
 
-def _holder(fields: Fields) -> tuple[type[Holder], str]:
+def _holder(fields: Fields) -> tuple[type[PolicyTarget], str]:
     """Return the type and name of the user or group that the request names. Raises: BadRequest."""
     user, group = fields.text("user"), fields.text("group")
     if bool(user) == bool(group):
@@ -162,7 +162,7 @@ def _holder(fields: Fields) -> tuple[type[Holder], str]:
 
 def _change(
     call: Call,
-    of: type[Holder],
+    of: type[PolicyTarget],
     name: str,
     named: Sequence[str],
     edit_names: Callable[[Sequence[str]], Iterable[str]],

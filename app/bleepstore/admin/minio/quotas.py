@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bleepstore.admin.minio.call import BadRequest, Call, NoSuchOperation, answer
+from bleepstore.admin.minio.call import BadRequest, Call, NoSuchOperation, json_response
 from bleepstore.core.buckets import quotas
 from bleepstore.s3.request import S3Response
 
@@ -17,11 +17,11 @@ def put(call: Call) -> S3Response:
     store = call.request.store
     max_bytes = fields.number("size") or fields.number("quota") or None
     quotas.set_bucket_quota(store, bucket, max_bytes, quotas.bucket_quota(store, bucket).max_objects)
-    return answer()
+    return json_response()
 
 
 def info(call: Call) -> S3Response:
     max_bytes = quotas.bucket_quota(call.request.store, call.need("bucket")).max_bytes
     if max_bytes is None:
-        return answer({"quota": 0, "size": 0})
-    return answer({"quota": max_bytes, "size": max_bytes, "quotatype": "hard"})
+        return json_response({"quota": 0, "size": 0})
+    return json_response({"quota": max_bytes, "size": max_bytes, "quotatype": "hard"})

@@ -6,8 +6,8 @@ import os
 import time
 
 from bleepstore import runtime
-from bleepstore.admin.minio.call import Call, NoSuchOperation, answer
-from bleepstore.observe.metrics.process_collector import begun_s
+from bleepstore.admin.minio.call import Call, NoSuchOperation, json_response
+from bleepstore.observe.metrics.process_collector import start_time_s
 from bleepstore.s3.request import S3Response
 from bleepstore.version import __version__
 
@@ -21,10 +21,10 @@ def info(call: Call) -> S3Response:
         "endpoint": request.headers.get("host") or "",
         "scheme": "https" if request.is_secure else "http",
         # The uptime of the master process, which is this worker's parent.
-        "uptime": int(time.time() - begun_s(os.getppid())),
+        "uptime": int(time.time() - start_time_s(os.getppid())),
         "version": f"BleepStore {__version__}",
     }
-    return answer(
+    return json_response(
         {
             "mode": "online",
             "buckets": {"count": usage.buckets},

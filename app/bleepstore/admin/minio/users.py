@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bleepstore import runtime
-from bleepstore.admin.minio.call import Call, answer, joined, read_status, status
+from bleepstore.admin.minio.call import Call, joined, json_response, read_status, status
 from bleepstore.core.identities import minio_users, users
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import User
@@ -21,14 +21,14 @@ def add(call: Call) -> S3Response:
     minio_users.put_account(
         call.identities, call.by, name, fields.text("secretKey"), call.now_ms, is_enabled=is_enabled
     )
-    return answer()
+    return json_response()
 
 
 def remove(call: Call) -> S3Response:
     name = call.user_name(call.need("accessKey"))
     call.permissions.delete(User, name)
     minio_users.delete_account(call.identities, call.by, name)
-    return answer()
+    return json_response()
 
 
 def set_status(call: Call) -> S3Response:
@@ -37,7 +37,7 @@ def set_status(call: Call) -> S3Response:
     name = call.user_name(call.need("accessKey"))
     call.permissions.switch_user(name)
     users.enable_user(call.identities, call.by, name, is_enabled=is_enabled)
-    return answer()
+    return json_response()
 
 
 def info(call: Call) -> S3Response:
@@ -46,7 +46,7 @@ def info(call: Call) -> S3Response:
     user = call.identities.user(name)
     if user is None:
         raise NoSuchEntity(f"There is no user {name}.")
-    return answer(_described(user))
+    return json_response(_described(user))
 
 
 def list_all(call: Call) -> S3Response:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from bleepstore.auth.authz.identity_policies import S3_ARN, Rights
+from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
 from bleepstore.domain.policy.model import Policy, Statement
 from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 
@@ -17,7 +17,7 @@ _PREFIX: Final = "admin:"
 _ALL_OF_S3: Final = f"{S3_ARN}*"  # the resource that MinIO's policies use for admin actions, if they name one
 
 
-def allow(rights: Rights, action: str, values: Values) -> bool:
+def allow(rights: IdentityPolicies, action: str, values: Values) -> bool:
     """Return whether the identity's policies and each of its limits allow the action, and none of them denies it."""
     sets = rights.limits if rights.policies is None else (rights.policies, *rights.limits)
     return all(_allow(rights.each(policies), action.lower(), values) for policies in sets)

@@ -15,8 +15,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from bleepstore.auth.authz import resource
-from bleepstore.auth.authz.identity_policies import S3_ARN, Rights
-from bleepstore.auth.authz.resource import Circumstances
+from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
+from bleepstore.auth.authz.resource import RequestContext
 from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.patterns import Values, no_values
 from bleepstore.domain.principals import Principal
@@ -24,7 +24,7 @@ from bleepstore.domain.types import Bucket, Version
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Member:
+class IamIdentity:
     """An IAM identity and its permissions. `account` is the root user of its account.
 
     `values` holds the condition keys that the identity adds to its requests, by lower-case name. A value of None means
@@ -33,7 +33,7 @@ class Member:
 
     arn: str
     account: Principal
-    rights: Rights
+    rights: IdentityPolicies
     user: str = ""
     roles: frozenset[str] = frozenset()
     values: Mapping[str, tuple[str, ...] | None] = field(default_factory=dict)
@@ -45,7 +45,7 @@ class Member:
         bucket: Bucket | None,
         version: Version | None,
         key: str | None,
-        context: Circumstances | None,
+        context: RequestContext | None,
     ) -> bool:
         """Implement `resource.permits` for this identity."""
         also = resource.ALSO_NEEDS.get(action)
@@ -72,14 +72,18 @@ class Member:
             return False
         if by_policy:
             return True
-        return resource.permits(self.account, action, self._judged(principal, bucket), version, key, context)
+        return resource.permits(
+            self.account, action, self._bucket_for_account(principal, bucket), version, key, context
+        )
 
     def permits_on_keys(
-        self, principal: Principal, action: str, bucket: Bucket, context: Circumstances, late: tuple[str, ...] = ()
+        self, principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
     ) -> Callable[[str, Values], bool]:
         """Implement `resource.permits_on_keys` for this identity."""
         decide = self.rights.ruling(principal, action, resource.values_of(bucket, None, context), late)
-        by_account = resource.permits_on_keys(self.account, action, self._judged(principal, bucket), context, late)
+        by_account = resource.permits_on_keys(
+            self.account, action, self._bucket_for_account(principal, bucket), context, late
+        )
         by_policy = resource.policy_on_keys(principal, action, bucket, context, late)
         is_own_bucket = bucket.owner_id == principal.id
 
@@ -94,8 +98,8 @@ class Member:
 
         return permits
 
-    def permits_beside(
-        self, principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: Circumstances
+    def permits_with_write(
+        self, principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: RequestContext
     ) -> bool:
         """Implement `resource.permits_with_write` for this identity. The caller has already checked for a Deny."""
         if self.allows(principal, action, bucket, key, context):
@@ -103,17 +107,17 @@ class Member:
         if bucket.owner_id == principal.id:
             return False
         own = self._verdict(principal, action, bucket, None, key, context)
-        return own is Verdict.ALLOWED and resource.permits_beside(self.account, action, write, bucket, key, context)
+        return own is Verdict.ALLOWED and resource.permits_with_write(self.account, action, write, bucket, key, context)
 
     def denies(
-        self, principal: Principal, action: str, bucket: Bucket, key: str | None, context: Circumstances
+        self, principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext
     ) -> bool:
         """Return whether a statement in the identity's own policies or limits denies the action."""
         values = resource.values_of(bucket, None, context)
         return self.rights.deny(principal, action, _arn(bucket.name, key), values, context.late_keys())
 
     def allows(
-        self, principal: Principal, action: str, bucket: Bucket, key: str | None, context: Circumstances
+        self, principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext
     ) -> bool:
         """Implement `resource.allows` for this identity."""
         own = self._verdict(principal, action, bucket, None, key, context)
@@ -127,11 +131,11 @@ class Member:
         )
 
     def is_within_limits(
-        self, principal: Principal, action: str, bucket: Bucket, key: str, context: Circumstances
+        self, principal: Principal, action: str, bucket: Bucket, key: str, context: RequestContext
     ) -> bool:
         """Return whether the identity's limits, such as a session policy, allow the action, ignoring its policies."""
         values = resource.values_of(bucket, None, context)
-        limits = Rights(None, self.rights.limits)
+        limits = IdentityPolicies(None, self.rights.limits)
         return limits.verdict(principal, action, _arn(bucket.name, key), values, context.late_keys()) is Verdict.ALLOWED
 
     def might_permit(self, principal: Principal, action: str, bucket: Bucket) -> bool:
@@ -140,7 +144,7 @@ class Member:
             return False
         return bucket.owner_id == principal.id or resource.might_permit(self.account, action, bucket)
 
-    def _judged(self, principal: Principal, bucket: Bucket) -> Bucket:
+    def _bucket_for_account(self, principal: Principal, bucket: Bucket) -> Bucket:
         """Return the bucket to use when checking the permissions of the identity's account.
 
         If the account owns the bucket, the policy is removed, because it has already been evaluated for the identity.
@@ -172,7 +176,7 @@ class Member:
         bucket: Bucket | None,
         version: Version | None,
         key: str | None,
-        context: Circumstances | None,
+        context: RequestContext | None,
     ) -> Verdict:
         rights = self.rights
         if rights.is_long and context is None:

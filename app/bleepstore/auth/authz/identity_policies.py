@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from bleepstore.domain.policy.model import Policy, Ruling, Verdict
+from bleepstore.domain.policy.model import Policy, PolicyEvaluator, Verdict
 from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.principals import Principal
 from bleepstore.runtime import paced
@@ -21,7 +21,7 @@ YIELD_ABOVE_CHARS = 32_768
 Decide = Callable[[str, Values | None], Verdict]
 
 
-class Rights:
+class IdentityPolicies:
     """An identity's policies, whose permissions add up, and the limits that restrict them.
 
     If `policies` is None, the identity has all the permissions of its account. A limit is a set of policies: session
@@ -48,7 +48,7 @@ class Rights:
         return self.ruling(principal, action, values, late)(arn, None)
 
     def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Decide:
-        """Return a function that decides one action for any resource. The arguments are those of `Ruling`."""
+        """Return a function that decides one action for any resource. The arguments are those of `PolicyEvaluator`."""
 
         rule = _YieldingRuling if self.is_long else _ruling
         own = None if self.policies is None else rule(self.policies, principal, action, values, late)
@@ -113,10 +113,10 @@ class Rights:
 
 def _ruling(
     policies: Sequence[Policy], principal: Principal, action: str, values: Values, late: tuple[str, ...]
-) -> Ruling:
+) -> PolicyEvaluator:
     lower = action.lower()
     matching = [each for policy in policies for each in policy.statements if each.is_about(principal, lower)]
-    return Ruling(matching, values, late)
+    return PolicyEvaluator(matching, values, late)
 
 
 class _YieldingRuling:

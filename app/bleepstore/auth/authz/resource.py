@@ -38,7 +38,7 @@ BUCKET_OWNER_PREFERRED = "BucketOwnerPreferred"
 OBJECT_WRITER = "ObjectWriter"
 
 
-class Circumstances(Protocol):
+class RequestContext(Protocol):
     """The facts about a request that a policy's conditions can test, besides principal, action and resource.
 
     `policy_value` returns the values of the condition key `name`, or None if the request does not have that key.
@@ -54,7 +54,7 @@ class Circumstances(Protocol):
         """Return the bucket name in the request, whether or not the bucket exists, or "" if there is none."""
 
 
-class Grounds(enum.IntEnum):
+class Requirement(enum.IntEnum):
     """The ownership or ACL permission that an action requires when the bucket policy does not decide.
 
     The bucket owner has all BUCKET_* permissions, regardless of the bucket's ACL.
@@ -73,54 +73,54 @@ class Grounds(enum.IntEnum):
 
 
 # Actions that are not listed require Requirement.BUCKET_OWNER.
-ACTIONS: dict[str, Grounds] = {
-    "s3:ListAllMyBuckets": Grounds.SIGNED_IN,
-    "s3:CreateBucket": Grounds.SIGNED_IN,
-    "s3:ListBucket": Grounds.BUCKET_READ,
-    "s3:ListBucketVersions": Grounds.BUCKET_READ,
-    "s3:ListBucketMultipartUploads": Grounds.BUCKET_READ,
-    "s3:PutObject": Grounds.BUCKET_WRITE,
-    "s3:DeleteObject": Grounds.BUCKET_WRITE,
-    "s3:GetBucketAcl": Grounds.BUCKET_READ_ACP,
-    "s3:PutBucketAcl": Grounds.BUCKET_WRITE_ACP,
-    "s3:GetObject": Grounds.OBJECT_READ,
-    "s3:GetObjectVersion": Grounds.OBJECT_READ,
-    "s3:GetObjectAttributes": Grounds.OBJECT_READ,
-    "s3:GetObjectVersionAttributes": Grounds.OBJECT_READ,
-    "s3:GetObjectAcl": Grounds.OBJECT_READ_ACP,
-    "s3:GetObjectVersionAcl": Grounds.OBJECT_READ_ACP,
-    "s3:PutObjectAcl": Grounds.OBJECT_WRITE_ACP,
-    "s3:PutObjectVersionAcl": Grounds.OBJECT_WRITE_ACP,
-    "s3:GetObjectTagging": Grounds.OBJECT_OWNER,
-    "s3:GetObjectVersionTagging": Grounds.OBJECT_OWNER,
-    "s3:PutObjectTagging": Grounds.OBJECT_OWNER,
-    "s3:PutObjectVersionTagging": Grounds.OBJECT_OWNER,
-    "s3:DeleteObjectTagging": Grounds.OBJECT_OWNER,
-    "s3:DeleteObjectVersionTagging": Grounds.OBJECT_OWNER,
-    "s3:GetObjectTorrent": Grounds.OBJECT_READ,
-    "s3:GetObjectRetention": Grounds.OBJECT_OWNER,
-    "s3:PutObjectRetention": Grounds.OBJECT_OWNER,
-    "s3:GetObjectLegalHold": Grounds.OBJECT_OWNER,
-    "s3:PutObjectLegalHold": Grounds.OBJECT_OWNER,
-    "s3:GetObjectAnnotation": Grounds.OBJECT_OWNER,
-    "s3:ListObjectAnnotations": Grounds.OBJECT_OWNER,
-    "s3:PutObjectAnnotation": Grounds.OBJECT_OWNER,
-    "s3:DeleteObjectAnnotation": Grounds.OBJECT_OWNER,
-    "s3:UpdateObjectEncryption": Grounds.OBJECT_OWNER,
+ACTIONS: dict[str, Requirement] = {
+    "s3:ListAllMyBuckets": Requirement.SIGNED_IN,
+    "s3:CreateBucket": Requirement.SIGNED_IN,
+    "s3:ListBucket": Requirement.BUCKET_READ,
+    "s3:ListBucketVersions": Requirement.BUCKET_READ,
+    "s3:ListBucketMultipartUploads": Requirement.BUCKET_READ,
+    "s3:PutObject": Requirement.BUCKET_WRITE,
+    "s3:DeleteObject": Requirement.BUCKET_WRITE,
+    "s3:GetBucketAcl": Requirement.BUCKET_READ_ACP,
+    "s3:PutBucketAcl": Requirement.BUCKET_WRITE_ACP,
+    "s3:GetObject": Requirement.OBJECT_READ,
+    "s3:GetObjectVersion": Requirement.OBJECT_READ,
+    "s3:GetObjectAttributes": Requirement.OBJECT_READ,
+    "s3:GetObjectVersionAttributes": Requirement.OBJECT_READ,
+    "s3:GetObjectAcl": Requirement.OBJECT_READ_ACP,
+    "s3:GetObjectVersionAcl": Requirement.OBJECT_READ_ACP,
+    "s3:PutObjectAcl": Requirement.OBJECT_WRITE_ACP,
+    "s3:PutObjectVersionAcl": Requirement.OBJECT_WRITE_ACP,
+    "s3:GetObjectTagging": Requirement.OBJECT_OWNER,
+    "s3:GetObjectVersionTagging": Requirement.OBJECT_OWNER,
+    "s3:PutObjectTagging": Requirement.OBJECT_OWNER,
+    "s3:PutObjectVersionTagging": Requirement.OBJECT_OWNER,
+    "s3:DeleteObjectTagging": Requirement.OBJECT_OWNER,
+    "s3:DeleteObjectVersionTagging": Requirement.OBJECT_OWNER,
+    "s3:GetObjectTorrent": Requirement.OBJECT_READ,
+    "s3:GetObjectRetention": Requirement.OBJECT_OWNER,
+    "s3:PutObjectRetention": Requirement.OBJECT_OWNER,
+    "s3:GetObjectLegalHold": Requirement.OBJECT_OWNER,
+    "s3:PutObjectLegalHold": Requirement.OBJECT_OWNER,
+    "s3:GetObjectAnnotation": Requirement.OBJECT_OWNER,
+    "s3:ListObjectAnnotations": Requirement.OBJECT_OWNER,
+    "s3:PutObjectAnnotation": Requirement.OBJECT_OWNER,
+    "s3:DeleteObjectAnnotation": Requirement.OBJECT_OWNER,
+    "s3:UpdateObjectEncryption": Requirement.OBJECT_OWNER,
 }
 
 _BUCKET_PERMISSION = {
-    Grounds.BUCKET_READ: Permission.READ,
-    Grounds.BUCKET_WRITE: Permission.WRITE,
-    Grounds.BUCKET_READ_ACP: Permission.READ_ACP,
-    Grounds.BUCKET_WRITE_ACP: Permission.WRITE_ACP,
+    Requirement.BUCKET_READ: Permission.READ,
+    Requirement.BUCKET_WRITE: Permission.WRITE,
+    Requirement.BUCKET_READ_ACP: Permission.READ_ACP,
+    Requirement.BUCKET_WRITE_ACP: Permission.WRITE_ACP,
 }
 _OBJECT_PERMISSION = {
-    Grounds.OBJECT_READ: Permission.READ,
-    Grounds.OBJECT_READ_ACP: Permission.READ_ACP,
-    Grounds.OBJECT_WRITE_ACP: Permission.WRITE_ACP,
+    Requirement.OBJECT_READ: Permission.READ,
+    Requirement.OBJECT_READ_ACP: Permission.READ_ACP,
+    Requirement.OBJECT_WRITE_ACP: Permission.WRITE_ACP,
 }
-_OBJECT_REQUIREMENTS = frozenset({*_OBJECT_PERMISSION, Grounds.OBJECT_OWNER})
+_OBJECT_REQUIREMENTS = frozenset({*_OBJECT_PERMISSION, Requirement.OBJECT_OWNER})
 
 
 # Anyone who can replace the policy controls the bucket, so a policy can neither grant these actions to other accounts
@@ -139,7 +139,7 @@ def permits(
     bucket: Bucket | None,
     version: Version | None = None,
     key: str | None = None,
-    context: Circumstances | None = None,
+    context: RequestContext | None = None,
 ) -> bool:
     """Return whether `principal` may perform `action`.
 
@@ -149,8 +149,8 @@ def permits(
     """
     if principal.member is not None:
         return principal.member.permits(principal, action, bucket, version, key, context)
-    requirement = ACTIONS.get(action, Grounds.BUCKET_OWNER)
-    if requirement is Grounds.SIGNED_IN:
+    requirement = ACTIONS.get(action, Requirement.BUCKET_OWNER)
+    if requirement is Requirement.SIGNED_IN:
         return not principal.is_anonymous
     if bucket is None:
         return False
@@ -177,7 +177,7 @@ def permits(
 
 
 def permits_on_keys(
-    principal: Principal, action: str, bucket: Bucket, context: Circumstances, late: tuple[str, ...] = ()
+    principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
 ) -> Callable[[str, Values], bool]:
     """Return a function that evaluates `permits` for one object action on any key in the bucket.
 
@@ -192,7 +192,7 @@ def permits_on_keys(
 
 
 def policy_on_keys(
-    principal: Principal, action: str, bucket: Bucket, context: Circumstances, late: tuple[str, ...] = ()
+    principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
 ) -> Callable[[str, Values], bool | None]:
     """Return a function like that of `permits_on_keys`, which evaluates only the bucket policy.
 
@@ -211,19 +211,19 @@ def policy_on_keys(
     return lambda key, values: decisions[ruling.verdict(f"{bucket.name}/{key}", values)]
 
 
-def may_list(principal: Principal, bucket: Bucket, key: str, context: Circumstances) -> bool:
+def may_list(principal: Principal, bucket: Bucket, key: str, context: RequestContext) -> bool:
     """Return whether the caller may list the bucket with `key` as the prefix, and thus learn that the key is absent."""
-    return permits(principal, "s3:ListBucket", bucket, None, None, With(context, {"s3:prefix": (key,)}))
+    return permits(principal, "s3:ListBucket", bucket, None, None, ContextOverride(context, {"s3:prefix": (key,)}))
 
 
-class With:
+class ContextOverride:
     """A request context that overrides the values of some condition keys.
 
     It is used for checks whose values differ from the request's own parameters, such as the version ID of a copy
     source. `values` has lower-case names, and None means that the key is absent.
     """
 
-    def __init__(self, context: Circumstances, values: Mapping[str, tuple[str, ...] | None]) -> None:
+    def __init__(self, context: RequestContext, values: Mapping[str, tuple[str, ...] | None]) -> None:
         self._context, self._values = context, values
 
     def policy_value(self, name: str, version: Version | None) -> tuple[str, ...] | None:
@@ -237,8 +237,8 @@ class With:
         return self._context.bucket_name()
 
 
-def permits_beside(
-    principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: Circumstances
+def permits_with_write(
+    principal: Principal, action: str, write: str, bucket: Bucket, key: str, context: RequestContext
 ) -> bool:
     """Return whether a caller who may `write` an object may also perform `action` (set tags or an ACL) in that write.
 
@@ -248,13 +248,13 @@ def permits_beside(
     if denies(principal, action, bucket, key, context):
         return False
     if principal.member is not None:
-        return principal.member.permits_beside(principal, action, write, bucket, key, context)
+        return principal.member.permits_with_write(principal, action, write, bucket, key, context)
     return permits(principal, write, without_policy(bucket), None, key) or allows(
         principal, action, bucket, key, context
     )
 
 
-def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, context: Circumstances) -> bool:
+def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext) -> bool:
     """Return whether a statement in the bucket policy or in the caller's own policies denies `action`.
 
     A Deny overrides every other permission. A public policy counts as a Deny of all actions for callers that the public
@@ -267,7 +267,7 @@ def denies(principal: Principal, action: str, bucket: Bucket, key: str | None, c
     return policy_verdict(principal, action, bucket, key, context) is Verdict.DENIED
 
 
-def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, context: Circumstances) -> bool:
+def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext) -> bool:
     """Return whether the bucket policy or the caller's own policies allow `action`, ignoring ownership and ACLs."""
     from bleepstore.domain.policy.model import Verdict
 
@@ -276,7 +276,7 @@ def allows(principal: Principal, action: str, bucket: Bucket, key: str | None, c
     return policy_verdict(principal, action, bucket, key, context) is Verdict.ALLOWED
 
 
-def initiator_may(principal: Principal, action: str, bucket: Bucket, key: str, context: Circumstances) -> bool:
+def initiator_may(principal: Principal, action: str, bucket: Bucket, key: str, context: RequestContext) -> bool:
     """Return whether the initiator of a multipart upload may perform `action` on it: list its parts or abort it.
 
     The initiator needs no permission, but a policy can deny the action. An access key or session whose limits do not
@@ -304,12 +304,12 @@ def might_permit(principal: Principal, action: str, bucket: Bucket) -> bool:
     )
 
 
-def pays(principal: Principal, bucket: Bucket, context: Circumstances | None) -> bool:
+def pays(principal: Principal, bucket: Bucket, context: RequestContext | None) -> bool:
     """Return whether a non-owner satisfies Requester Pays: either it is disabled, or the caller agrees to pay."""
     return REQUEST_PAYMENT_DOCUMENT not in bucket.documents or agrees_to_pay(principal, context)
 
 
-def agrees_to_pay(principal: Principal, context: Circumstances | None) -> bool:
+def agrees_to_pay(principal: Principal, context: RequestContext | None) -> bool:
     """Return whether the request states that the caller pays for it. Anonymous callers cannot pay.
 
     Source: "Using Requester Pays buckets for storage transfers and usage", AWS S3 user guide.
@@ -324,7 +324,7 @@ def owns(principal: Principal, bucket: Bucket) -> bool:
     return principal.member is None and principal.id == bucket.owner_id
 
 
-def is_judged(principal: Principal, bucket: Bucket) -> bool:
+def policies_apply(principal: Principal, bucket: Bucket) -> bool:
     """Return whether an identity policy or a bucket policy may apply to the caller, besides ownership and ACLs."""
     return principal.member is not None or POLICY_DOCUMENT in bucket.documents
 
@@ -349,7 +349,7 @@ def by_policy(
     bucket: Bucket,
     version: Version | None,
     key: str | None,
-    context: Circumstances | None,
+    context: RequestContext | None,
 ) -> bool | None:
     """Return whether the bucket policy allows the action, or None if the policy does not decide."""
     from bleepstore.domain.policy.model import Verdict
@@ -379,7 +379,7 @@ def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
 
 
 def policy_verdict(
-    principal: Principal, action: str, bucket: Bucket, key: str | None, context: Circumstances
+    principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext
 ) -> Verdict:
     """Return the bucket policy's verdict on an action, without considering a specific object version."""
     from bleepstore.domain.policy.model import Verdict
@@ -395,7 +395,7 @@ def _verdict(
     bucket: Bucket,
     version: Version | None,
     key: str | None,
-    context: Circumstances | None,
+    context: RequestContext | None,
 ) -> Verdict:
     from bleepstore.domain.policy.model import Verdict
     from bleepstore.domain.policy.patterns import no_values
@@ -418,7 +418,7 @@ def _is_blocked(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
     )
 
 
-def values_of(bucket: Bucket | None, version: Version | None, context: Circumstances) -> Values:
+def values_of(bucket: Bucket | None, version: Version | None, context: RequestContext) -> Values:
     """Return the function that looks up condition keys for a policy. It includes bucket tags if ABAC is enabled."""
     from bleepstore.domain.policy import abac
 
@@ -438,12 +438,12 @@ def without_policy(bucket: Bucket) -> Bucket:
     return replace(bucket, documents=others)
 
 
-def _permits_object(principal: Principal, requirement: Grounds, bucket: Bucket, version: Version) -> bool:
+def _permits_object(principal: Principal, requirement: Requirement, bucket: Bucket, version: Version) -> bool:
     if is_enforced(bucket):
         return bucket.owner_id == principal.id
     if version.owner_id == principal.id:
         return True
-    if requirement is Grounds.OBJECT_OWNER or version.acl is None:
+    if requirement is Requirement.OBJECT_OWNER or version.acl is None:
         return False
     return applied_acl(bucket, version.acl).allows(principal.id, _OBJECT_PERMISSION[requirement])
 

@@ -99,7 +99,7 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
     from bleepstore.cli.store import opened
     from bleepstore.core.backup.create import Backup
     from bleepstore.core.backup.prune import prune
-    from bleepstore.core.backup.repository import TargetError
+    from bleepstore.core.backup.repository import RepositoryError
 
     with ExitStack() as stack:
         store = stack.enter_context(opened(config))
@@ -119,14 +119,14 @@ def _back_up(options: argparse.Namespace, config: Config) -> int:
             )
             if options.keep and not manifest.damaged:
                 run.report.begin("removing old snapshots")
-                pruned = prune(target, run.presence, options.keep, run.tick, has_objects=manifest.has_objects)
+                pruned = prune(target, run.repository_lock, options.keep, run.tick, has_objects=manifest.has_objects)
                 display.end()
                 print(f"backup: {_removed(pruned)}")
         finally:
             display.end()
             _show(run.report.problems)
-            with suppress(TargetError):  # do not mask an earlier error; a leftover lock expires soon
-                run.presence.leave()
+            with suppress(RepositoryError):  # do not mask an earlier error; a leftover lock expires soon
+                run.repository_lock.leave()
     return 1 if manifest.damaged else 0
 
 
@@ -150,7 +150,7 @@ def _list(options: argparse.Namespace) -> int:
 def _verify(options: argparse.Namespace, config: Config) -> int:
     from bleepstore import registry
     from bleepstore.cli.backup.repo_factory import locked_for_reading, open_repository
-    from bleepstore.core.backup.restore import Reader, find
+    from bleepstore.core.backup.restore import SnapshotReader, find
 
     with ExitStack() as stack:
         display = stack.enter_context(Display())
@@ -160,7 +160,7 @@ def _verify(options: argparse.Namespace, config: Config) -> int:
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="bleepstore-", dir=options.scratch))
         sqlite = replace(config.metadata.sqlite, path=os.path.join(folder, "metadata.db"))
         trial = replace(config, metadata=replace(config.metadata, engine=manifest.engine, sqlite=sqlite))
-        reader = Reader(target, manifest, _progress_callback(display, renew))
+        reader = SnapshotReader(target, manifest, _progress_callback(display, renew))
         try:
             reader.check(registry.metadata_store(manifest.engine, trial))
         finally:

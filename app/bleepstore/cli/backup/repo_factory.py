@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 from bleepstore.cli.progress import size
 from bleepstore.config.kinds import ConfigError
-from bleepstore.core.backup.repo_lock import Presence
-from bleepstore.core.backup.repository import BackupError, Target, TargetError
+from bleepstore.core.backup.repo_lock import RepositoryLock
+from bleepstore.core.backup.repository import BackupError, Repository, RepositoryError
 from bleepstore.storage.local import files as local_files, temp_dir
 from bleepstore.util import file_modes
 
@@ -23,13 +23,13 @@ SCRATCH: Final = "backup.tmp"
 
 
 @contextmanager
-def open_repository(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Target]:
+def open_repository(place: str, endpoint_url: str, *, makes: bool) -> Iterator[Repository]:
     """Open the backup repository at `place`, which is a directory or an s3:// URL.
 
     If `makes` is true, a missing directory is created. Raises: ConfigError, RepositoryError.
     """
     scheme, separator, rest = place.partition("://")
-    target: Target
+    target: Repository
     if separator and scheme != "s3":
         raise ConfigError(f"{place}: expected a directory, or s3://bucket/prefix")
     if separator:
@@ -37,14 +37,14 @@ def open_repository(place: str, endpoint_url: str, *, makes: bool) -> Iterator[T
         if not bucket:
             raise ConfigError(f"{place}: expected s3://bucket/prefix")
         try:
-            from bleepstore.cli.backup.repo_s3 import BucketTarget
+            from bleepstore.cli.backup.repo_s3 import S3Repository
         except ImportError as error:
             raise ConfigError(f"{place} needs the package {error.name}: pip install 'bleepstore[aws]'") from None
-        target = BucketTarget(bucket, prefix.strip("/"), endpoint_url)
+        target = S3Repository(bucket, prefix.strip("/"), endpoint_url)
     else:
-        from bleepstore.cli.backup.repo_folder import FolderTarget
+        from bleepstore.cli.backup.repo_folder import DirectoryRepository
 
-        target = FolderTarget(place, makes=makes)
+        target = DirectoryRepository(place, makes=makes)
     try:
         yield target
     finally:
@@ -52,22 +52,22 @@ def open_repository(place: str, endpoint_url: str, *, makes: bool) -> Iterator[T
 
 
 @contextmanager
-def locked_for_reading(target: Target) -> Iterator[Callable[[], object]]:
+def locked_for_reading(target: Repository) -> Iterator[Callable[[], object]]:
     """Lock the repository so that no backup prunes the snapshot being read.
 
     Yields a function that renews the lock. The caller must call it often.
     """
-    presence = Presence(target, f"{time.time_ns() // 1_000_000:x}-{secrets.token_hex(8)}")
+    repository_lock = RepositoryLock(target, f"{time.time_ns() // 1_000_000:x}-{secrets.token_hex(8)}")
     try:
-        presence.enter(lambda: None)
-    except TargetError:
+        repository_lock.enter(lambda: None)
+    except RepositoryError:
         yield lambda: None  # the repository is read-only, so continue without a lock
         return
     try:
-        yield presence.renew
+        yield repository_lock.renew
     finally:
-        with suppress(TargetError):
-            presence.leave()
+        with suppress(RepositoryError):
+            repository_lock.leave()
 
 
 @contextmanager
@@ -87,7 +87,7 @@ def scratch(parent: str, needed_bytes: int) -> Iterator[str]:
             f"{parent} has {size(free_bytes)} free, but a temporary copy of the metadata needs {size(least_bytes)} there. "
             "Choose another directory with --scratch."
         )
-    own = temp_dir.HeldDirectory(place)
+    own = temp_dir.LockedDirectory(place)
     try:
         yield own.path
     finally:

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-from bleepstore.core.backup.repository import Entry, FileMissing, Target, TargetError
+from bleepstore.core.backup.repository import Entry, FileMissing, Repository, RepositoryError
 from bleepstore.util import file_modes
 
 READ_BYTES: Final = 1 << 20
@@ -23,7 +23,7 @@ _PARTIAL = re.compile(r"[0-9a-f]{16}\.partial", re.ASCII)
 _OWN_FOLDERS: Final = ("metadata", "objects", "running", "snapshots")
 
 
-class FolderTarget(Target):
+class DirectoryRepository(Repository):
     def __init__(self, path: str, *, makes: bool) -> None:
         """Open the directory. If `makes` is true, create it if necessary, but not its parents.
 
@@ -117,7 +117,7 @@ class FolderTarget(Target):
                 self._unsynced.discard(folder)
                 self._unsynced.add(os.path.dirname(folder))
 
-    def settle(self) -> None:
+    def sync(self) -> None:
         while self._unsynced:
             folder = self._unsynced.pop()
             with self._translating_errors(folder), suppress(FileNotFoundError):
@@ -157,11 +157,13 @@ class FolderTarget(Target):
             yield
         except FileNotFoundError as error:
             if name == self.place:
-                raise TargetError(f"{self.place} does not exist. Is its disk mounted?") from error
+                raise RepositoryError(f"{self.place} does not exist. Is its disk mounted?") from error
             raise FileMissing(f"{name} is missing in {self.place}") from error
         except OSError as error:
             may_pass = error.errno in (errno.EAGAIN, errno.EINTR, errno.ETIMEDOUT, errno.ESTALE)
-            raise TargetError(f"{self.place}: {name}: {os.strerror(error.errno or 0)}", may_pass=may_pass) from error
+            raise RepositoryError(
+                f"{self.place}: {name}: {os.strerror(error.errno or 0)}", may_pass=may_pass
+            ) from error
 
 
 def _write(file: int, chunk: bytes) -> None:

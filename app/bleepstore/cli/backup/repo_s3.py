@@ -8,7 +8,7 @@ from typing import Final, NoReturn
 
 from bleepstore.config.storage import Aws
 from bleepstore.core.backup import format as backup_format
-from bleepstore.core.backup.repository import Entry, FileMissing, Target, TargetError
+from bleepstore.core.backup.repository import Entry, FileMissing, Repository, RepositoryError
 from bleepstore.core.backup.workers import AT_ONCE
 from bleepstore.domain.errors import BlobMissing, S3Error, ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
@@ -23,7 +23,7 @@ PAGES_MAX: Final = 1_000_000
 ABANDONED_AFTER_S: Final = 86_400
 
 
-class BucketTarget(Target):
+class S3Repository(Repository):
     def __init__(self, bucket: str, prefix: str, endpoint_url: str, region: str = "") -> None:
         """Create the client, with credentials from boto3's default chain. Raises: ConfigError."""
         self.place = f"s3://{bucket}/{prefix}".rstrip("/")
@@ -75,7 +75,7 @@ class BucketTarget(Target):
             cursor = page.cursor
             if cursor is None:
                 return
-        raise TargetError(f"{self.place}: the listing of {prefix} has no end")
+        raise RepositoryError(f"{self.place}: the listing of {prefix} has no end")
 
     def delete(self, name: str) -> None:
         with self._translating_errors(name):
@@ -84,7 +84,7 @@ class BucketTarget(Target):
             except BlobMissing:
                 pass
 
-    def settle(self) -> None:
+    def sync(self) -> None:
         """Do nothing: a file is durable as soon as the service has confirmed it."""
 
     def clean_up(self) -> None:
@@ -109,7 +109,7 @@ class BucketTarget(Target):
             raise FileMissing(f"{name} is missing in {self.place}") from error
         except S3Error as error:
             may_pass = isinstance(error, _TransientError | SlowDown)
-            raise TargetError(f"{self.place}: {name}: {error.message}", may_pass=may_pass) from error
+            raise RepositoryError(f"{self.place}: {name}: {error.message}", may_pass=may_pass) from error
 
 
 class _TransientError(ServiceUnavailable):

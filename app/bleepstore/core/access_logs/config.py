@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.core.access_logs.spool import Waiting
+from bleepstore.core.access_logs.spool import SpooledRecord
 from bleepstore.core.buckets import object_lock, public_access
 from bleepstore.core.buckets.crud import check_grants
 from bleepstore.core.encryption import selection as encryption
@@ -14,7 +14,7 @@ from bleepstore.domain.acl import Acl, private
 from bleepstore.domain.config import access_logs
 from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Configuration, Record, Source
 from bleepstore.domain.config.public_access import block_of
-from bleepstore.domain.encryption import Encryption, Wish
+from bleepstore.domain.encryption import Encryption, EncryptionSpec
 from bleepstore.domain.errors import (
     AccessControlListNotSupported,
     InternalError,
@@ -99,7 +99,7 @@ def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_i
         host_id=HOST_ID,
         source_region=bucket.region,
     )
-    spool.add([Waiting(source_of(bucket, text), record.time_ms, record.request_id, record.line())])
+    spool.add([SpooledRecord(source_of(bucket, text), record.time_ms, record.request_id, record.line())])
 
 
 def source_of(bucket: Bucket, text: str) -> Source:
@@ -132,8 +132,8 @@ def target_for(store: Store, source: Source, config: Configuration) -> Bucket:
     return target
 
 
-def encryption_for(store: Store, target: Bucket) -> Wish | None:
-    return encryption.wish_for(store, target, None)
+def encryption_for(store: Store, target: Bucket) -> EncryptionSpec | None:
+    return encryption.choose_encryption(store, target, None)
 
 
 def acl_for(target: Bucket, config: Configuration) -> Acl | None:

@@ -24,10 +24,10 @@ from typing import Final, NamedTuple
 from bleepstore import runtime
 from bleepstore.core.access_logs import spool as spools
 from bleepstore.core.access_logs.config import UNIQUE_LENGTH, acl_for, encryption_for, target_for
-from bleepstore.core.access_logs.spool import Spool, SpoolFile, Waiting
+from bleepstore.core.access_logs.spool import Spool, SpooledRecord, SpoolFile
 from bleepstore.core.background import LEASE_EVERY_S, Background
 from bleepstore.core.clock.store_clock import Moment
-from bleepstore.core.gc.sweep_steps import Step, Watch
+from bleepstore.core.gc.sweep_steps import Step, StepObserver
 from bleepstore.core.objects import write as objects
 from bleepstore.core.objects.write import NewObject
 from bleepstore.core.store import Store
@@ -62,7 +62,7 @@ class Group(NamedTuple):
 
     source: Source
     configuration: Configuration | None
-    records: list[Waiting]
+    records: list[SpooledRecord]
 
 
 class Deliverer(Background):
@@ -80,7 +80,7 @@ class Deliverer(Background):
         keep_s: float = KEEP_S,
         monotonic: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], object] = runtime.sleep,
-        watch: Watch | None = None,
+        watch: StepObserver | None = None,
     ) -> None:
         self.report = DeliveryReport()
         super().__init__(NAME, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
@@ -97,7 +97,7 @@ class Deliverer(Background):
         self._retry = Step("kept", self._deliver_kept, spool.interval_s)
         self.steps = (Step("new", self._deliver_new, every_s), self._retry)
 
-    def _look(self) -> Moment:
+    def _current_moment(self) -> Moment:
         return Moment(int(self._monotonic() * 1_000), self._store.now_ms(), ())
 
     def _take_lease(self, now: Moment) -> bool:
@@ -146,7 +146,7 @@ class Deliverer(Background):
         return runtime.offload(spools.waiting_files, self._spool.directory)
 
     def _deliver(self, files: Sequence[SpoolFile], now: Moment) -> None:
-        kept: list[Waiting] = []
+        kept: list[SpooledRecord] = []
         for group in runtime.offload_scan(grouped, files):
             try:
                 self._store_object(group)
@@ -179,7 +179,7 @@ class Deliverer(Background):
         self.report.objects_delivered += 1
         self.report.records_delivered += len(records)
 
-    def _retryable(self, group: Group, now: Moment, error: Exception) -> list[Waiting]:
+    def _retryable(self, group: Group, now: Moment, error: Exception) -> list[SpooledRecord]:
         """Log a failed delivery and return the records to retry later. Records that are too old are dropped."""
         retryable = [record for record in group.records if now.wall_ms - record.time_ms < self._keep_ms]
         details = error.fields if isinstance(error, S3Error) else {}
@@ -224,7 +224,7 @@ def _first_batch(files: Sequence[SpoolFile]) -> Sequence[SpoolFile]:
     return files[:]
 
 
-def _text(records: Sequence[Waiting]) -> bytes:
+def _text(records: Sequence[SpooledRecord]) -> bytes:
     return "".join([f"{record.line}\n" for record in records]).encode("ascii")
 
 

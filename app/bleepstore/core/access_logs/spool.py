@@ -36,7 +36,7 @@ from bleepstore.domain.config.access_logs import Source
 from bleepstore.util import file_modes
 
 # Deliberately not a valid bucket name: with MinIO's settings, a subdirectory of the data directory may be a bucket.
-FOLDER: Final = "access_logs"
+DIRECTORY_NAME: Final = "access_logs"
 INTERVAL_S: Final = 300.0
 FILE_MAX_BYTES: Final = 8 << 20
 SPOOL_MAX_BYTES: Final = 256 << 20
@@ -52,7 +52,7 @@ OPEN, SEALED, LEFT, KEPT = ".open", ".sealed", ".left", ".kept"
 _log = logging.getLogger("bleepstore.access_logs")
 
 
-class Waiting(NamedTuple):
+class SpooledRecord(NamedTuple):
     """A log record that is waiting for delivery. `line` has no trailing newline."""
 
     source: Source
@@ -82,7 +82,7 @@ class Spool:
         wall_clock_s: Callable[[], float] = time.time,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        self.directory = os.path.join(data_dir, FOLDER)
+        self.directory = os.path.join(data_dir, DIRECTORY_NAME)
         self.interval_s = interval_s
         self._is_alone = is_alone
         self.count_lost: CountLost | None = None
@@ -90,7 +90,7 @@ class Spool:
         self._monotonic = monotonic
         self._file: _File | None = None
         self._will_seal = False  # whether sealing is scheduled for the end of the interval
-        self._begun: dict[str, Waiting] = {}  # records of responses in progress, by request id
+        self._begun: dict[str, SpooledRecord] = {}  # records of responses in progress, by request id
         self._lost = 0
         self._warned_s: float | None = None
 
@@ -99,12 +99,12 @@ class Spool:
         while not os.path.isdir(self.directory):
             sleep(min(CHECK_INTERVAL_S, self.interval_s))
 
-    def begin(self, record: Waiting) -> None:
+    def begin(self, record: SpooledRecord) -> None:
         """Write a provisional record for a response that is starting. Call `add` when the response ends."""
         self._begun[record.request_id] = record
         self._write("B", (record,))
 
-    def add(self, records: Sequence[Waiting]) -> None:
+    def add(self, records: Sequence[SpooledRecord]) -> None:
         """Write the records of one request. Once this returns, they survive the death of this process."""
         self._begun.pop(records[0].request_id, None)
         self._write("R", records)
@@ -133,7 +133,7 @@ class Spool:
             fields = {"reason": str(reason), "lost": self._lost, "path": self.directory}
             _log.warning("access_logs.lost" if self._lost else "access_logs.failed", extra=fields)
 
-    def _write(self, kind: str, records: Sequence[Waiting]) -> None:
+    def _write(self, kind: str, records: Sequence[SpooledRecord]) -> None:
         try:
             file = self._file or self._open()
             file.write(kind, records)
@@ -211,7 +211,7 @@ class _File:
     def is_full(self) -> bool:
         return self._size_bytes >= min(self._max_bytes, FILE_MAX_BYTES)
 
-    def write(self, kind: str, records: Iterable[Waiting]) -> None:
+    def write(self, kind: str, records: Iterable[SpooledRecord]) -> None:
         """Append the records with a single write. If the write fails or is partial, none of them is kept."""
         sources = dict(self._sources)
         data = "".join(_lines(kind, records, sources)).encode("ascii")
@@ -229,7 +229,7 @@ class _File:
         os.close(self._fd)
 
 
-def _lines(kind: str, records: Iterable[Waiting], sources: dict[Source, int]) -> Iterator[str]:
+def _lines(kind: str, records: Iterable[SpooledRecord], sources: dict[Source, int]) -> Iterator[str]:
     """Yield the lines for these records. A source that is not in `sources` is added to it and gets an S line first."""
     for record in records:
         number = sources.get(record.source)
@@ -297,10 +297,10 @@ def _recover(directory: str, path: str) -> str:
         os.close(fd)
 
 
-def read(path: str) -> Iterator[Waiting]:
+def read(path: str) -> Iterator[SpooledRecord]:
     """Yield the records of a spool file. The file may be damaged, so lines that cannot be parsed are skipped."""
     sources: dict[str, Source] = {}
-    begun: dict[str, Waiting] = {}
+    begun: dict[str, SpooledRecord] = {}
     with suppress(FileNotFoundError), open(path, encoding="ascii", errors="replace", newline="\n") as file:
         for line in file:
             kind, _, rest = line.partition(" ")
@@ -312,7 +312,7 @@ def read(path: str) -> Iterator[Waiting]:
                     sources[number] = Source(*json.loads(text))
                     continue
                 number, time_ms, request_id, record = rest[:-1].split(" ", 3)
-                found = Waiting(sources[number], int(time_ms), request_id, record)
+                found = SpooledRecord(sources[number], int(time_ms), request_id, record)
                 if kind == "B":
                     begun[request_id] = found
                 elif kind == "R":
@@ -322,7 +322,7 @@ def read(path: str) -> Iterator[Waiting]:
         yield from begun.values()
 
 
-def keep(directory: str, records: Sequence[Waiting], sealed_ms: int) -> None:
+def keep(directory: str, records: Sequence[SpooledRecord], sealed_ms: int) -> None:
     """Write undelivered records to a .kept file. Call this before deleting the files that they came from.
 
     `sealed_ms` is the time at which the oldest of those files was sealed. Raises: OSError.
@@ -351,4 +351,4 @@ def spool_max_bytes(directory: str) -> int:
     return min(SPOOL_MAX_BYTES, disk.f_blocks * disk.f_frsize // DISK_SHARE)
 
 
-__all__ = ["INTERVAL_S", "Spool", "SpoolFile", "Waiting", "keep", "read", "waiting_files"]
+__all__ = ["INTERVAL_S", "Spool", "SpoolFile", "SpooledRecord", "keep", "read", "waiting_files"]

@@ -20,7 +20,7 @@ from bleepstore.core.objects import read as content
 from bleepstore.core.objects.read import Chunks, OpenBody
 from bleepstore.core.store import Store
 from bleepstore.domain import archives
-from bleepstore.domain.archives import Member
+from bleepstore.domain.archives import ArchiveMember
 from bleepstore.domain.digests import FULL_OBJECT
 from bleepstore.domain.errors import BlobMissing, InternalError, S3Error, ServiceUnavailable
 from bleepstore.domain.types import Body, Version
@@ -53,9 +53,9 @@ class Writer(Protocol):
 
     needs_crc: bool
 
-    def begin(self, member: Member, crc: int | None) -> bytes: ...
+    def begin(self, member: ArchiveMember, crc: int | None) -> bytes: ...
 
-    def end(self, member: Member, crc: int) -> bytes: ...
+    def end(self, member: ArchiveMember, crc: int) -> bytes: ...
 
     def finish(self) -> Iterator[bytes]: ...
 
@@ -113,7 +113,7 @@ class _Archive:
     def incomplete(self, error: S3Error) -> bytes:
         """Return the start of the INCOMPLETE file, which names the error that ended the archive."""
         text = f"{error.code}: {error.message} {error.fields.get('Key', '')}".rstrip() + "\n"
-        member = Member(INCOMPLETE, _INCOMPLETE_BYTES, self._store.now_ms() // 1_000)
+        member = ArchiveMember(INCOMPLETE, _INCOMPLETE_BYTES, self._store.now_ms() // 1_000)
         return self._writer.begin(member, 0) + text.encode(errors="replace")
 
     def _batches(self, keys: Iterable[str]) -> Iterator[list[Found]]:
@@ -207,7 +207,7 @@ def _is_large(found: Found) -> bool:
     return found.version.size_bytes > SMALL_MAX_BYTES
 
 
-def _require_size(stored: Version | Member, size_bytes: int) -> None:
+def _require_size(stored: Version | ArchiveMember, size_bytes: int) -> None:
     """Raise InternalError if the size differs from the declared size, which would misalign the rest of the archive."""
     if size_bytes != stored.size_bytes:
         raise InternalError("The object's size does not match its metadata.")
@@ -221,9 +221,9 @@ def _joined(body: Body) -> bytes:
         chunks.close()
 
 
-def _member(version: Version) -> Member:
+def _member(version: Version) -> ArchiveMember:
     name = archives.member_name(version.key, version.size_bytes)
-    return Member(name, version.size_bytes, version.modified_ms // 1_000)
+    return ArchiveMember(name, version.size_bytes, version.modified_ms // 1_000)
 
 
 def _crc_of(version: Version) -> int | None:
@@ -239,10 +239,10 @@ class Tar:
 
     needs_crc = False
 
-    def begin(self, member: Member, _crc: int | None) -> bytes:
+    def begin(self, member: ArchiveMember, _crc: int | None) -> bytes:
         return archives.tar_header(member)
 
-    def end(self, member: Member, _crc: int) -> bytes:
+    def end(self, member: ArchiveMember, _crc: int) -> bytes:
         return archives.tar_padding(member.size_bytes)
 
     def finish(self) -> Iterator[bytes]:
@@ -261,12 +261,12 @@ class Zip:
         self._header_bytes = 0
         self._directory = _Directory()
 
-    def begin(self, member: Member, crc: int | None) -> bytes:
+    def begin(self, member: ArchiveMember, crc: int | None) -> bytes:
         header = archives.zip_header(member, crc)
         self._has_descriptor, self._header_bytes = crc is None, len(header)
         return header
 
-    def end(self, member: Member, crc: int) -> bytes:
+    def end(self, member: ArchiveMember, crc: int) -> bytes:
         has_descriptor = self._has_descriptor
         self._directory.add(archives.zip_record(member, crc, self._offset, has_descriptor=has_descriptor))
         descriptor = archives.zip_descriptor(member, crc) if has_descriptor else b""

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.archives.hard_links import HardLinks, Write
-from bleepstore.core.archives.tar_reader import File, TarReader
+from bleepstore.core.archives.tar_reader import TarEntry, TarReader
 from bleepstore.core.objects import ingest, read as content, write as objects
 from bleepstore.core.objects.write import NewObject
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
@@ -27,7 +27,7 @@ FILES_MAX: Final = 1_000_000
 UNPACKED_MAX_BYTES: Final = 20 * SINGLE_PUT_MAX_BYTES  # a small compressed archive can expand enormously
 SMALL_MAX_BYTES: Final = 1 << 18  # files up to this size are read in batches and stored concurrently
 BATCH_MAX: Final = 256
-TURN_BYTES: Final = 8 << 20  # after this many `TarReader.work_bytes`, a thread may serve another archive
+YIELD_AFTER_BYTES: Final = 8 << 20  # after this many `TarReader.work_bytes`, a thread may serve another archive
 READ_MAX_BYTES: Final = 1 << 20  # chunk size for reading a large file
 
 # Even a small archive can take minutes to decompress. Archives have their own threads so that they cannot occupy the
@@ -36,7 +36,7 @@ _THREADS: Final = runtime.Threads(2)
 
 # Returns the object to create for a tar entry, or None to skip the entry. Raises an S3 error if the entry cannot be
 # stored.
-EntryMapper = Callable[[File], NewObject | None]
+EntryMapper = Callable[[TarEntry], NewObject | None]
 
 
 class Unpacked(NamedTuple):
@@ -59,7 +59,7 @@ class Archive:
         `require_client` is called between the steps of a long extraction, and aborts it by raising an S3 error.
         Raises: any error of `ingest.receive_body`.
         """
-        received = ingest.take_in(
+        received = ingest.receive_body(
             store,
             store.storage_for(like.bucket, like.attributes.storage_class),
             payload,
@@ -89,7 +89,7 @@ class Archive:
         )
 
     def close(self) -> None:
-        ingest.give_up(self._store, self._version.content.blob)
+        ingest.discard_blob(self._store, self._version.content.blob)
 
     def check(self, to_object: EntryMapper, *, ignores_errors: bool) -> None:
         """Read all headers and, unless `ignores_errors` is set, validate each entry. Call this before `unpack`.
@@ -151,7 +151,7 @@ class Archive:
             jobs[new.key] = partial(_attempt, new.key, self._links.recording(file, new.key, write))
         yield list(jobs.values())
 
-    def _headers(self) -> Iterator[File]:
+    def _headers(self) -> Iterator[TarEntry]:
         for files in self._groups(_Groups.headers):
             yield from (file for file, _ in runtime.paced(files))
 
@@ -172,7 +172,7 @@ class Archive:
             threads.offload(groups.reader.close)
 
 
-Files = list[tuple[File, Payload]]
+Files = list[tuple[TarEntry, Payload]]
 Job = Callable[[], S3Error | None]
 
 
@@ -182,7 +182,7 @@ class _Groups:
     def __init__(self, reader: TarReader, require_client: Callable[[], None]) -> None:
         self.reader = reader
         self._require_client = require_client
-        self._next: File | None = None  # the large file that ended the previous group
+        self._next: TarEntry | None = None  # the large file that ended the previous group
         self._is_ended = False
 
     def require_client(self) -> None:
@@ -191,7 +191,7 @@ class _Groups:
         A short one always finishes, because the client may have half-closed the connection and still await the
         response.
         """
-        if self.reader.work_bytes > TURN_BYTES:
+        if self.reader.work_bytes > YIELD_AFTER_BYTES:
             self._require_client()
 
     def headers(self) -> Files | None:
@@ -216,16 +216,16 @@ class _Groups:
             files.append((file, BytesPayload(self.reader.read_file())))
         return files
 
-    def _next_batch(self) -> Iterator[File]:
+    def _next_batch(self) -> Iterator[TarEntry]:
         """Yield the next entries, stopping after BATCH_MAX entries or YIELD_AFTER_BYTES of work."""
         reader = self.reader
-        until_bytes = reader.work_bytes + TURN_BYTES
+        until_bytes = reader.work_bytes + YIELD_AFTER_BYTES
         for _ in range(BATCH_MAX):
-            if reader.work_bytes >= until_bytes or not reader.pass_over(until_bytes - reader.work_bytes):
+            if reader.work_bytes >= until_bytes or not reader.skip(until_bytes - reader.work_bytes):
                 return
             file = reader.next_file()
             if file is None:
-                self._is_ended = reader.pass_over(until_bytes - reader.work_bytes)
+                self._is_ended = reader.skip(until_bytes - reader.work_bytes)
                 return
             yield file
 

@@ -12,7 +12,7 @@ from functools import partial
 from hashlib import sha256
 from typing import Final
 
-from bleepstore.core.archives.tar_reader import File
+from bleepstore.core.archives.tar_reader import TarEntry
 from bleepstore.core.objects.copies import copy_object
 from bleepstore.core.objects.write import NewObject, Stored
 from bleepstore.core.store import Store
@@ -43,7 +43,7 @@ class HardLinks:
     def __bool__(self) -> bool:
         return bool(self._targets)
 
-    def expect(self, file: File) -> None:
+    def expect(self, file: TarEntry) -> None:
         """Record the entry's target if the entry is a hard link. Raises: InvalidRequest above TARGETS_MAX targets."""
         if file.same_as is not None:
             self._targets[_id(file.same_as)] = None
@@ -52,7 +52,7 @@ class HardLinks:
                     f"At most {TARGETS_MAX} files of an archive may have hard links. Pack with tar --hard-dereference."
                 )
 
-    def check(self, files: Iterable[File]) -> None:
+    def check(self, files: Iterable[TarEntry]) -> None:
         """Check that each link points to an earlier file in the archive. Raises: InvalidRequest."""
         seen: set[bytes] = set()
         for file in files:
@@ -63,16 +63,16 @@ class HardLinks:
             if not file.is_folder and _id(file.name) in self._targets:
                 seen.add(_id(file.name))
 
-    def key_of(self, link: File) -> str | None:
+    def key_of(self, link: TarEntry) -> str | None:
         """Return the key that a link is copied from, or None if the entry is not a link or its target was skipped."""
         target = self._target(link)
         return None if target is None else target.key
 
-    def copying(self, link: File, new: NewObject, condition: Condition | None) -> Write:
+    def copying(self, link: TarEntry, new: NewObject, condition: Condition | None) -> Write:
         """Return a function that stores a link as a copy. It must run after the link's target has been written."""
         return partial(self._copy, link, self._target(link), new, condition)
 
-    def recording(self, file: File, key: str, write: Write) -> Write:
+    def recording(self, file: TarEntry, key: str, write: Write) -> Write:
         """Wrap an entry's `write` so that it records the stored version, if links point to the entry.
 
         Call this in archive order.
@@ -88,10 +88,10 @@ class HardLinks:
 
         return record_write
 
-    def _target(self, link: File) -> _Target | None:
+    def _target(self, link: TarEntry) -> _Target | None:
         return None if link.same_as is None else self._targets[_id(link.same_as)]
 
-    def _copy(self, link: File, target: _Target | None, new: NewObject, condition: Condition | None) -> Stored:
+    def _copy(self, link: TarEntry, target: _Target | None, new: NewObject, condition: Condition | None) -> Stored:
         if target is None or target.sequence is None:
             raise _link_error(link, "which was not stored")
         source = self._store.metadata.look_up(new.bucket, target.key, inline=True).version
@@ -106,5 +106,5 @@ def _id(name: str) -> bytes:
     return sha256(name.encode("utf-8", "surrogateescape")).digest()
 
 
-def _link_error(link: File, reason: str) -> InvalidRequest:
+def _link_error(link: TarEntry, reason: str) -> InvalidRequest:
     return InvalidRequest(f"{shown(link.name)} in the archive is a hard link to {shown(link.same_as or '')}, {reason}.")

@@ -51,7 +51,7 @@ _UNSUPPORTED: Final = (
 )
 
 
-class File(NamedTuple):
+class TarEntry(NamedTuple):
     """One entry of a tar archive. `is_regular` is false for links, devices and sparse files. A directory has no data.
 
     For a hard link, `same_as` is the name of the earlier entry that holds the data.
@@ -101,11 +101,11 @@ class TarReader:
         """The sum of the compressed and decompressed bytes read so far. Either can be far larger than the other."""
         return self._raw.read_bytes + self.read_bytes
 
-    def next_file(self) -> File | None:
+    def next_file(self) -> TarEntry | None:
         """Return the next entry, or None at the end. To pass a large file in bounded steps, call `skip` first."""
         if self._is_ended:
             return None
-        self.pass_over(self._max_bytes)
+        self.skip(self._max_bytes)
         info, records = self._next_header()
         if info is None:
             self._is_ended = True
@@ -121,7 +121,7 @@ class TarReader:
             self._left_bytes = 0 if is_folder else size_bytes
             self._padding_bytes = size_bytes - self._left_bytes + -size_bytes % _BLOCK
         same_as = (_text(records.get(b"linkpath")) or info.linkname) if info.islnk() else None
-        return File(name, self._left_bytes, is_folder, is_regular, same_as)
+        return TarEntry(name, self._left_bytes, is_folder, is_regular, same_as)
 
     def _next_header(self) -> tuple[tarfile.TarInfo | None, dict[bytes, bytes]]:
         """Return the next entry's header (None at the end of the archive) and the records of its extended headers."""
@@ -164,7 +164,7 @@ class TarReader:
             self._left_bytes -= count
         return count
 
-    def pass_over(self, max_bytes: int) -> bool:
+    def skip(self, max_bytes: int) -> bool:
         """Skip the rest of the current file, doing at most about `max_bytes` of work.
 
         Return whether the end was reached.

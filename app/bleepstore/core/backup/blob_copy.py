@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final, TypeVar
 
 from bleepstore.core.backup.format import RequiredBlob, ref_of
-from bleepstore.core.backup.repository import Target, TargetError
+from bleepstore.core.backup.repository import Repository, RepositoryError
 from bleepstore.core.objects import read
 from bleepstore.domain.digests import Digests
 from bleepstore.domain.encryption import CRC
@@ -30,7 +30,7 @@ class Gone(Damaged):
     """The blob does not exist."""
 
 
-def save(storage: ObjectStorage, blob: RequiredBlob, repository: Target) -> int:
+def save(storage: ObjectStorage, blob: RequiredBlob, repository: Repository) -> int:
     """Copy a blob into the repository and return its size. Raises: Gone, Damaged, RepositoryError."""
     ref = ref_of(blob.name)
 
@@ -48,7 +48,7 @@ def save(storage: ObjectStorage, blob: RequiredBlob, repository: Target) -> int:
     return _with_retries(attempt)
 
 
-def load(repository: Target, blob: RequiredBlob, storage: ObjectStorage) -> int:
+def load(repository: Repository, blob: RequiredBlob, storage: ObjectStorage) -> int:
     """Restore a blob from the repository to its backend and return its size.
 
     Raises: Damaged, RepositoryError, S3Error.
@@ -65,7 +65,7 @@ def load(repository: Target, blob: RequiredBlob, storage: ObjectStorage) -> int:
     return _with_retries(attempt)
 
 
-def check(repository: Target, blob: RequiredBlob) -> int:
+def check(repository: Repository, blob: RequiredBlob) -> int:
     """Verify a blob in the repository and return its size. Raises: Damaged, RepositoryError."""
 
     def attempt() -> int:
@@ -93,10 +93,10 @@ def is_there(storage: ObjectStorage, blob: RequiredBlob) -> bool:
     return True
 
 
-def _stored(repository: Target, name: str) -> Iterator[bytes]:
+def _stored(repository: Repository, name: str) -> Iterator[bytes]:
     try:
         yield from repository.get(name)
-    except TargetError as error:
+    except RepositoryError as error:
         if error.may_pass:
             raise
         raise Damaged(str(error)) from error
@@ -132,7 +132,7 @@ def _with_retries(attempt: Callable[[], T]) -> T:
     for pause_s in PAUSES_S:
         try:
             return attempt()
-        except TargetError as error:
+        except RepositoryError as error:
             if not error.may_pass:
                 raise
         except (SlowDown, ServiceUnavailable):

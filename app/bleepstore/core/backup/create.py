@@ -19,17 +19,17 @@ from typing import Final
 from bleepstore.core.backup import blob_copy, format as backup_format
 from bleepstore.core.backup.blob_copy import Damaged, Gone
 from bleepstore.core.backup.format import Manifest
-from bleepstore.core.backup.repo_lock import Presence
-from bleepstore.core.backup.repository import BackupError, Entry, Target
-from bleepstore.core.backup.snapshot import Origin, SnapshotWriter, needed
+from bleepstore.core.backup.repo_lock import RepositoryLock
+from bleepstore.core.backup.repository import BackupError, Entry, Repository
+from bleepstore.core.backup.snapshot import Origin, SnapshotWriter, required_blob
 from bleepstore.core.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
 from bleepstore.core.export.import_state import require_finished
-from bleepstore.core.gc.pins import Hold
+from bleepstore.core.gc.pins import GcPin
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import STORE_NOTE, CopiedBlob, MetadataCopy
 
-HOLD_FIRST_S: Final = 600.0
+FIRST_PIN_MAX_S: Final = 600.0
 ROUNDS_MAX: Final = 10
 
 
@@ -39,15 +39,15 @@ class Backup:
     `scratch` is a temporary directory (storage/local/temp_dir.py) with room for a copy of the metadata.
     """
 
-    def __init__(self, store: Store, repository: Target, scratch: str, progress: Progress) -> None:
+    def __init__(self, store: Store, repository: Repository, scratch: str, progress: Progress) -> None:
         self.report = BackupReport()
         self._store = store
-        self._target = repository
+        self._repository = repository
         self._scratch = scratch
         self._progress = progress
         run = f"{store.now_ms():x}-{secrets.token_hex(8)}"
-        self.presence = Presence(repository, run)
-        self._pin = Hold(store, run)
+        self.repository_lock = RepositoryLock(repository, run)
+        self._pin = GcPin(store, run)
 
     def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> Manifest:
         """Create a snapshot and return its manifest. If `has_objects` is False, it contains only the metadata.
@@ -56,12 +56,12 @@ class Backup:
         """
         require_finished(self._store.metadata)  # a snapshot of a partly imported store could displace a full one
         owner = self._store.metadata.note(STORE_NOTE) or ""
-        backup_format.claim(self._target, owner)
-        self.presence.enter(lambda: self._begin("waiting while another backup removes old snapshots"))
+        backup_format.claim(self._repository, owner)
+        self.repository_lock.enter(lambda: self._begin("waiting while another backup removes old snapshots"))
         for number in range(ROUNDS_MAX):
             self._begin("copying the metadata")
             if has_objects:
-                self._pin.begin(HOLD_FIRST_S * 2**number)
+                self._pin.begin(FIRST_PIN_MAX_S * 2**number)
             moment_ms = self._store.now_ms()
             try:
                 with self._store.metadata.copy(
@@ -73,18 +73,18 @@ class Backup:
                     self._pin.end()
                     self._raise_if_damaged(damaged, skips_damaged=skips_damaged)
                     self._begin("saving the metadata")
-                    writer = SnapshotWriter(self._target, self._scratch, self.report, self.tick)
-                    origin = Origin(owner, self._store.metadata.name, moment_ms, self.presence.suffix)
+                    writer = SnapshotWriter(self._repository, self._scratch, self.report, self.tick)
+                    origin = Origin(owner, self._store.metadata.name, moment_ms, self.repository_lock.suffix)
                     return writer.write(copy, origin, damaged.keys() if has_objects else None)
             finally:
                 self._pin.end()
         raise BackupError(
-            f"No backup was made: objects were deleted before they could be copied to {self._target.place}."
+            f"No backup was made: objects were deleted before they could be copied to {self._repository.place}."
         )
 
     def tick(self) -> None:
         """Renew the GC pin and the repository lock when due, and report progress. Call this about once a second."""
-        self.presence.renew()
+        self.repository_lock.renew()
         self._pin.renew()
         self._progress(self.report)
 
@@ -116,7 +116,7 @@ class Backup:
                 return
             found = gone if isinstance(outcome, Gone) else problems
             if len(found) < PROBLEMS_MAX:  # listing more would not help the operator
-                found[needed(blob).name] = f"{copy.name_of(blob.ref)}: {outcome} (blob {blob.ref})"
+                found[required_blob(blob).name] = f"{copy.name_of(blob.ref)}: {outcome} (blob {blob.ref})"
             if len(problems) == PROBLEMS_MAX:
                 # raises; give up, because each problem can cost half a minute.
                 self._raise_if_damaged(problems, skips_damaged=True)
@@ -136,14 +136,14 @@ class Backup:
     def _blobs(self, copy: MetadataCopy) -> Iterator[tuple[CopiedBlob, bool]]:
         """Yield each blob that the snapshot needs, and whether the repository already has it."""
         for directory, backend in backup_format.in_order(copy.backends()):
-            there = _Listing(self._target.list(directory))
+            there = _Listing(self._repository.list(directory))
             for blob in copy.blobs(backend):
                 self.tick()
-                yield blob, there.size_of(needed(blob).name) == blob.size_bytes
+                yield blob, there.size_of(required_blob(blob).name) == blob.size_bytes
 
     def _save(self, blob: CopiedBlob) -> int | Damaged:
         try:
-            return blob_copy.save(self._store.storage, needed(blob), self._target)
+            return blob_copy.save(self._store.storage, required_blob(blob), self._repository)
         except Damaged as problem:
             return problem
         except S3Error as error:

@@ -23,7 +23,7 @@ from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple, Self
 from urllib.parse import quote, unquote
 
-from bleepstore.core.backup.repository import BackupError, FileMissing, Target
+from bleepstore.core.backup.repository import BackupError, FileMissing, Repository
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import MAIN, name_in
 
@@ -141,7 +141,7 @@ def is_chunk(name: str) -> bool:
     return _CHUNK.fullmatch(name) is not None
 
 
-def snapshot_files(repository: Target) -> dict[str, set[str]]:
+def snapshot_files(repository: Repository) -> dict[str, set[str]]:
     """Return each snapshot's file names, in ascending order of id. A snapshot without a MANIFEST is incomplete."""
     found: dict[str, set[str]] = {}
     for entry in repository.list("snapshots/"):
@@ -158,7 +158,7 @@ def complete(files: dict[str, set[str]]) -> list[str]:
 # -- Files -------------------------------------------------------------------------------------------------------
 
 
-def read_small(repository: Target, name: str) -> bytes:
+def read_small(repository: Repository, name: str) -> bytes:
     """Return the contents of a file of up to SMALL_MAX_BYTES. Raises: FileMissing, RepositoryError, BackupError."""
     data = bytearray()
     for chunk in repository.get(name):
@@ -168,7 +168,7 @@ def read_small(repository: Target, name: str) -> bytes:
     return bytes(data)
 
 
-def read_manifest(repository: Target, snapshot: str) -> Manifest:
+def read_manifest(repository: Repository, snapshot: str) -> Manifest:
     """Return a snapshot's manifest. Raises: BackupError."""
     name = in_snapshot(snapshot, MANIFEST)
     manifest = Manifest.load(read_small(repository, name), f"{name} in {repository.place}")
@@ -177,7 +177,7 @@ def read_manifest(repository: Target, snapshot: str) -> Manifest:
     return manifest
 
 
-def read_chunk_list(repository: Target, manifest: Manifest) -> list[str]:
+def read_chunk_list(repository: Repository, manifest: Manifest) -> list[str]:
     """Return the SHA-256 of each chunk of a snapshot's metadata, in order. Raises: BackupError."""
     name = in_snapshot(manifest.id, METADATA_LIST)
     text = read_small(repository, name)
@@ -186,7 +186,7 @@ def read_chunk_list(repository: Target, manifest: Manifest) -> list[str]:
     return text.decode().split()
 
 
-def read_required_blobs(repository: Target, manifest: Manifest) -> Iterator[RequiredBlob]:
+def read_required_blobs(repository: Repository, manifest: Manifest) -> Iterator[RequiredBlob]:
     """Yield the blobs that a snapshot needs, in ascending order of name.
 
     Raises: BackupError. Damage to the list may be detected only after its last entry was yielded.
@@ -234,7 +234,7 @@ class _Hashed(io.RawIOBase):
 # -- The owner ---------------------------------------------------------------------------------------------------
 
 
-def claim(repository: Target, store: str) -> bool:
+def claim(repository: Repository, store: str) -> bool:
     """Make `store` the repository's owner, and return whether the repository was new.
 
     Raises: BackupError if another store owns it.
@@ -251,7 +251,7 @@ def claim(repository: Target, store: str) -> bool:
     return owner is None
 
 
-def owner_of(repository: Target) -> str | None:
+def owner_of(repository: Repository) -> str | None:
     """Return the id of the store that owns the repository, or None if the repository is new. Raises: BackupError."""
     try:
         found = json.loads(read_small(repository, OWNER))

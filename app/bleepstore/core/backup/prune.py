@@ -14,8 +14,8 @@ from functools import partial
 
 from bleepstore.core.backup import format as backup_format
 from bleepstore.core.backup.format import MANIFEST, in_snapshot
-from bleepstore.core.backup.repo_lock import Presence
-from bleepstore.core.backup.repository import Target
+from bleepstore.core.backup.repo_lock import RepositoryLock
+from bleepstore.core.backup.repository import Repository
 from bleepstore.core.backup.workers import Workers
 
 
@@ -30,7 +30,12 @@ class Pruned:
 
 
 def prune(
-    repository: Target, presence: Presence, keep: int, tick: Callable[[], object], *, has_objects: bool = True
+    repository: Repository,
+    repository_lock: RepositoryLock,
+    keep: int,
+    tick: Callable[[], object],
+    *,
+    has_objects: bool = True,
 ) -> Pruned:
     """Remove the snapshots that are older than the newest `keep` intact ones.
 
@@ -39,7 +44,7 @@ def prune(
     """
     assert keep > 0, "the newest backup is never removed"
     pruned = Pruned()
-    if not presence.may_delete():
+    if not repository_lock.may_delete():
         pruned.must_wait = True
         return pruned
     files = backup_format.snapshot_files(repository)
@@ -61,7 +66,7 @@ def prune(
         for name in sorted(files[snapshot], key=lambda each: each != MANIFEST):
             repository.delete(in_snapshot(snapshot, name))
             tick()
-    repository.settle()  # a power failure must not bring back a manifest whose files are deleted next
+    repository.sync()  # a power failure must not bring back a manifest whose files are deleted next
 
     needed = _Names(heapq.merge(*(_names(repository, manifest) for manifest in manifests)))
     with Workers(tick) as workers:
@@ -79,7 +84,7 @@ def prune(
     return pruned
 
 
-def _names(repository: Target, manifest: backup_format.Manifest) -> Iterator[str]:
+def _names(repository: Repository, manifest: backup_format.Manifest) -> Iterator[str]:
     return (blob.name for blob in backup_format.read_required_blobs(repository, manifest))
 
 

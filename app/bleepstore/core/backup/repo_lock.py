@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from bleepstore.core.backup.repository import BackupError, Target
+from bleepstore.core.backup.repository import BackupError, Repository
 
 # Each pair is (normal run, deleting run). Other runs wait for a deleting run, so its death must be detected sooner.
 RENEW_EVERY_S: Final = (30.0, 10.0)
@@ -27,19 +27,19 @@ DELETES: Final = ".deletes"
 _FILE = re.compile(r"running/([0-9TZa-f-]+)(\.deletes)?", re.ASCII)
 
 
-class Presence:
+class RepositoryLock:
     """One run's lock file in a backup repository. Not thread-safe."""
 
     def __init__(
         self,
-        repository: Target,
+        repository: Repository,
         run: str,
         *,
         monotonic: Callable[[], float] = time.monotonic,
         wall_s: Callable[[], float] = time.time,
         sleep: Callable[[float], object] = time.sleep,
     ) -> None:
-        self._target = repository
+        self._repository = repository
         self._run = run
         self._monotonic = monotonic
         self._wall_s = wall_s
@@ -89,12 +89,12 @@ class Presence:
 
     def leave(self) -> None:
         for name in reversed(self._names):
-            self._target.delete(name)
+            self._repository.delete(name)
 
     def _put(self) -> None:
         now = self._monotonic(), self._wall_s()
         for name in self._names:
-            self._target.put(name, [b"a backup is under way\n"], 22)
+            self._repository.put(name, [b"a backup is under way\n"], 22)
         self._renewed = now
 
     def _others(self, ending: str) -> list[str]:
@@ -102,17 +102,17 @@ class Presence:
 
         Ages are measured with the repository's own clock.
         """
-        entries = [entry for entry in self._target.list("running/") if _FILE.fullmatch(entry.name)]
+        entries = [entry for entry in self._repository.list("running/") if _FILE.fullmatch(entry.name)]
         now_ms = max((entry.modified_ms for entry in entries if entry.name in self._names), default=0)
         others = []
         for entry in entries:
             if entry.name in self._names:
                 continue
             if entry.modified_ms < now_ms - STALE_S[entry.name.endswith(DELETES)] * 1_000:
-                self._target.delete(entry.name)
+                self._repository.delete(entry.name)
             elif entry.name.endswith(ending):
                 others.append(entry.name)
         return others
 
 
-__all__ = ["Presence"]
+__all__ = ["RepositoryLock"]

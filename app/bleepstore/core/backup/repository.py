@@ -11,7 +11,7 @@ class BackupError(Exception):
     """A backup cannot be created, read or restored. The message tells the operator what is wrong."""
 
 
-class TargetError(BackupError):
+class RepositoryError(BackupError):
     """The repository could not store or return a file. If `may_pass`, the error is transient and a retry may help."""
 
     def __init__(self, message: str, *, may_pass: bool = False) -> None:
@@ -19,7 +19,7 @@ class TargetError(BackupError):
         self.may_pass = may_pass
 
 
-class FileMissing(TargetError):
+class FileMissing(RepositoryError):
     """The repository has no such file."""
 
 
@@ -31,7 +31,7 @@ class Entry(NamedTuple):
     modified_ms: int
 
 
-class Target(ABC):
+class Repository(ABC):
     """A backup repository. All methods can block, are thread-safe, and raise RepositoryError on failure."""
 
     place: str  # the repository's path or URL, as the operator gave it
@@ -56,7 +56,7 @@ class Target(ABC):
         """Delete a file. A missing file is not an error."""
 
     @abstractmethod
-    def settle(self) -> None:
+    def sync(self) -> None:
         """Make all earlier file creations and deletions durable."""
 
     @abstractmethod
@@ -67,4 +67,4 @@ class Target(ABC):
     def close(self) -> None: ...
 
 
-__all__ = ["BackupError", "Entry", "FileMissing", "Target", "TargetError"]
+__all__ = ["BackupError", "Entry", "FileMissing", "Repository", "RepositoryError"]

@@ -18,7 +18,7 @@ from typing import Final
 from bleepstore.core.backup import blob_copy, format as backup_format
 from bleepstore.core.backup.blob_copy import Damaged
 from bleepstore.core.backup.format import Manifest, RequiredBlob
-from bleepstore.core.backup.repository import BackupError, Target, TargetError
+from bleepstore.core.backup.repository import BackupError, Repository, RepositoryError
 from bleepstore.core.backup.workers import PROBLEMS_MAX, BackupReport, Progress, Workers
 from bleepstore.core.gc.quarantine import NOTE as ORPHANS
 from bleepstore.domain.errors import S3Error
@@ -33,7 +33,7 @@ SESSION: Final = "run"
 OWNERSHIP_RECORDS: Final = "place:"
 
 
-def find(repository: Target, snapshot: str | None) -> Manifest:
+def find(repository: Repository, snapshot: str | None) -> Manifest:
     """Return the manifest of `snapshot`, or of the newest snapshot if that is None. Raises: BackupError."""
     known = backup_format.complete(backup_format.snapshot_files(repository))
     if not known:
@@ -43,12 +43,12 @@ def find(repository: Target, snapshot: str | None) -> Manifest:
     return backup_format.read_manifest(repository, snapshot or known[-1])
 
 
-class Reader:
+class SnapshotReader:
     """Verifies or restores one snapshot. Use it once and from one thread; it starts its own worker threads."""
 
-    def __init__(self, repository: Target, manifest: Manifest, progress: Progress) -> None:
+    def __init__(self, repository: Repository, manifest: Manifest, progress: Progress) -> None:
         self.report = BackupReport(blobs_total=manifest.blobs, total_bytes=manifest.blobs_bytes)
-        self._target = repository
+        self._repository = repository
         self._manifest = manifest
         self._progress = progress
 
@@ -57,7 +57,7 @@ class Reader:
 
         Raises: BackupError on any failure, including damaged files. `report` lists the damaged files.
         """
-        self._each("checking objects", partial(blob_copy.check, self._target))
+        self._each("checking objects", partial(blob_copy.check, self._repository))
         self.restore_metadata(trial, dict)
         self._raise_if_damaged("This backup is damaged")
 
@@ -70,7 +70,7 @@ class Reader:
         def restore(blob: RequiredBlob) -> int:
             if resumes and blob_copy.is_there(storage, blob):
                 return 0
-            return blob_copy.load(self._target, blob, storage)
+            return blob_copy.load(self._repository, blob, storage)
 
         self._each("restoring objects", restore)
         if not skips_damaged:
@@ -83,10 +83,10 @@ class Reader:
 
     def _chunks(self) -> Iterator[bytes]:
         done_bytes = 0
-        for sha256 in backup_format.read_chunk_list(self._target, self._manifest):
-            chunk = backup_format.read_small(self._target, backup_format.name_of_chunk(sha256))
+        for sha256 in backup_format.read_chunk_list(self._repository, self._manifest):
+            chunk = backup_format.read_small(self._repository, backup_format.name_of_chunk(sha256))
             if hashlib.sha256(chunk).hexdigest() != sha256:
-                raise BackupError(f"{backup_format.name_of_chunk(sha256)} in {self._target.place} is damaged.")
+                raise BackupError(f"{backup_format.name_of_chunk(sha256)} in {self._repository.place} is damaged.")
             done_bytes += len(chunk)
             self.report.share = done_bytes / max(self._manifest.metadata_bytes, 1)
             self._progress(self.report)
@@ -100,7 +100,7 @@ class Reader:
         def attempt(blob: RequiredBlob) -> int | str:
             try:
                 return work(blob)
-            except (Damaged, TargetError) as error:
+            except (Damaged, RepositoryError) as error:
                 return f"{blob.name}: {error}"
 
         def done(blob: RequiredBlob, outcome: int | str) -> None:
@@ -112,17 +112,17 @@ class Reader:
             elif len(report.problems) < PROBLEMS_MAX:
                 report.problems.append(outcome)
             else:
-                raise BackupError(f"More than {PROBLEMS_MAX} files in {self._target.place} are damaged or missing.")
+                raise BackupError(f"More than {PROBLEMS_MAX} files in {self._repository.place} are damaged or missing.")
 
         with Workers(lambda: self._progress(report)) as workers:
-            for blob in backup_format.read_required_blobs(self._target, self._manifest):
+            for blob in backup_format.read_required_blobs(self._repository, self._manifest):
                 workers.submit(partial(attempt, blob), partial(done, blob))
             workers.finish()
 
     def _raise_if_damaged(self, sentence: str) -> None:
         if self.report.problems:
             raise BackupError(
-                f"{sentence}: {len(self.report.problems)} files in {self._target.place} are damaged or missing."
+                f"{sentence}: {len(self.report.problems)} files in {self._repository.place} are damaged or missing."
             )
 
 
@@ -136,7 +136,7 @@ class Restore:
         self,
         metadata: MetadataStore,
         storage: ObjectStorage,
-        repository: Target,
+        repository: Repository,
         manifest: Manifest,
         marker_path: str,
         progress: Progress,
@@ -145,7 +145,7 @@ class Restore:
         self._storage = storage
         self._manifest = manifest
         self._marker = RestoreMarker(marker_path, manifest.id)
-        self._reader = Reader(repository, manifest, progress)
+        self._reader = SnapshotReader(repository, manifest, progress)
         self.report = self._reader.report
 
     def run(self, *, has_objects: bool = True, skips_damaged: bool = False) -> None:
@@ -261,4 +261,4 @@ class RestoreMarker:
             os.unlink(self._path)
 
 
-__all__ = ["Reader", "Restore", "find"]
+__all__ = ["SnapshotReader", "Restore", "find"]

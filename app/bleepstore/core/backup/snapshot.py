@@ -21,7 +21,7 @@ from bleepstore.core.backup.format import (
     RequiredBlob,
     in_snapshot,
 )
-from bleepstore.core.backup.repository import Target
+from bleepstore.core.backup.repository import Repository
 from bleepstore.core.backup.workers import BackupReport, Workers
 from bleepstore.metadata.base import CopiedBlob, MetadataCopy
 from bleepstore.storage.base import MAIN
@@ -39,7 +39,7 @@ class Origin(NamedTuple):
     suffix: str
 
 
-def needed(blob: CopiedBlob) -> RequiredBlob:
+def required_blob(blob: CopiedBlob) -> RequiredBlob:
     return RequiredBlob(
         backup_format.name_of_object(blob.ref), blob.size_bytes, blob.digest if is_digest(blob.digest) else ""
     )
@@ -48,8 +48,8 @@ def needed(blob: CopiedBlob) -> RequiredBlob:
 class SnapshotWriter:
     """Writes snapshots to a repository. `scratch` is a temporary directory. `tick` is called at least once a second."""
 
-    def __init__(self, repository: Target, scratch: str, report: BackupReport, tick: Callable[[], object]) -> None:
-        self._target = repository
+    def __init__(self, repository: Repository, scratch: str, report: BackupReport, tick: Callable[[], object]) -> None:
+        self._repository = repository
         self._scratch = scratch
         self._report = report
         self._tick = tick
@@ -59,10 +59,10 @@ class SnapshotWriter:
 
         `without` names the blobs to leave out. None leaves out all blobs. Raises: RepositoryError.
         """
-        others = backup_format.snapshot_files(self._target)
+        others = backup_format.snapshot_files(self._repository)
         snapshot = backup_format.new_id(origin.now_ms, others, origin.suffix)
         chunks = "".join(f"{sha256}\n" for sha256 in self._save_metadata(copy)).encode()
-        self._target.put(in_snapshot(snapshot, METADATA_LIST), [chunks], len(chunks))
+        self._repository.put(in_snapshot(snapshot, METADATA_LIST), [chunks], len(chunks))
         listed = _BlobList(os.path.join(self._scratch, secrets.token_hex(16)))
         if without is not None:
             for blob in listed.write(copy, without):
@@ -83,16 +83,16 @@ class SnapshotWriter:
             has_objects=without is not None,
             damaged=len(without or ()),
         )
-        self._target.settle()  # all files that the manifest refers to must be durable before it exists
+        self._repository.sync()  # all files that the manifest refers to must be durable before it exists
         self._tick()
         text = manifest.dump()
-        self._target.put(in_snapshot(snapshot, MANIFEST), [text], len(text))
-        self._target.settle()
+        self._repository.put(in_snapshot(snapshot, MANIFEST), [text], len(text))
+        self._repository.sync()
         return manifest
 
     def _save_metadata(self, copy: MetadataCopy) -> list[str]:
         """Store the metadata chunks that the repository lacks. Return the SHA-256 of every chunk, in order."""
-        there = {entry.name for entry in self._target.list("metadata/") if entry.size_bytes}
+        there = {entry.name for entry in self._repository.list("metadata/") if entry.size_bytes}
         digests = []
         with Workers(self._tick) as workers:
             for chunk in copy.pieces(CHUNK_BYTES):
@@ -101,7 +101,7 @@ class SnapshotWriter:
                 if name not in there:
                     there.add(name)
                     workers.submit(
-                        partial(self._target.put, name, [chunk], len(chunk)), partial(self._saved, len(chunk))
+                        partial(self._repository.put, name, [chunk], len(chunk)), partial(self._saved, len(chunk))
                     )
                 self._report.share = len(digests) * CHUNK_BYTES / max(copy.size_bytes, 1)
                 self._tick()
@@ -122,7 +122,7 @@ class SnapshotWriter:
                     self._tick()
                     yield chunk
 
-        self._target.put(name, chunks(), os.stat(listed.path).st_size)
+        self._repository.put(name, chunks(), os.stat(listed.path).st_size)
         return digest.hexdigest()
 
 
@@ -142,7 +142,7 @@ class _BlobList:
         with gzip.open(self.path, "wb", compresslevel=1) as file:
             for _, backend in backup_format.in_order(copy.backends()):
                 before = self.blobs
-                for blob in map(needed, copy.blobs(backend)):
+                for blob in map(required_blob, copy.blobs(backend)):
                     if blob.name not in without:
                         file.write(f"{blob.name}\t{blob.size_bytes}\t{blob.digest}\n".encode())
                         self.blobs += 1
@@ -152,4 +152,4 @@ class _BlobList:
                     self.backends.append(backend or MAIN)
 
 
-__all__ = ["Origin", "SnapshotWriter", "needed"]
+__all__ = ["Origin", "SnapshotWriter", "required_blob"]

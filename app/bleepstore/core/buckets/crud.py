@@ -52,7 +52,7 @@ _OLD_NAMES = {"EU": "eu-west-1"}
 
 
 @dataclass(frozen=True, slots=True)
-class BucketWish:
+class BucketSpec:
     """The parameters of a bucket to create. If `location` is None, the server's region is used."""
 
     name: str
@@ -66,7 +66,7 @@ class BucketWish:
     is_account_regional: bool = False  # whether the name is in the account-regional namespace
 
 
-def create_bucket(store: Store, spec: BucketWish) -> None:
+def create_bucket(store: Store, spec: BucketSpec) -> None:
     """Create a bucket. If the caller already owns it, the bucket is left unchanged.
 
     Recreating one's own bucket succeeds in us-east-1 if no ACL is involved. In other regions it is an error.
@@ -106,7 +106,7 @@ def create_bucket(store: Store, spec: BucketWish) -> None:
             raise BucketAlreadyExists(BucketName=spec.name) from None
 
 
-def _documents(spec: BucketWish) -> dict[str, str]:
+def _documents(spec: BucketSpec) -> dict[str, str]:
     documents: dict[str, str] = {}
     if spec.acl is not None and spec.acl != acls.private(spec.owner_id):
         documents[access.ACL_DOCUMENT] = acls.dump(spec.acl)

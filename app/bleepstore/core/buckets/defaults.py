@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Protocol
 
 from bleepstore.core.buckets import policy as bucket_policy
-from bleepstore.core.buckets.crud import BucketWish, create_bucket
+from bleepstore.core.buckets.crud import BucketSpec, create_bucket
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou, NoSuchBucket
 from bleepstore.domain.names import new_op_id
@@ -42,7 +42,7 @@ def ensure(store: Store, specs: Iterable[DefaultBucket], owner_id: str) -> None:
             versioning = Versioning.UNVERSIONED
             policy = bucket_policy.canned(spec.access, name) if spec.access else None
             try:
-                create_bucket(store, BucketWish(name, owner_id, policy=policy, has_object_lock=spec.is_locked))
+                create_bucket(store, BucketSpec(name, owner_id, policy=policy, has_object_lock=spec.is_locked))
             except (BucketAlreadyOwnedByYou, BucketAlreadyExists):
                 pass  # another process has just created it
         if spec.is_versioned and not spec.is_locked and versioning is Versioning.UNVERSIONED:

@@ -77,7 +77,7 @@ def put_retention(
         try:
             object_lock.check_change(old, new, date_ms, bypasses_governance=bypasses_governance)
         except ObjectLocked:
-            raise refusal(store.now_ms(), date_ms) from None
+            raise locked_error(store.now_ms(), date_ms) from None
         return new
 
     _change(store, version, changed)
@@ -88,7 +88,7 @@ def put_legal_hold(store: Store, version: Version, *, is_on: bool) -> None:
     _change(store, version, lambda old: (old or Lock())._replace(legal_hold=is_on))
 
 
-def refusal(now_ms: int, date_ms: int) -> ObjectLocked:
+def locked_error(now_ms: int, date_ms: int) -> ObjectLocked:
     """Return the ObjectLocked error for a client.
 
     If the store's date lags behind the server's clock, the message says so, because the retention may appear to have

@@ -11,7 +11,7 @@ from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import AccessDenied, MalformedPolicy, NoSuchBucketPolicy
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
-from bleepstore.runtime import Pace
+from bleepstore.runtime import Yielder
 from bleepstore.util.text_files import decoded
 
 # Canned anonymous-access policies, by name. Each is a pair: the actions allowed on the bucket, and on its objects.
@@ -40,7 +40,7 @@ def put_policy(store: Store, bucket: Bucket, document: bytes) -> None:
     try:
         check_syntax(written)
         # A stored policy must begin with "{". Older releases require that, and they may share the database.
-        text = parse(written.lstrip().encode(), bucket.name, store.directory.is_user, Pace().pause)
+        text = parse(written.lstrip().encode(), bucket.name, store.directory.is_user, Yielder().pause)
     except Malformed as error:
         raise MalformedPolicy(str(error)) from None
     if block_of(bucket.documents).blocks_public_policy and load(text).is_public:

@@ -100,7 +100,7 @@ class StoreClock:
         self._boot = boot or boot_id()
         self._text: str | None = None  # the state, for engines without system properties
 
-    def look(self) -> Moment:
+    def read(self) -> Moment:
         """Return the current moment, and save the clock's state if other processes need the update."""
         for _ in range(TRIES_MAX):
             text, previous, state = self._load()

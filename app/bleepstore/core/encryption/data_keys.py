@@ -17,7 +17,7 @@ from bleepstore.domain.encryption import (
     SSE_S3,
     DataKey,
     Encryption,
-    Wish,
+    EncryptionSpec,
 )
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -75,14 +75,14 @@ class Keys:
     def has(self, kind: str) -> bool:
         return kind == SSE_C or self._of_kind[kind] is not None
 
-    def make(self, wish: Wish) -> DataKey:
+    def make(self, wish: EncryptionSpec) -> DataKey:
         """Generate and wrap a data key for a new object or upload.
 
         Raises: S3NotImplemented, KeyUnavailable, ServiceUnavailable, SlowDown.
         """
         return self.wrap(secrets.token_bytes(KEY_BYTES), wish)
 
-    def wrap(self, data_key: bytes, wish: Wish) -> DataKey:
+    def wrap(self, data_key: bytes, wish: EncryptionSpec) -> DataKey:
         """Wrap an existing data key for the requested kind of encryption. Raises the same errors as `make`."""
         if wish.kind == SSE_C:
             return DataKey(data_key, Encryption(SSE_C, _wrap_sse_c(wish.customer_key, data_key)))

@@ -66,7 +66,7 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
             return
 
 
-def take_over(metadata: MetadataStore, exported: str) -> None:
+def import_check_values(metadata: MetadataStore, exported: str) -> None:
     """Add the check values of another store whose objects are being imported, replacing any with the same names."""
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
@@ -136,4 +136,4 @@ def _dump(old: Mapping[str, str], new: Mapping[str, str]) -> str:
     return json.dumps(dict(list({**old, **new}.items())[-NAMES_MAX:]), separators=(",", ":"))
 
 
-__all__ = ["NOTE", "WrongMasterKey", "check", "take_over"]
+__all__ = ["NOTE", "WrongMasterKey", "check", "import_check_values"]

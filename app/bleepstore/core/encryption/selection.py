@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bleepstore.core.store import Store
 from bleepstore.domain import encryption
-from bleepstore.domain.encryption import DOCUMENT, SSE_KMS, SSE_S3, Configuration, Encryption, Wish
+from bleepstore.domain.encryption import DOCUMENT, SSE_KMS, SSE_S3, Configuration, Encryption, EncryptionSpec
 from bleepstore.domain.errors import AccessDenied, InternalError, S3NotImplemented
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
@@ -46,7 +46,7 @@ def delete_configuration(store: Store, bucket: Bucket) -> None:
     store.metadata.put_document(bucket.name, DOCUMENT, None, new_op_id())
 
 
-def wish_for(store: Store, bucket: Bucket, requested: Wish | None) -> Wish | None:
+def choose_encryption(store: Store, bucket: Bucket, requested: EncryptionSpec | None) -> EncryptionSpec | None:
     """Return the encryption for a new object, or None for no encryption.
 
     The client's request takes precedence, then the bucket's configuration, then the server's default.
@@ -55,15 +55,15 @@ def wish_for(store: Store, bucket: Bucket, requested: Wish | None) -> Wish | Non
     found = configuration(bucket)
     wish = requested
     if found is None:
-        wish = requested or (Wish(SSE_S3) if store.keys.by_default else None)
+        wish = requested or (EncryptionSpec(SSE_S3) if store.keys.by_default else None)
     elif requested is None:
-        wish = Wish(found.kind, found.key_id)
+        wish = EncryptionSpec(found.kind, found.key_id)
     elif requested.kind in found.blocked:
         raise AccessDenied(f"The bucket's encryption configuration blocks {requested.kind}.")
     elif requested.kind == found.kind == SSE_KMS and not requested.key_id:
         wish = requested._replace(key_id=found.key_id)
     # A server without master keys accepts SSE-S3 if the operator has declared that the storage is encrypted at rest.
-    is_left_to_storage = wish == Wish(SSE_S3) and store.encrypted_at_rest and not store.keys.has(SSE_S3)
+    is_left_to_storage = wish == EncryptionSpec(SSE_S3) and store.encrypted_at_rest and not store.keys.has(SSE_S3)
     return None if is_left_to_storage else wish
 
 
@@ -78,5 +78,5 @@ __all__ = [
     "delete_configuration",
     "is_md5",
     "put_configuration",
-    "wish_for",
+    "choose_encryption",
 ]

@@ -81,7 +81,7 @@ _FLAT: Final[dict[str, Any]] = {
 }
 
 
-class Checked:
+class CheckedFile:
     """An export file that is complete and has only valid lines. It can be read repeatedly, by one reader at a time.
 
     * `buckets` maps each bucket to the number of its first line.
@@ -160,7 +160,7 @@ class Checked:
 
 
 @contextmanager
-def checked(path: str, scratch: str | None = None) -> Iterator[Checked]:
+def open_checked(path: str, scratch: str | None = None) -> Iterator[CheckedFile]:
     """Open and validate an export file, which may be compressed with gzip. The path "-" means standard input.
 
     Input that can be read only once, such as a pipe, is first copied to an unnamed file in the directory `scratch` (by
@@ -175,7 +175,7 @@ def checked(path: str, scratch: str | None = None) -> Iterator[Checked]:
         is_gzip = file.read(len(GZIP_MAGIC)) == GZIP_MAGIC
         file.seek(0)
         plain: Any = stack.enter_context(gzip.open(file)) if is_gzip else file
-        yield Checked("the standard input" if path == "-" else path, plain)
+        yield CheckedFile("the standard input" if path == "-" else path, plain)
 
 
 def parse(text: bytes) -> Record:

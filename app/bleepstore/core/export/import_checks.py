@@ -9,7 +9,7 @@ from bleepstore import runtime
 from bleepstore.core import iterate
 from bleepstore.core.clock import store_clock
 from bleepstore.core.export.file_reader import (
-    Checked,
+    CheckedFile,
     ImportRefused,
     NoteLine,
     UploadLine,
@@ -21,7 +21,7 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX, STORE_NOTE, MetadataStore
 
 
-def is_own_export(metadata: MetadataStore, file: Checked) -> bool:
+def is_own_export(metadata: MetadataStore, file: CheckedFile) -> bool:
     """Return whether the file was exported from this store, whose sweep may since have deleted the file's blobs."""
     head = islice(file.numbered(), min(file.buckets.values(), default=0))  # system properties precede the buckets
     notes = (record for _, line in head if isinstance(record := parse(line), NoteLine))
@@ -43,7 +43,7 @@ def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
 
 
 def require_blobs(
-    metadata: MetadataStore, file: Checked, buckets: Collection[str], has_blob: Callable[[BlobRef], bool]
+    metadata: MetadataStore, file: CheckedFile, buckets: Collection[str], has_blob: Callable[[BlobRef], bool]
 ) -> None:
     """Raise ImportRefused if blobs that the file needs for these buckets are gone.
 
@@ -60,7 +60,7 @@ def require_blobs(
                 )
 
 
-def _blobs(file: Checked, buckets: Collection[str]) -> Iterator[tuple[BlobRef, str]]:
+def _blobs(file: CheckedFile, buckets: Collection[str]) -> Iterator[tuple[BlobRef, str]]:
     """Yield the blobs that the file's objects and uploads in these buckets need, each with its bucket and key."""
     for _, line in file.numbered() if buckets else ():
         record = parse(line)

@@ -24,7 +24,7 @@ from bleepstore.core.encryption import key_checks
 from bleepstore.core.export import import_checks
 from bleepstore.core.export.file_reader import (
     BackendLine,
-    Checked,
+    CheckedFile,
     IdentityLine,
     ImportRefused,
     LimitsLine,
@@ -103,7 +103,7 @@ class Importer:
     def __init__(
         self,
         metadata: MetadataStore,
-        file: Checked,
+        file: CheckedFile,
         *,
         replaces: bool = False,
         has_blob: Callable[[BlobRef], bool] = lambda _: True,
@@ -252,7 +252,7 @@ class Importer:
     def _note(self, name: str, text: str) -> None:
         """Import a system property. The store keeps its own id and sealing key if existing data depends on them."""
         if name == key_checks.NOTE:
-            key_checks.take_over(self._metadata, text)
+            key_checks.import_check_values(self._metadata, text)
         elif (name == STORE_NOTE and self._state.is_new) or (name == IDENTITY_KEY and not self._state.keeps_identities):
             self._metadata.put_note(name, text, self._metadata.note(name))
 

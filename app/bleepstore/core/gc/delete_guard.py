@@ -29,7 +29,7 @@ def backends_of(storage: ObjectStorage) -> dict[str, ObjectStorage]:
     return dict(backends) if len(backends) > 1 else {MAIN: storage}
 
 
-class Permission:
+class DeleteGuard:
     """Checks whether blobs may be deleted, and records why not.
 
     `reasons` maps each blocked backend to the latest reason. The entry under METADATA blocks only the deletion of
@@ -78,7 +78,7 @@ class Permission:
                 names.add(name)
         return names
 
-    def may_hunt(self) -> bool:
+    def may_scan_orphans(self) -> bool:
         """Return whether the orphan scan may run.
 
         It must not run on damaged metadata, because the blobs of missing rows look like orphans.
@@ -123,4 +123,4 @@ class Permission:
         return ServiceUnavailable(" ".join(reasons))
 
 
-__all__ = ["Permission", "backends_of"]
+__all__ = ["DeleteGuard", "backends_of"]

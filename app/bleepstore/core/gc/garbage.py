@@ -16,8 +16,8 @@ from typing import TypeVar
 from bleepstore import runtime
 from bleepstore.core.clock.store_clock import Moment
 from bleepstore.core.gc import quarantine
-from bleepstore.core.gc.delete_guard import Permission, backends_of
-from bleepstore.core.gc.pins import is_held
+from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
+from bleepstore.core.gc.pins import is_pinned
 from bleepstore.core.gc.sweep_steps import SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.multipart import PART_NUMBER_MAX
@@ -25,7 +25,7 @@ from bleepstore.domain.types import BlobRef, Garbage, GarbageKind, Upload
 from bleepstore.metadata.base import GARBAGE_SLICE_MAX
 from bleepstore.storage.base import ObjectStorage, name_in
 
-SLICE_ROWS_MAX = GARBAGE_SLICE_MAX
+BATCH_ROWS_MAX = GARBAGE_SLICE_MAX
 BATCH_MAX_S = 0.020
 DEFERRED_MAX = 10_000  # the number of deferred garbage rows that one batch can skip
 PARTS_PAGE = 1_000
@@ -47,7 +47,7 @@ class GarbageCollector:
     def __init__(
         self,
         store: Store,
-        guard: Permission,
+        guard: DeleteGuard,
         report: SweepReport,
         *,
         monotonic: Callable[[], float] = time.monotonic,
@@ -72,11 +72,11 @@ class GarbageCollector:
 
         Raises: the first error. With several backends, it is raised only after the other backends' garbage is deleted.
         """
-        if is_held(self._store.metadata, self._store.now_ms()):
+        if is_pinned(self._store.metadata, self._store.now_ms()):
             return False  # a backup is running
         grace_s = max(self._store.limits.garbage_grace_s, self._store.storage.garbage_grace_s)
         # Read extra rows to skip the deferred ones, so that they do not block the garbage after them.
-        limit = SLICE_ROWS_MAX + min(len(self._deferred), DEFERRED_MAX)
+        limit = BATCH_ROWS_MAX + min(len(self._deferred), DEFERRED_MAX)
         rows = rows_older_than(self._store.metadata.garbage, now, grace_s, limit)
         waiting = [row for row in rows if row.id not in self._deferred]
         if not waiting:
@@ -108,7 +108,7 @@ class GarbageCollector:
                 if isinstance(outcome, Exception):
                     raise outcome
                 deleted += outcome
-            if deleted >= SLICE_ROWS_MAX or self._monotonic() > deadline_s:
+            if deleted >= BATCH_ROWS_MAX or self._monotonic() > deadline_s:
                 break
 
     def _collect(self, row: Garbage, now: Moment) -> int | Exception:
@@ -127,7 +127,7 @@ class GarbageCollector:
             blobs = self._store.metadata.condemn(row.id, now.steady_ms)
             names = {name_in(blob) for blob in blobs}
             # Check for a GC pin after the commit, because a backup that started before it may need these blobs.
-            if any(map(self._is_closed, names)) or is_held(self._store.metadata, self._store.now_ms()):
+            if any(map(self._is_blocked, names)) or is_pinned(self._store.metadata, self._store.now_ms()):
                 self._deferred.add(row.id)
                 return 0
             if blobs:
@@ -158,14 +158,14 @@ class GarbageCollector:
     def _must_wait(self, row: Garbage) -> bool:
         """Return whether a garbage row may have blobs on a blocked backend. If so, it must not be condemned."""
         if row.kind is GarbageKind.BLOB:
-            return self._is_closed(name_in(BlobRef(row.ref)))
-        closed = {name for name in self._names if self._is_closed(name)}
+            return self._is_blocked(name_in(BlobRef(row.ref)))
+        closed = {name for name in self._names if self._is_blocked(name)}
         if not closed:
             return False
         # A deleted bucket's open uploads cannot be listed, so their parts may be on any backend.
         return closed == self._names or row.kind is GarbageKind.BUCKET or has_parts_on(self._store, row.ref, closed)
 
-    def _is_closed(self, name: str) -> bool:
+    def _is_blocked(self, name: str) -> bool:
         """Return whether nothing can be deleted on a backend now, because it has failed or its deletes are blocked."""
         if name in self._unavailable or name in self._refused:
             return True
@@ -230,4 +230,4 @@ def delete_all(storage: ObjectStorage, blobs: Sequence[BlobRef], until_s: float)
     return blobs
 
 
-__all__ = ["DELETE_WITHIN_S", "SLICE_ROWS_MAX", "GarbageCollector", "rows_older_than", "delete_all", "has_parts_on"]
+__all__ = ["DELETE_WITHIN_S", "BATCH_ROWS_MAX", "GarbageCollector", "rows_older_than", "delete_all", "has_parts_on"]

@@ -11,9 +11,9 @@ from itertools import islice
 from bleepstore import runtime
 from bleepstore.core.clock.store_clock import Moment
 from bleepstore.core.gc import quarantine
-from bleepstore.core.gc.delete_guard import Permission, backends_of
+from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
 from bleepstore.core.gc.garbage import DELETE_WITHIN_S, delete_all
-from bleepstore.core.gc.pins import is_held
+from bleepstore.core.gc.pins import is_pinned
 from bleepstore.core.gc.quarantine import Census, Quarantine
 from bleepstore.core.gc.sweep_steps import SweepReport
 from bleepstore.core.store import Store
@@ -25,7 +25,7 @@ from bleepstore.storage.base import MAIN, BlobInfo, ObjectStorage, name_in
 _log = logging.getLogger("bleepstore.sweep")
 
 
-def remember_names(store: Store) -> None:
+def record_backend_names(store: Store) -> None:
     """Record the names of all backends in the metadata, before any blob reference uses them.
 
     If the metadata is not writable now, a later start or sweep records the names.
@@ -37,7 +37,7 @@ def remember_names(store: Store) -> None:
             store.metadata.remember_backend(name)
 
 
-class OrphanHunt:
+class OrphanScanner:
     """Scans one backend for orphans, one batch at a time. Not thread-safe or greenlet-safe.
 
     If the quarantine is enabled, the scan only collects orphans. After the scan, those whose quarantine has ended are
@@ -45,7 +45,9 @@ class OrphanHunt:
     deleted.
     """
 
-    def __init__(self, store: Store, name: str, storage: ObjectStorage, guard: Permission, report: SweepReport) -> None:
+    def __init__(
+        self, store: Store, name: str, storage: ObjectStorage, guard: DeleteGuard, report: SweepReport
+    ) -> None:
         self._store = store
         self._name = name
         self._storage = storage
@@ -70,7 +72,7 @@ class OrphanHunt:
         """
         if self._due:
             has_more = self._delete_due(now)
-        elif self._scan is None and not (self._guard.may_hunt() and self._guard.refusal(self._name) is None):
+        elif self._scan is None and not (self._guard.may_scan_orphans() and self._guard.refusal(self._name) is None):
             has_more = False
         else:
             has_more = self._continue_scan(now)
@@ -141,7 +143,7 @@ class OrphanHunt:
         if self._guard.refusal(self._name) is not None or quarantine.suspensions(self._store):
             return False
         orphans = metadata.condemn_orphans(blobs, now.steady_ms)
-        if is_held(metadata, self._store.now_ms()):
+        if is_pinned(metadata, self._store.now_ms()):
             return False  # a backup is running
         self._report.orphans_deleted += len(self._storage.threads.offload(delete_all, self._storage, orphans, until_s))
         return True
@@ -179,4 +181,4 @@ def _take(scan: Iterator[BlobInfo]) -> list[BlobInfo]:
     return list(islice(scan, GARBAGE_SLICE_MAX))
 
 
-__all__ = ["OrphanHunt", "bare_ref", "refs_under_other_names", "backends_of", "other_names", "remember_names"]
+__all__ = ["OrphanScanner", "bare_ref", "refs_under_other_names", "backends_of", "other_names", "record_backend_names"]

@@ -21,22 +21,22 @@ from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore
 
 NOTE: Final = "backup"
-HOLD_MS: Final = 120_000
+PIN_TTL_MS: Final = 120_000
 RENEW_EVERY_S: Final = 30.0
 TRIES_MAX: Final = 100
 
 
-def is_held(metadata: MetadataStore, now_ms: int) -> bool:
+def is_pinned(metadata: MetadataStore, now_ms: int) -> bool:
     """Return whether any backup has a valid GC pin.
 
     A pin that expires more than PIN_TTL_MS from now was written with a wrong clock, and is ignored.
     """
-    return any(now_ms < until_ms <= now_ms + HOLD_MS for until_ms in _pins(metadata.note(NOTE)).values())
+    return any(now_ms < until_ms <= now_ms + PIN_TTL_MS for until_ms in _pins(metadata.note(NOTE)).values())
 
 
-def hold(metadata: MetadataStore, backup: str, now_ms: int) -> bool:
+def set_pin(metadata: MetadataStore, backup: str, now_ms: int) -> bool:
     """Set this backup's GC pin for PIN_TTL_MS from now. Return whether its previous pin was still valid."""
-    return _change(metadata, backup, now_ms, now_ms + HOLD_MS)
+    return _change(metadata, backup, now_ms, now_ms + PIN_TTL_MS)
 
 
 def release(metadata: MetadataStore, backup: str, now_ms: int) -> None:
@@ -47,8 +47,10 @@ def _change(metadata: MetadataStore, backup: str, now_ms: int, until_ms: int) ->
     for _ in range(TRIES_MAX):
         text = metadata.note(NOTE)
         pins = _pins(text)
-        lasted = now_ms < pins.get(backup, 0) <= now_ms + HOLD_MS
-        others = {name: until for name, until in pins.items() if name != backup and now_ms < until <= now_ms + HOLD_MS}
+        lasted = now_ms < pins.get(backup, 0) <= now_ms + PIN_TTL_MS
+        others = {
+            name: until for name, until in pins.items() if name != backup and now_ms < until <= now_ms + PIN_TTL_MS
+        }
         new = json.dumps(others | ({backup: until_ms} if until_ms else {}))
         if new == text or metadata.put_note(NOTE, new, text):
             return lasted
@@ -63,7 +65,7 @@ def _pins(text: str | None) -> dict[str, int]:
         return {}
 
 
-class Hold:
+class GcPin:
     """One backup's GC pin, which stops the sweep from deleting blobs. Not thread-safe.
 
     If the metadata is not writable because its disk is full, no pin is set. The backup continues, but may need another
@@ -112,9 +114,9 @@ class Hold:
 
     def _put(self) -> bool:
         try:
-            return hold(self._store.metadata, self._backup, self._store.now_ms())
+            return set_pin(self._store.metadata, self._backup, self._store.now_ms())
         except S3Error:
             return False
 
 
-__all__ = ["HOLD_MS", "Hold", "hold", "is_held", "release"]
+__all__ = ["PIN_TTL_MS", "GcPin", "set_pin", "is_pinned", "release"]

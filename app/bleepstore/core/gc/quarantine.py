@@ -99,7 +99,7 @@ class Census:
         def updated(old: Quarantine) -> Quarantine:
             nonlocal new
             new = max(self._orphans - len(blobs.keys() & old.found.keys()) - old.unlisted, 0)
-            is_many = new - old.expected > explicable(self._blobs)
+            is_many = new - old.expected > suspension_threshold(self._blobs)
             # A scan skips young blobs, so expected orphans can keep appearing until the grace period has passed.
             may_follow = self._began_ms - old.expected_ms <= limits.orphan_grace_s * 1_000
             return old._replace(
@@ -117,7 +117,7 @@ class Census:
         return state, new, [blobs[digest] for digest, found_ms in state.found.items() if found_ms <= until_ms]
 
 
-def explicable(blobs: int) -> int:
+def suspension_threshold(blobs: int) -> int:
     """Return how many new orphans killed writes can explain on a backend with this many blobs, orphans included.
 
     The threshold is 1% of the blobs, but at least KILLED_OF_ONE_CLIENT and at most KILLED_MAX. It is also capped at

@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable
 
 from bleepstore.core.clock.store_clock import LAG_MAX_MS, Moment
-from bleepstore.core.gc.delete_guard import Permission
-from bleepstore.core.gc.garbage import BATCH_MAX_S, SLICE_ROWS_MAX, has_parts_on, rows_older_than
+from bleepstore.core.gc.delete_guard import DeleteGuard
+from bleepstore.core.gc.garbage import BATCH_MAX_S, BATCH_ROWS_MAX, has_parts_on, rows_older_than
 from bleepstore.core.gc.sweep_steps import SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import NoSuchBucket, NoSuchUpload
@@ -20,7 +20,7 @@ class Expiry:
     def __init__(
         self,
         store: Store,
-        guard: Permission,
+        guard: DeleteGuard,
         report: SweepReport,
         *,
         monotonic: Callable[[], float] = time.monotonic,
@@ -34,7 +34,7 @@ class Expiry:
     def expire_uploads(self, now: Moment) -> bool:
         """Abort stale uploads, which turns their parts into garbage. Return whether more may remain."""
         deadline_s = self._monotonic() + BATCH_MAX_S
-        limit = SLICE_ROWS_MAX + len(self._kept)
+        limit = BATCH_ROWS_MAX + len(self._kept)
         stale = rows_older_than(self._store.metadata.stale_uploads, now, self._store.limits.upload_expiry_s, limit)
         blocked = self._guard.blocked() if stale else set()
         expired, kept = 0, len(self._kept)
@@ -65,9 +65,9 @@ class Expiry:
         Returns whether more may remain.
         """
         before_ms = now.steady_ms - self._store.limits.condemned_keep_s * 1_000
-        expired = self._store.metadata.expire_condemned(before_ms, SLICE_ROWS_MAX)
+        expired = self._store.metadata.expire_condemned(before_ms, BATCH_ROWS_MAX)
         self._report.condemned_expired += expired
-        return expired == SLICE_ROWS_MAX
+        return expired == BATCH_ROWS_MAX
 
 
 __all__ = ["Expiry"]

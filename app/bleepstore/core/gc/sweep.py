@@ -14,12 +14,12 @@ from functools import partial
 from bleepstore import runtime
 from bleepstore.core.background import LEASE_TTL_MS, Background
 from bleepstore.core.clock.store_clock import Moment
-from bleepstore.core.gc.delete_guard import Permission, backends_of
+from bleepstore.core.gc.delete_guard import DeleteGuard, backends_of
 from bleepstore.core.gc.garbage import GarbageCollector
-from bleepstore.core.gc.orphans import OrphanHunt, remember_names
+from bleepstore.core.gc.orphans import OrphanScanner, record_backend_names
 from bleepstore.core.gc.quarantine import suspensions
 from bleepstore.core.gc.stale_uploads import Expiry
-from bleepstore.core.gc.sweep_steps import Step, SweepReport, Watch
+from bleepstore.core.gc.sweep_steps import Step, StepObserver, SweepReport
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.storage.base import MAIN, ObjectStorage
@@ -38,14 +38,14 @@ class Sweeper(Background):
         *,
         monotonic: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], object] = runtime.sleep,
-        watch: Watch | None = None,
+        watch: StepObserver | None = None,
     ) -> None:
         self.report = SweepReport()
         super().__init__(LEASE, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
-        self._guard = Permission(store)
+        self._guard = DeleteGuard(store)
         backends = backends_of(store.storage)
         self._scanners = {
-            name: OrphanHunt(store, name, each, self._guard, self.report) for name, each in backends.items()
+            name: OrphanScanner(store, name, each, self._guard, self.report) for name, each in backends.items()
         }
         garbage = GarbageCollector(store, self._guard, self.report, monotonic=monotonic)
         expiry = Expiry(store, self._guard, self.report, monotonic=monotonic)
@@ -77,7 +77,7 @@ class Sweeper(Background):
         Raises: ServiceUnavailable with the reasons, if deletes are blocked on a backend or orphan deletion is
         suspended.
         """
-        now = self._clock.look()  # a fixed time for the whole run, so that it ends even if the server is busy
+        now = self._clock.read()  # a fixed time for the whole run, so that it ends even if the server is busy
         failure: Exception | None = None
         for step in self.steps:
             is_done = False
@@ -116,12 +116,12 @@ class Sweeper(Background):
         self._guard.blocked()
         return False
 
-    def _scan_orphans(self, scanner: OrphanHunt, now: Moment) -> bool:
+    def _scan_orphans(self, scanner: OrphanScanner, now: Moment) -> bool:
         """Run one batch of the orphan scan. Orphans are left by writers that died before publishing, or lost a race."""
-        remember_names(self._store)
+        record_backend_names(self._store)
         if not self._guard.is_metadata_intact:
             with self.renewing():  # checking the metadata can take minutes
-                self._guard.may_hunt()
+                self._guard.may_scan_orphans()
         return scanner.run(now)
 
     def _drop_annotations(self, now: Moment) -> bool:

@@ -25,7 +25,7 @@ class SweepReport:
     garbage_spared: int = 0  # garbage rows whose blobs a live row still needs
 
 
-class Watch(Protocol):
+class StepObserver(Protocol):
     """Receives metrics about runs. A run is the consecutive batches of one step, until the step has no work left."""
 
     def ran(self, seconds: float) -> None: ...
@@ -53,4 +53,4 @@ class Step:
         return wait_s
 
 
-__all__ = ["BACKOFF_MAX_S", "BACKOFF_MIN_S", "Step", "SweepReport", "Watch"]
+__all__ = ["BACKOFF_MAX_S", "BACKOFF_MIN_S", "Step", "SweepReport", "StepObserver"]

@@ -7,8 +7,8 @@ from dataclasses import replace
 from typing import Final
 
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.transaction import Draft, change, check_name
-from bleepstore.domain.identities import Actor, Holder, ManagedPolicy, Record, Role, User
+from bleepstore.core.identities.transaction import IdentityTransaction, change, check_name
+from bleepstore.domain.identities import Actor, IdentityRecord, ManagedPolicy, PolicyTarget, Role, User
 from bleepstore.domain.identity_errors import LimitExceeded, MalformedPolicyDocument, NoSuchEntity
 from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.conditions import Malformed
@@ -18,10 +18,10 @@ INLINE_MAX_CHARS: Final = 10_240  # total for an identity's inline policies, exc
 INLINE_STORED_MAX_CHARS: Final = 131_072  # the same total including whitespace
 
 
-def attach_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str) -> None:
+def attach_policy(identities: Identities, by: Actor, of: type[PolicyTarget], name: str, policy: str) -> None:
     """Attach a managed policy to an identity, unless it is already attached. Raises: NoSuchEntity, LimitExceeded."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         holder = txn.need(of, name)
         if policy not in holder.policies:
             use_policy(txn, policy)
@@ -32,10 +32,10 @@ def attach_policy(identities: Identities, by: Actor, of: type[Holder], name: str
     change(identities, by, f"Attach{of.kind.title()}Policy", f"{of.kind}/{name} {policy}", edit)
 
 
-def detach_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str) -> None:
+def detach_policy(identities: Identities, by: Actor, of: type[PolicyTarget], name: str, policy: str) -> None:
     """Detach a managed policy. Raises: NoSuchEntity if the identity does not exist or does not have the policy."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         holder = txn.need(of, name)
         if policy not in holder.policies:
             raise NoSuchEntity(f"The {of.kind} {name} does not have the policy {policy}.")
@@ -45,7 +45,9 @@ def detach_policy(identities: Identities, by: Actor, of: type[Holder], name: str
     change(identities, by, f"Detach{of.kind.title()}Policy", f"{of.kind}/{name} {policy}", edit)
 
 
-def put_inline_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str, text: str) -> None:
+def put_inline_policy(
+    identities: Identities, by: Actor, of: type[PolicyTarget], name: str, policy: str, text: str
+) -> None:
     """Add or replace an inline policy.
 
     Raises: NoSuchEntity, MalformedPolicyDocument, LimitExceeded, ValidationError (invalid policy name).
@@ -54,7 +56,7 @@ def put_inline_policy(identities: Identities, by: Actor, of: type[Holder], name:
     _check_inline_size(of, [text])
     text = checked(text, INLINE_MAX_CHARS)
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         holder = txn.need(of, name)
         inline = {**holder.inline, policy: text}
         _check_inline_size(of, inline.values())
@@ -63,7 +65,7 @@ def put_inline_policy(identities: Identities, by: Actor, of: type[Holder], name:
     change(identities, by, f"Put{of.kind.title()}Policy", f"{of.kind}/{name} {policy}", edit)
 
 
-def _check_inline_size(of: type[Holder], texts: Iterable[str]) -> None:
+def _check_inline_size(of: type[PolicyTarget], texts: Iterable[str]) -> None:
     """Raise LimitExceeded if these inline policies are too large in total."""
     whole = "".join(texts)
     if len(whole) > INLINE_STORED_MAX_CHARS or identity_policies.size_chars(whole) > INLINE_MAX_CHARS:
@@ -73,10 +75,10 @@ def _check_inline_size(of: type[Holder], texts: Iterable[str]) -> None:
         )
 
 
-def delete_inline_policy(identities: Identities, by: Actor, of: type[Holder], name: str, policy: str) -> None:
+def delete_inline_policy(identities: Identities, by: Actor, of: type[PolicyTarget], name: str, policy: str) -> None:
     """Delete an inline policy. Raises: NoSuchEntity."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         holder = txn.need(of, name)
         if policy not in holder.inline:
             raise NoSuchEntity(f"The {of.kind} {name} has no inline policy {policy}.")
@@ -89,7 +91,7 @@ def delete_inline_policy(identities: Identities, by: Actor, of: type[Holder], na
 def set_boundary(identities: Identities, by: Actor, of: type[User | Role], name: str, policy: str) -> None:
     """Set the permissions boundary of a user or role. An empty `policy` removes it. Raises: NoSuchEntity."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         holder = txn.need(of, name)
         if holder.boundary == policy:
             return
@@ -103,12 +105,14 @@ def set_boundary(identities: Identities, by: Actor, of: type[User | Role], name:
     change(identities, by, action, f"{of.kind}/{name} {policy}", edit)
 
 
-def tag(identities: Identities, by: Actor, of: type[Record], name: str, tags: Iterable[tuple[str, str]]) -> None:
+def tag(
+    identities: Identities, by: Actor, of: type[IdentityRecord], name: str, tags: Iterable[tuple[str, str]]
+) -> None:
     """Add tags, replacing any with the same keys. Raises: NoSuchEntity, ValidationError, LimitExceeded."""
     added = tuple(tags)
     replaced = {key.lower() for key, _ in added}
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         record = txn.need(of, name)
         kept = tuple(each for each in record.tags if each[0].lower() not in replaced)
         txn.put(replace(record, tags=(*kept, *added)))
@@ -116,35 +120,35 @@ def tag(identities: Identities, by: Actor, of: type[Record], name: str, tags: It
     change(identities, by, f"Tag{of.kind.title()}", f"{of.kind}/{name}", edit)
 
 
-def untag(identities: Identities, by: Actor, of: type[Record], name: str, keys: Collection[str]) -> None:
+def untag(identities: Identities, by: Actor, of: type[IdentityRecord], name: str, keys: Collection[str]) -> None:
     """Remove tags. Raises: NoSuchEntity."""
     gone = {key.lower() for key in keys}
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         record = txn.need(of, name)
         txn.put(replace(record, tags=tuple(each for each in record.tags if each[0].lower() not in gone)))
 
     change(identities, by, f"Untag{of.kind.title()}", f"{of.kind}/{name}", edit)
 
 
-def use_policy(txn: Draft, name: str) -> None:
+def use_policy(txn: IdentityTransaction, name: str) -> None:
     """Increment a managed policy's attachment count. Raises: NoSuchEntity if the policy does not exist."""
     _need_policy(txn, name)
     txn.count(ManagedPolicy, name, 1)
 
 
-def use_boundary(txn: Draft, name: str) -> None:
+def use_boundary(txn: IdentityTransaction, name: str) -> None:
     """Increment the count of identities that use a managed policy as their boundary. Raises: NoSuchEntity."""
     _need_policy(txn, name)
     txn.count_boundary(name, 1)
 
 
-def _need_policy(txn: Draft, name: str) -> None:
+def _need_policy(txn: IdentityTransaction, name: str) -> None:
     if txn.find(ManagedPolicy, name) is None and txn.identities.policy(name) is None:
         raise NoSuchEntity(f"Policy {name} does not exist or is not attachable.")
 
 
-def release(txn: Draft, holder: Holder) -> None:
+def release(txn: IdentityTransaction, holder: PolicyTarget) -> None:
     """Decrement the reference counts of the policies and the boundary of an identity that is being deleted."""
     for policy in holder.policies:
         txn.count(ManagedPolicy, policy, -1)

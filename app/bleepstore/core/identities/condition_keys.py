@@ -8,13 +8,13 @@ from __future__ import annotations
 from typing import Final
 
 from bleepstore.core.identities.directory import Identities
-from bleepstore.domain.identities import ARN_PREFIX, Record, Role, User
+from bleepstore.domain.identities import ARN_PREFIX, IdentityRecord, Role, User
 
 BOUNDARY_KEY: Final = "iam:permissionsboundary"
 POLICY_KEY: Final = "iam:policyarn"
 
 
-def keys_of(identities: Identities, record: Record | None) -> dict[str, tuple[str, ...]]:
+def keys_of(identities: Identities, record: IdentityRecord | None) -> dict[str, tuple[str, ...]]:
     """Return the condition keys for an identity's tags and boundary."""
     if record is None:
         return {}

@@ -14,8 +14,8 @@ from heapq import merge
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from bleepstore.auth.authz.identity import Member
-from bleepstore.auth.authz.identity_policies import Rights
+from bleepstore.auth.authz.identity import IamIdentity
+from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities import sessions
 from bleepstore.core.identities.sealing_key import IdentityKey
@@ -28,10 +28,10 @@ from bleepstore.domain.identities import (
     SESSION_ARN_PREFIX,
     AccessKey,
     Group,
-    Holder,
+    IdentityRecord,
     ManagedPolicy,
+    PolicyTarget,
     PolicyVersion,
-    Record,
     Role,
     User,
     UserSessions,
@@ -56,7 +56,7 @@ PAGE: Final = 1_000
 READS_MAX: Final = 5  # attempts to read an identity whose records keep changing
 _TAG: Final = "aws:principaltag/"
 
-R = TypeVar("R", bound=Record)
+R = TypeVar("R", bound=IdentityRecord)
 T = TypeVar("T")
 
 _log = logging.getLogger("bleepstore.identities")
@@ -220,7 +220,8 @@ class Identities:
                 return caller
             arn = f"{ARN_PREFIX}{ROOT if configured.is_root else f'user/{name}'}"
             return replace(
-                caller, member=Member(arn, configured, Rights(None, restrictions), name, values=values or {})
+                caller,
+                member=IamIdentity(arn, configured, IdentityPolicies(None, restrictions), name, values=values or {}),
             )
         user = self.find(User, name)
         if user is None or not user.is_enabled:
@@ -239,7 +240,7 @@ class Identities:
             self.root.id,
             name,
             access_key,
-            member=Member(user.arn, self.root, Rights(policies, restrictions), name, values=own),
+            member=IamIdentity(user.arn, self.root, IdentityPolicies(policies, restrictions), name, values=own),
         )
 
     def _of_session(self, session: Session, access_key: str) -> Principal | None:
@@ -298,7 +299,7 @@ class Identities:
             return found if found is None or not session.name else _federated(found, session.name)
         limits = self._limits(session.limits)
         if not session.role:
-            member = Member("", self.root, Rights(self._named(session.policies), limits), values=values)
+            member = IamIdentity("", self.root, IdentityPolicies(self._named(session.policies), limits), values=values)
             return _federated(Principal(self.root.id, session.name, access_key, member=member), session.name)
         role = self.find(Role, session.role)
         if role is None or (
@@ -316,10 +317,10 @@ class Identities:
             **values,
         }
         name = f"{role.name}/{session.name}"
-        member = Member(
+        member = IamIdentity(
             f"{SESSION_ARN_PREFIX}assumed-role/{name}",
             self.root,
-            Rights(list(self.policies_of(role)), limits),
+            IdentityPolicies(list(self.policies_of(role)), limits),
             roles=frozenset({role.name, name}),
             values=own,
         )
@@ -336,7 +337,7 @@ class Identities:
             for limit in limits
         ]
 
-    def policies_of(self, holder: Holder) -> Iterator[Policy]:
+    def policies_of(self, holder: PolicyTarget) -> Iterator[Policy]:
         yield from self._named(holder.policies)
         for text in paced(holder.inline.values()):
             yield identity_policies.load(text)
@@ -425,14 +426,14 @@ def tag_values(tags: Tags) -> dict[str, tuple[str, ...]]:
     return {f"{_TAG}{name.lower()}": (value,) for name, value in tags}
 
 
-def _was_created_after(record: Record, session: Session) -> bool:
+def _was_created_after(record: IdentityRecord, session: Session) -> bool:
     return record.created_ms // 1000 > session.issued_s
 
 
 def _federated(principal: Principal, name: str) -> Principal:
     """Return a federated user, who has a subset of the principal's permissions but a different name in policies."""
     member = principal.member
-    assert isinstance(member, Member), "a federated user has limits"
+    assert isinstance(member, IamIdentity), "a federated user has limits"
     own = {
         **member.values,
         "aws:username": None,

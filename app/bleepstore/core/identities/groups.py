@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from bleepstore.core.identities import attachments
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.transaction import Draft, change
+from bleepstore.core.identities.transaction import IdentityTransaction, change
 from bleepstore.core.identities.users import GROUPS_MAX
 from bleepstore.domain.identities import Actor, Group, Kind, User, new_id
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded
@@ -18,7 +18,7 @@ from bleepstore.runtime import paced
 def create_group(identities: Identities, by: Actor, name: str, now_ms: int, *, path: str = "/") -> Group:
     """Create a group. Raises: EntityAlreadyExists, ValidationError."""
 
-    def edit(txn: Draft) -> Group:
+    def edit(txn: IdentityTransaction) -> Group:
         group = Group(name=name, id=new_id(Kind.GROUP), path=path, created_ms=now_ms)
         txn.add(group)
         return group
@@ -32,7 +32,7 @@ def delete_group(identities: Identities, by: Actor, name: str, *, with_policies:
     Raises: NoSuchEntity, DeleteConflict (it has members, or it has policies and `with_policies` is not set).
     """
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         group = txn.need(Group, name)
         if group.members or (not with_policies and (group.policies or group.inline)):
             raise DeleteConflict("Cannot delete entity, must remove its users and policies first.")
@@ -48,7 +48,7 @@ def update_group(identities: Identities, by: Actor, name: str, *, new_name: str 
     Raises: NoSuchEntity, EntityAlreadyExists, ValidationError, LimitExceeded (too many members for one commit).
     """
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         group = txn.need(Group, name)
         changed = replace(group, name=new_name or name, path=path or group.path)
         if changed.name == name:
@@ -70,7 +70,7 @@ def update_group(identities: Identities, by: Actor, name: str, *, new_name: str 
 def enable_group(identities: Identities, by: Actor, name: str, *, is_enabled: bool) -> None:
     """Enable or disable a group. Raises: NoSuchEntity."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         txn.put(replace(txn.need(Group, name), is_enabled=is_enabled))
 
     change(identities, by, "EnableGroup" if is_enabled else "DisableGroup", f"group/{name}", edit)
@@ -79,7 +79,7 @@ def enable_group(identities: Identities, by: Actor, name: str, *, is_enabled: bo
 def add_member(identities: Identities, by: Actor, name: str, user_name: str) -> None:
     """Add a user to a group, unless they are already a member. Raises: NoSuchEntity, LimitExceeded."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         txn.need(Group, name)
         join(txn, name, user_name)
 
@@ -89,14 +89,14 @@ def add_member(identities: Identities, by: Actor, name: str, user_name: str) -> 
 def remove_member(identities: Identities, by: Actor, name: str, user_name: str) -> None:
     """Remove a user from a group, if they are a member. Raises: NoSuchEntity."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         txn.need(Group, name)
         leave(txn, name, user_name)
 
     change(identities, by, "RemoveUserFromGroup", f"group/{name} {user_name}", edit)
 
 
-def join(txn: Draft, name: str, user_name: str) -> None:
+def join(txn: IdentityTransaction, name: str, user_name: str) -> None:
     """Add a user to an existing group within a transaction. Raises: NoSuchEntity, LimitExceeded."""
     user = txn.need(User, user_name)
     if name not in user.groups:
@@ -106,7 +106,7 @@ def join(txn: Draft, name: str, user_name: str) -> None:
         txn.put(replace(user, groups=(*user.groups, name)))
 
 
-def leave(txn: Draft, name: str, user_name: str) -> None:
+def leave(txn: IdentityTransaction, name: str, user_name: str) -> None:
     """Remove a user from a group within a transaction. Raises: NoSuchEntity."""
     user = txn.need(User, user_name)
     if name in user.groups:

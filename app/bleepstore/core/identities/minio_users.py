@@ -9,8 +9,8 @@ from typing import Final
 
 from bleepstore.core.identities import attachments, groups, inheritance, users
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.transaction import Draft, change
-from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Holder, Kind, ManagedPolicy, User, new_id
+from bleepstore.core.identities.transaction import IdentityTransaction, change
+from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Kind, ManagedPolicy, PolicyTarget, User, new_id
 from bleepstore.domain.identity_errors import EntityAlreadyExists, LimitExceeded
 from bleepstore.runtime import paced
 
@@ -31,7 +31,7 @@ def put_account(
     users.check_key(name, secret)
     sealed, user_id = identities.key.seal(secret, name), new_id(Kind.USER)
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         is_configured = name == ROOT or name in identities.fixed
         user = txn.need(User, name) if is_configured else txn.find(User, name)
         if user is None:
@@ -70,7 +70,7 @@ def delete_account(identities: Identities, by: Actor, name: str) -> None:
 def change_policies(
     identities: Identities,
     by: Actor,
-    of: type[Holder],
+    of: type[PolicyTarget],
     name: str,
     edit_names: Callable[[Sequence[str]], Iterable[str]],
 ) -> tuple[list[str], list[str]]:
@@ -79,7 +79,7 @@ def change_policies(
     `edit_names` receives the current policy names and returns the new ones. Raises: NoSuchEntity, LimitExceeded.
     """
 
-    def edit(txn: Draft) -> tuple[list[str], list[str]]:
+    def edit(txn: IdentityTransaction) -> tuple[list[str], list[str]]:
         holder = txn.need(of, name)
         wanted = tuple(dict.fromkeys(edit_names(holder.policies)))
         added = [each for each in wanted if each not in holder.policies]
@@ -100,7 +100,7 @@ def add_members(identities: Identities, by: Actor, name: str, members: Sequence[
     """Add users to a group, creating the group if necessary. Raises: NoSuchEntity, LimitExceeded, ValidationError."""
     group_id = new_id(Kind.GROUP)
 
-    def edit(txn: Draft, batch: Sequence[str]) -> None:
+    def edit(txn: IdentityTransaction, batch: Sequence[str]) -> None:
         if txn.find(Group, name) is None:
             txn.add(Group(name=name, id=group_id, created_ms=now_ms))
         for member in batch:
@@ -112,7 +112,7 @@ def add_members(identities: Identities, by: Actor, name: str, members: Sequence[
 def remove_members(identities: Identities, by: Actor, name: str, members: Sequence[str]) -> None:
     """Remove users from a group. Raises: NoSuchEntity."""
 
-    def edit(txn: Draft, batch: Sequence[str]) -> None:
+    def edit(txn: IdentityTransaction, batch: Sequence[str]) -> None:
         txn.need(Group, name)
         for member in batch:
             groups.leave(txn, name, member)

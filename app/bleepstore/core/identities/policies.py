@@ -7,15 +7,15 @@ from typing import Final
 
 from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import BUILT_IN, Identities
-from bleepstore.core.identities.transaction import NAME_MAX_CHARS, Draft, change
+from bleepstore.core.identities.transaction import NAME_MAX_CHARS, IdentityTransaction, change
 from bleepstore.domain.identities import (
     AccessKey,
     Actor,
     Group,
+    IdentityRecord,
     Kind,
     ManagedPolicy,
     PolicyVersion,
-    Record,
     Role,
     User,
     new_id,
@@ -50,7 +50,7 @@ def create_policy(
         versions=(version,), tags=tags,
     )  # fmt: skip
 
-    def edit(txn: Draft) -> ManagedPolicy:
+    def edit(txn: IdentityTransaction) -> ManagedPolicy:
         if name in BUILT_IN:  # it would override the built-in policy for every identity that has it
             raise EntityAlreadyExists(f"A policy called {name} comes with the server. Choose another name.")
         txn.add(policy)
@@ -81,7 +81,7 @@ def create_version(
     """
     text = checked(text, max_chars)
 
-    def edit(txn: Draft) -> PolicyVersion:
+    def edit(txn: IdentityTransaction) -> PolicyVersion:
         policy = txn.need(ManagedPolicy, name)
         versions = policy.versions
         if len(versions) >= VERSIONS_MAX:
@@ -115,7 +115,7 @@ def policy_by_arn(identities: Identities, arn: str) -> ManagedPolicy | None:
 def set_default_version(identities: Identities, by: Actor, name: str, number: int) -> None:
     """Make a version the policy's default. Raises: NoSuchEntity."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         policy = txn.need(ManagedPolicy, name)
         _need_version(policy, number)
         txn.put(replace(policy, default=number))
@@ -126,7 +126,7 @@ def set_default_version(identities: Identities, by: Actor, name: str, number: in
 def delete_version(identities: Identities, by: Actor, name: str, number: int) -> None:
     """Delete a version of a policy. Raises: NoSuchEntity, DeleteConflict (it is the default version)."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         policy = txn.need(ManagedPolicy, name)
         _need_version(policy, number)
         if number == policy.default:
@@ -143,7 +143,7 @@ def delete_policy(identities: Identities, by: Actor, name: str, *, with_versions
     false).
     """
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         policy = txn.need(ManagedPolicy, name)
         if name in BUILT_IN:
             # The reference counts omit identities that attached the built-in policy before it was overridden, so scan
@@ -177,7 +177,7 @@ def _names_in(arn: str) -> set[str]:
     return {name for name in (path_and_name, path_and_name.rpartition("/")[2]) if 0 < len(name) <= NAME_MAX_CHARS}
 
 
-def _first_holder(identities: Identities, policy: str) -> Record | None:
+def _first_holder(identities: Identities, policy: str) -> IdentityRecord | None:
     """Return an identity or access key that refers to a managed policy, or None. This scans all identities."""
     for kind in (User, Group, Role):
         for holder in paced(identities.all(kind, containing=policy)):

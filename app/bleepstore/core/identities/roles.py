@@ -8,7 +8,7 @@ from typing import Final
 
 from bleepstore.core.identities import attachments
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.transaction import Draft, change
+from bleepstore.core.identities.transaction import IdentityTransaction, change
 from bleepstore.domain.identities import Actor, Kind, Provider, Role, new_id
 from bleepstore.domain.identity_errors import DeleteConflict, MalformedPolicyDocument, ValidationError
 from bleepstore.domain.policy import identity as identity_policies
@@ -39,7 +39,7 @@ def create_role(
         description=description, session_max_s=session_max_s, boundary=boundary,
     )  # fmt: skip
 
-    def edit(txn: Draft) -> Role:
+    def edit(txn: IdentityTransaction) -> Role:
         if boundary:
             attachments.use_boundary(txn, boundary)
         txn.add(role)
@@ -55,7 +55,7 @@ def update_role(
     if session_max_s is not None:
         _check_session(session_max_s)
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         role = txn.need(Role, name)
         txn.put(
             replace(
@@ -72,7 +72,7 @@ def update_trust(identities: Identities, by: Actor, name: str, trust: str) -> No
     """Replace a role's trust policy. Raises: NoSuchEntity, MalformedPolicyDocument."""
     text = _trust(identities, trust)
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         txn.put(replace(txn.need(Role, name), trust=text))
 
     change(identities, by, "UpdateAssumeRolePolicy", f"role/{name}", edit)
@@ -81,7 +81,7 @@ def update_trust(identities: Identities, by: Actor, name: str, trust: str) -> No
 def delete_role(identities: Identities, by: Actor, name: str) -> None:
     """Delete a role. Raises: NoSuchEntity, DeleteConflict (the role still has policies)."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         role = txn.need(Role, name)
         if role.policies or role.inline:
             raise DeleteConflict("Cannot delete entity, must detach all policies first.")

@@ -114,7 +114,7 @@ class IdentityKey:
             if self._metadata.put_note(NOTE, _dump(entries), self._note):
                 return
 
-    def require_fit(self) -> None:
+    def require_decryptable(self) -> None:
         """Raise IdentityKeyUnknown if access keys are stored and no passphrase decrypts the identity key.
 
         Writes nothing.

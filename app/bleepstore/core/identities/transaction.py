@@ -9,7 +9,7 @@ from typing import Final, TypeVar
 
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import S3Error
-from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, ManagedPolicy, Provider, Record, User
+from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, IdentityRecord, ManagedPolicy, Provider, User
 from bleepstore.domain.identity_errors import (
     ConcurrentModification,
     EntityAlreadyExists,
@@ -30,16 +30,16 @@ _POLICY_NAME = re.compile(r"(?!key/)[\w+=,.@:/-]+(?<!/)", re.ASCII)
 _PATH = re.compile(r"/|/[!-~]{1,510}/")
 
 T = TypeVar("T")
-R = TypeVar("R", bound=Record)
+R = TypeVar("R", bound=IdentityRecord)
 
 
-class Draft:
+class IdentityTransaction:
     """The records that one change reads and writes. The commit succeeds only if the records read are unchanged."""
 
     def __init__(self, identities: Identities) -> None:
         self.identities = identities
-        self._seen: dict[tuple[type[Record], str], str | None] = {}
-        self._current: dict[tuple[type[Record], str], Record | None] = {}
+        self._seen: dict[tuple[type[IdentityRecord], str], str | None] = {}
+        self._current: dict[tuple[type[IdentityRecord], str], IdentityRecord | None] = {}
 
     def find(self, of: type[R], name: str) -> R | None:
         """Return a record, including this transaction's changes to it, or None."""
@@ -62,7 +62,7 @@ class Draft:
             raise NoSuchEntity(f"The {of.kind} with name {name} cannot be found.")
         return found
 
-    def add(self, record: Record) -> None:
+    def add(self, record: IdentityRecord) -> None:
         """Add a new record. Raises: EntityAlreadyExists, ValidationError (invalid name, path or tags)."""
         kind, name = record.kind, record.name
         _check(record)
@@ -75,12 +75,12 @@ class Draft:
             raise EntityAlreadyExists(f"The {kind} with name {name} already exists.")
         self._current[type(record), name] = record
 
-    def put(self, record: Record) -> None:
+    def put(self, record: IdentityRecord) -> None:
         """Replace a record that this transaction has already read."""
         _check(record)
         self._current[type(record), record.name] = record
 
-    def drop(self, record: Record) -> None:
+    def drop(self, record: IdentityRecord) -> None:
         self._current[type(record), record.name] = None
 
     def count(self, of: type[Group | ManagedPolicy], name: str, change: int) -> None:
@@ -107,7 +107,7 @@ class Draft:
         ]
 
 
-def change(identities: Identities, by: Actor, action: str, target: str, edit: Callable[[Draft], T]) -> T:
+def change(identities: Identities, by: Actor, action: str, target: str, edit: Callable[[IdentityTransaction], T]) -> T:
     """Run `edit` in a transaction, log the change and its author, and return the result. `edit` may be retried.
 
     `action` is the operation's name in the IAM API, and `target` names the affected entity. Rejected changes are logged
@@ -123,9 +123,9 @@ def change(identities: Identities, by: Actor, action: str, target: str, edit: Ca
     return result
 
 
-def _commit(identities: Identities, edit: Callable[[Draft], T]) -> T:
+def _commit(identities: Identities, edit: Callable[[IdentityTransaction], T]) -> T:
     for _ in range(ATTEMPTS_MAX):
-        txn = Draft(identities)
+        txn = IdentityTransaction(identities)
         result = edit(txn)
         edits = txn.edits()
         if len(edits) > IDENTITY_EDITS_MAX:
@@ -143,7 +143,7 @@ def check_name(kind: str, name: str) -> None:
         )
 
 
-def _check(record: Record) -> None:
+def _check(record: IdentityRecord) -> None:
     if isinstance(record, ManagedPolicy):
         if not _POLICY_NAME.fullmatch(record.name) or len(record.name) > NAME_MAX_CHARS:
             raise ValidationError(
@@ -163,4 +163,4 @@ def _check(record: Record) -> None:
         raise ValidationError("A tag's key has 1 to 128 characters, and its value at most 256.")
 
 
-__all__ = ["Draft", "change", "check_name"]
+__all__ = ["IdentityTransaction", "change", "check_name"]

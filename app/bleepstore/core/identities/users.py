@@ -8,7 +8,7 @@ from typing import Final
 
 from bleepstore.core.identities import attachments, inheritance
 from bleepstore.core.identities.directory import Identities
-from bleepstore.core.identities.transaction import Draft, change
+from bleepstore.core.identities.transaction import IdentityTransaction, change
 from bleepstore.domain.identities import ROOT, AccessKey, Actor, Group, Kind, User, UserSessions, new_id, new_secret
 from bleepstore.domain.identity_errors import DeleteConflict, LimitExceeded, NoSuchEntity, ValidationError
 from bleepstore.domain.types import Tags
@@ -40,7 +40,7 @@ def create_user(
             f"A user has at most {attachments.POLICIES_MAX} managed policies and is in at most {GROUPS_MAX} groups."
         )
 
-    def edit(txn: Draft) -> User:
+    def edit(txn: IdentityTransaction) -> User:
         if boundary:
             attachments.use_boundary(txn, boundary)
         for policy in policies:
@@ -64,7 +64,7 @@ def delete_user(identities: Identities, by: Actor, name: str, *, with_all: bool 
     Raises: NoSuchEntity, DeleteConflict (the user has any of these, and `with_all` is not set).
     """
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         user = txn.need(User, name)
         if not with_all:
             for belongings, what in (
@@ -86,7 +86,7 @@ def delete_user(identities: Identities, by: Actor, name: str, *, with_all: bool 
 def update_user(identities: Identities, by: Actor, name: str, *, new_name: str = "", path: str = "") -> None:
     """Change a user's name or path. Raises: NoSuchEntity, EntityAlreadyExists, ValidationError."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         user = txn.need(User, name)
         if new_name and new_name != name:
             txn.drop(user)
@@ -107,7 +107,7 @@ def enable_user(identities: Identities, by: Actor, name: str, *, is_enabled: boo
     credentials).
     """
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         txn.put(inheritance.switched(identities, txn.need(User, name), by, is_enabled=is_enabled))
 
     change(identities, by, "EnableUser" if is_enabled else "DisableUser", f"user/{name}", edit)
@@ -119,7 +119,7 @@ def revoke_sessions(identities: Identities, by: Actor, name: str) -> None:
     This also works for the root user and for users from the configuration.
     """
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         configured = identities.root_user() if name == ROOT else identities.user(name)
         user = configured if configured is not None and configured.is_fixed else txn.need(User, name)
         txn.put(replace(_sessions_of(txn, user), revocation=secrets.token_urlsafe(12)))
@@ -127,7 +127,7 @@ def revoke_sessions(identities: Identities, by: Actor, name: str) -> None:
     change(identities, by, "RevokeSessions", f"user/{name}", edit)
 
 
-def _sessions_of(txn: Draft, user: User) -> UserSessions:
+def _sessions_of(txn: IdentityTransaction, user: User) -> UserSessions:
     return txn.find(UserSessions, user.id) or UserSessions(name=user.id)
 
 
@@ -158,7 +158,7 @@ def create_key(
     sealed = identities.key.seal(new, new_key)
     narrowed = attachments.checked(policy) if policy else ""
 
-    def edit(txn: Draft) -> AccessKey:
+    def edit(txn: IdentityTransaction) -> AccessKey:
         user = _owner(txn, user_name)
         if len(user.keys) >= KEYS_MAX:
             raise LimitExceeded(f"A user has at most {KEYS_MAX} access keys.")
@@ -199,7 +199,7 @@ def update_key(
     sealed = identities.key.seal(secret, key_id) if secret else ""
     narrowed = attachments.checked(policy) if policy else policy
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         key = txn.need(AccessKey, key_id)
         changed = replace(
             key,
@@ -219,7 +219,7 @@ def update_key(
 def delete_key(identities: Identities, by: Actor, key_id: str) -> None:
     """Delete an access key. Raises: NoSuchEntity."""
 
-    def edit(txn: Draft) -> None:
+    def edit(txn: IdentityTransaction) -> None:
         key = txn.need(AccessKey, key_id)
         user = _owner(txn, key.user)
         txn.drop(key)
@@ -239,7 +239,7 @@ def keys_of(identities: Identities, user_name: str) -> list[AccessKey]:
     return [key for key in found if key is not None]
 
 
-def _owner(txn: Draft, name: str) -> User:
+def _owner(txn: IdentityTransaction, name: str) -> User:
     """Return the user record that lists the access keys, creating one for root if necessary.
 
     Raises: NoSuchEntity, UnmodifiableEntity.

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from bleepstore.core import iterate
 from bleepstore.core.store import Store
 from bleepstore.domain.config import lifecycle
-from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration, Standing, Verdict
+from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration, Verdict, VersionPosition
 from bleepstore.domain.errors import InternalError, InvalidStorageClass, NoSuchLifecycleConfiguration, S3NotImplemented
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket, Tags, Upload, Version
@@ -59,11 +59,11 @@ def expiration(store: Store, bucket: Bucket, key: str, size_bytes: int, tags: Ta
     return lifecycle.expiration(rules, key, size_bytes, tags, modified_ms, store.limits.lifecycle_day_s * 1_000)
 
 
-def abortion(store: Store, bucket: Bucket, upload: Upload) -> Verdict | None:
+def upload_expiration(store: Store, bucket: Bucket, upload: Upload) -> Verdict | None:
     """Return when the bucket's rules abort an unfinished upload, or None if no rule does."""
     if DOCUMENT not in bucket.documents:
         return None
-    return lifecycle.abortion(configuration(bucket), upload, store.limits.lifecycle_day_s * 1_000)
+    return lifecycle.upload_abort(configuration(bucket), upload, store.limits.lifecycle_day_s * 1_000)
 
 
 class Evaluation(NamedTuple):
@@ -81,7 +81,7 @@ def evaluate(rules: Configuration, versions: Iterable[Version], day_ms: int) -> 
     while version is not None:
         older = next(remaining, None)
         newest = newest or version.sequence
-        standing = Standing(
+        standing = VersionPosition(
             superseded_ms=None if newer is None else newer.modified_ms,
             newer_noncurrent=max(noncurrent - 1, 0),
             is_alone=newer is None and older is None,
@@ -99,7 +99,7 @@ def versions_of(metadata: MetadataStore, bucket: str, key: str) -> Iterator[Vers
         yield version
 
 
-def judged_bucket(metadata: MetadataStore, bucket: str, rules: Configuration, day_ms: int) -> Iterator[Evaluation]:
+def evaluate_bucket(metadata: MetadataStore, bucket: str, rules: Configuration, day_ms: int) -> Iterator[Evaluation]:
     """Evaluate the rules for every version in a bucket, in ascending key order and newest first within a key."""
     for _, same_key in groupby(iterate.versions_of(metadata, bucket), key=lambda version: version.key):
         yield from evaluate(rules, same_key, day_ms)
@@ -108,12 +108,12 @@ def judged_bucket(metadata: MetadataStore, bucket: str, rules: Configuration, da
 __all__ = [
     "DOCUMENT",
     "Evaluation",
-    "abortion",
+    "upload_expiration",
     "configuration",
     "delete_configuration",
     "expiration",
     "evaluate",
-    "judged_bucket",
+    "evaluate_bucket",
     "put_configuration",
     "versions_of",
 ]

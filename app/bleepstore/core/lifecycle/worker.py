@@ -20,13 +20,13 @@ from bleepstore import runtime
 from bleepstore.core import iterate
 from bleepstore.core.background import Background
 from bleepstore.core.clock.moment import JUMP_MIN_MS, Moment
-from bleepstore.core.gc.sweep_steps import Step, Watch
+from bleepstore.core.gc.sweep_steps import Step, StepObserver
 from bleepstore.core.lifecycle import transitions
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Scan, ScanCursors, scans_of
 from bleepstore.core.lifecycle.rules import Evaluation, configuration, evaluate, versions_of
 from bleepstore.core.maintenance.move_copy import WrongBytes
 from bleepstore.core.store import Store
-from bleepstore.domain.config.lifecycle import DOCUMENT, Action, Configuration, Verdict, abortion, chosen
+from bleepstore.domain.config.lifecycle import DOCUMENT, Action, Configuration, Verdict, due_verdict, upload_abort
 from bleepstore.domain.errors import (
     InternalError,
     NoSuchBucket,
@@ -39,12 +39,12 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import new_op_id, new_version_id
 from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
 from bleepstore.metadata.features.lifecycle import Reminder
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.access_logs import config as access_logs
 else:
-    access_logs = Later("bleepstore.core.access_logs.config")
+    access_logs = LazyModule("bleepstore.core.access_logs.config")
 
 LEASE: Final = "lifecycle"
 EVERY_S: Final = 60.0
@@ -114,7 +114,7 @@ class LifecycleRunner(Background):
         *,
         monotonic: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], object] = runtime.sleep,
-        watch: Watch | None = None,
+        watch: StepObserver | None = None,
     ) -> None:
         self.report = LifecycleReport()
         super().__init__(LEASE, store, holder, self.report, monotonic=monotonic, sleep=sleep, watch=watch)
@@ -298,7 +298,7 @@ class _BucketWork:
     def uploads(self) -> Iterator[None]:
         """Abort unfinished uploads that are too old."""
         for upload in iterate.uploads_of(self._metadata, self._bucket.name):
-            verdict, now_ms = abortion(self._rules, upload, self._day_ms), self._store.now_ms()
+            verdict, now_ms = upload_abort(self._rules, upload, self._day_ms), self._store.now_ms()
             if verdict is None or verdict.due_ms > self._date_ms:
                 continue
             try:
@@ -329,7 +329,7 @@ class _BucketWork:
     def _chosen(self, evaluations: Iterable[Evaluation]) -> Iterator[DueDeletion | DueMove]:
         for version, verdicts, newest in evaluations:
             self._seen[version.key] = newest
-            verdict = chosen(verdicts, version.storage_class, self._date_ms)
+            verdict = due_verdict(verdicts, version.storage_class, self._date_ms)
             if verdict is None:
                 if version.attributes.restored is not None:
                     yield DueMove(version, None)

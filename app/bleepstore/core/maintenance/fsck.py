@@ -18,7 +18,7 @@ from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.orphans import backends_of, bare_ref, other_names, refs_under_other_names
 from bleepstore.core.maintenance import fsck_blobs
 from bleepstore.core.maintenance.fsck_blobs import ExpectedContent, Problem, expected_content
-from bleepstore.core.ownership.monitor import Custodian
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain import digests, multipart
 from bleepstore.domain.errors import NoSuchBucket, NoSuchVersion, S3Error
@@ -244,7 +244,7 @@ class _Run:
 
     def _blobs_on(self, name: str, storage: ObjectStorage) -> Iterator[None]:
         gate = self._store.custody
-        why = gate.why_unsettled(name) if isinstance(gate, Custodian) else ""
+        why = gate.why_suspended(name) if isinstance(gate, OwnershipMonitor) else ""
         if why:
             detail = (
                 f"{why}. Blobs without an object may belong to newer metadata; fsck --adopt turns them into objects"

@@ -14,11 +14,11 @@ from itertools import islice
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.core.buckets.crud import BucketWish, create_bucket
+from bleepstore.core.buckets.crud import BucketSpec, create_bucket
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.orphans import backends_of, bare_ref, other_names, refs_under_other_names
 from bleepstore.core.objects import read
-from bleepstore.core.ownership.monitor import Custodian
+from bleepstore.core.ownership.monitor import OwnershipMonitor
 from bleepstore.core.store import Store
 from bleepstore.domain.digests import Digests
 from bleepstore.domain.errors import BlobMissing, BucketAlreadyExists, BucketAlreadyOwnedByYou, ServiceUnavailable
@@ -32,7 +32,7 @@ BUCKETS_MAX: Final = 100  # the number of bucket names to try if other users own
 
 
 @dataclass(slots=True)
-class SalvageReport:
+class AdoptionReport:
     """Blob counters for `adopt_orphans`.
 
     `salvaged` blobs became objects. `young` blobs may belong to running requests. `given_up` blobs were already
@@ -46,18 +46,18 @@ class SalvageReport:
     bucket: str = ""
 
 
-Progress = Callable[[SalvageReport], object]
+Progress = Callable[[AdoptionReport], object]
 
 
-def salvage(store: Store, owner_id: str, progress: Progress | None = None) -> SalvageReport:
+def adopt_orphans(store: Store, owner_id: str, progress: Progress | None = None) -> AdoptionReport:
     """Turn all orphans into objects, clear the quarantine, and resume deletes where they were suspended.
 
     This is safe while a server runs, and can be run again if it is killed.
     Raises: ServiceUnavailable if another server may be using a storage location, because its blobs would look like
     orphans.
     """
-    report = SalvageReport()
-    monitor = store.custody if isinstance(store.custody, Custodian) else None
+    report = AdoptionReport()
+    monitor = store.custody if isinstance(store.custody, OwnershipMonitor) else None
     for name, storage in backends_of(store.storage).items():
         if monitor is not None and (other := monitor.in_dispute(name)):
             raise ServiceUnavailable(
@@ -86,7 +86,7 @@ def _orphans(store: Store, name: str, storage: ObjectStorage) -> Iterator[Sequen
 
 
 def _adopt(
-    store: Store, owner_id: str, storage: ObjectStorage, blob: BlobInfo, since_ms: int, report: SalvageReport
+    store: Store, owner_id: str, storage: ObjectStorage, blob: BlobInfo, since_ms: int, report: AdoptionReport
 ) -> None:
     is_old = store.now_ms() - blob.modified_ms >= store.limits.orphan_grace_s * 1_000
     if not is_old and blob.modified_ms >= since_ms:
@@ -123,7 +123,7 @@ def _bucket(store: Store, owner_id: str) -> str:
     for number in range(1, BUCKETS_MAX + 1):
         name = BUCKET if number == 1 else f"{BUCKET}-{number}"
         try:
-            create_bucket(store, BucketWish(name, owner_id))
+            create_bucket(store, BucketSpec(name, owner_id))
         except BucketAlreadyOwnedByYou:
             pass
         except BucketAlreadyExists:

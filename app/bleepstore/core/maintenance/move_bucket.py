@@ -19,7 +19,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from bleepstore.core.gc.orphans import remember_names
+from bleepstore.core.gc.orphans import record_backend_names
 from bleepstore.core.maintenance.fsck_blobs import Problem
 from bleepstore.core.maintenance.move_copy import WrongBytes, copy_blob
 from bleepstore.core.maintenance.move_rows import Row, Rows, cache_put
@@ -101,7 +101,7 @@ class Mover:
     def run(self, progress: Progress | None = None) -> MoveReport:
         """Move all of the bucket's blobs. Raises: NoSuchBucket, and ServiceUnavailable or SlowDown if retries fail."""
         self._progress = progress or self._progress
-        remember_names(self._store)
+        record_backend_names(self._store)
         text = document(self._backend)
         is_there = self._store.metadata.bucket(self._bucket).documents.get(DOCUMENT) == text
         if not self._is_dry and not is_there:

@@ -18,7 +18,7 @@ from bleepstore.core.buckets import object_lock
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.copies import SourcePayload
-from bleepstore.core.objects.ingest import Intake
+from bleepstore.core.objects.ingest import ReceivedBody
 from bleepstore.core.objects.write import Stored
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
 from bleepstore.domain import digests
@@ -34,7 +34,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.multipart import PART_NUMBER_MAX, runs_of, total_size_bytes
 from bleepstore.domain.names import new_op_id, new_upload_id, new_version_id
-from bleepstore.domain.object_lock import of_new_object
+from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.payload import Payload
 from bleepstore.domain.types import (
     Bucket,
@@ -87,7 +87,7 @@ def append_object(
     if payload.size_bytes == 0:
         raise _empty()
     checksum = version.checksum if _can_grow(version.checksum) else None
-    received = ingest.take_in(
+    received = ingest.receive_body(
         store,
         store.storage_for(version.bucket, version.storage_class),
         payload,
@@ -101,7 +101,7 @@ def append_object(
     except OutcomeUnknown:
         raise
     except S3Error:
-        ingest.give_up(store, received.content.blob)
+        ingest.discard_blob(store, received.content.blob)
         raise
 
 
@@ -109,7 +109,7 @@ def _publish(
     store: Store,
     bucket: Bucket,
     version: Version,
-    received: Intake,
+    received: ReceivedBody,
     condition: Condition | None,
     data_key: bytes | None,
     writer: str | None,
@@ -137,7 +137,7 @@ def _publish(
 
 
 def _next(
-    store: Store, bucket: Bucket, version: Version, base: Base, received: Intake, condition: Condition | None
+    store: Store, bucket: Bucket, version: Version, base: Base, received: ReceivedBody, condition: Condition | None
 ) -> Append:
     """Build the `Append` that adds a received body as the next part. Raises: TooManyParts."""
     assert received.content.blob is not None, "a part is never inline"
@@ -166,7 +166,7 @@ def _next(
         checksum=_grown_checksum(version, received),
         encryption=None if version.encryption is None else version.encryption._replace(seal=None),
         condition=condition,
-        retention=of_new_object(None, object_lock.configuration(bucket), now_ms),
+        retention=lock_for_new_object(None, object_lock.configuration(bucket), now_ms),
     )
 
 
@@ -199,7 +199,7 @@ def _can_grow(checksum: Checksum | None) -> bool:
     return checksum is not None and checksum.type == digests.FULL_OBJECT and checksum.algorithm.startswith("CRC")
 
 
-def _grown_checksum(version: Version, received: Intake) -> Checksum | None:
+def _grown_checksum(version: Version, received: ReceivedBody) -> Checksum | None:
     old, new = version.checksum, received.checksum
     if not version.size_bytes:
         return new
@@ -270,7 +270,7 @@ def _parts_of(store: Store, version: Version, data_key: bytes | None) -> Iterato
     elif version.size_bytes:
         payload = SourcePayload(store, version, 0, version.size_bytes, data_key)
         storage = store.storage_for(version.bucket, version.storage_class)
-        copy = ingest.take_in(
+        copy = ingest.receive_body(
             store, storage, payload, max_bytes=version.size_bytes, inline_max_bytes=0,
             algorithm=version.checksum_algorithm, data_key=data_key,
         )  # fmt: skip

@@ -110,7 +110,7 @@ def _stream(
     """Copy the source's bytes to `storage` and publish them as an independent object."""
     payload = SourcePayload(store, source, 0, source.size_bytes, source_key)
     try:
-        received = ingest.take_in(
+        received = ingest.receive_body(
             store,
             storage,
             payload,
@@ -130,7 +130,7 @@ def _stream(
     is_comparable = source.content.blob is not None and is_md5(source.encryption)
     is_mismatch = is_mismatch or (is_comparable and source.etag != received.md5_hex)
     if is_mismatch or received.size_bytes != source.size_bytes:
-        ingest.give_up(store, received.content.blob)
+        ingest.discard_blob(store, received.content.blob)
         raise InternalError("The bytes of the copy source do not match its stored size or checksum.")
     return publish_received(store, new, received, condition)
 
@@ -184,7 +184,7 @@ class SourcePayload:
         self._chunks.close()
 
 
-def described_as(new: NewObject, source: Version, *, attributes: bool, tags: bool) -> NewObject:
+def apply_copy_directives(new: NewObject, source: Version, *, attributes: bool, tags: bool) -> NewObject:
     """Return `new` with the source's attributes, tags or both, for the directives that are set to COPY.
 
     The bucket key header describes the copy's own encryption, so it is never taken from the source.

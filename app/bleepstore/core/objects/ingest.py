@@ -16,17 +16,17 @@ from bleepstore.domain.encryption import Seal
 from bleepstore.domain.errors import EntityTooLarge
 from bleepstore.domain.payload import Payload, verify
 from bleepstore.domain.types import BlobRef, Checksum, Content
-from bleepstore.runtime import Pace
+from bleepstore.runtime import Yielder
 from bleepstore.storage.base import BlobWriter, ObjectStorage
 
 if TYPE_CHECKING:
     from bleepstore.core.encryption.cipher import SealedStorage
 
 HELPER_MIN_BYTES = 8 << 20  # for bodies of this size or more, a helper thread computes the MD5
-TURN_BYTES = 8 << 20  # read from one client before the thread may serve another
+YIELD_AFTER_BYTES = 8 << 20  # read from one client before the thread may serve another
 
 
-class Intake(NamedTuple):
+class ReceivedBody(NamedTuple):
     """A received body, held in a durable blob or as inline bytes. `declared` is the checksum that the client sent."""
 
     size_bytes: int
@@ -37,7 +37,7 @@ class Intake(NamedTuple):
     seal: Seal | None = None  # set if the bytes are encrypted
 
 
-def take_in(
+def receive_body(
     store: Store,
     storage: ObjectStorage,
     payload: Payload,
@@ -46,7 +46,7 @@ def take_in(
     inline_max_bytes: int,
     algorithm: str | None,
     data_key: bytes | None = None,
-) -> Intake:
+) -> ReceivedBody:
     """Receive and verify a whole body. If it is too large to be stored inline, write it to `storage`.
 
     With a `data_key`, the bytes are stored encrypted, but all digests are computed over the plaintext. The stored
@@ -87,7 +87,7 @@ def _sealed(storage: ObjectStorage, data_key: bytes) -> SealedStorage:
     return SealedStorage(storage, data_key)
 
 
-def give_up(store: Store, blob: BlobRef | None) -> None:
+def discard_blob(store: Store, blob: BlobRef | None) -> None:
     """Delete a blob whose commit was rejected. Never do so if the outcome is unknown: a row may refer to it (I9)."""
     if blob is not None:
         storage = store.storage.holder(blob)
@@ -100,7 +100,7 @@ def too_large(size_bytes: int, max_bytes: int) -> EntityTooLarge:
 
 def _receive_small(payload: Payload, digests: Digests, chunks: list[bytes], limit_bytes: int) -> bool:
     """Receive and hash a body into `chunks`, stopping if it exceeds the limit. Return whether the whole body fitted."""
-    pace = Pace()
+    pace = Yielder()
     while digests.size_bytes <= limit_bytes:
         received = payload.receive(limit_bytes + 1)
         if not received:
@@ -197,7 +197,7 @@ class _BlobReceiver:
         self, writer: BlobWriter, update: Callable[[memoryview], None], helper: Helper | None = None
     ) -> None:
         payload, digests = self._payload, self._digests
-        until_bytes = digests.size_bytes + TURN_BYTES
+        until_bytes = digests.size_bytes + YIELD_AFTER_BYTES
         while digests.size_bytes < until_bytes:
             room = writer.room()
             count = payload.read_into(room)
@@ -220,6 +220,6 @@ class _BlobReceiver:
 
 def _received_body(
     digests: Digests, content: Content, algorithm: str, sent: Checksum | None, seal: Seal | None
-) -> Intake:
+) -> ReceivedBody:
     checksum = Checksum(algorithm, digests.checksum(algorithm))
-    return Intake(digests.size_bytes, digests.md5_hex(), content, checksum, sent, seal)
+    return ReceivedBody(digests.size_bytes, digests.md5_hex(), content, checksum, sent, seal)

@@ -27,7 +27,7 @@ from bleepstore.domain.errors import (
     S3Error,
 )
 from bleepstore.domain.names import new_op_id, new_upload_id, new_version_id
-from bleepstore.domain.object_lock import Configuration, of_new_object
+from bleepstore.domain.object_lock import Configuration, lock_for_new_object
 from bleepstore.domain.payload import Payload
 from bleepstore.domain.types import (
     Checksum,
@@ -65,7 +65,7 @@ class ListedPart:
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class ExpectedObject:
     """The size and checksum that a client declares in CompleteMultipartUpload. A mismatch fails the request."""
 
     checksum: Checksum | None = None
@@ -152,7 +152,7 @@ def upload_part(
             f"Checksum Type mismatch occurred, expected checksum Type: {(upload.checksum_algorithm or '').lower()}, "
             f"actual checksum Type: {declared.lower()}"
         )
-    received = ingest.take_in(
+    received = ingest.receive_body(
         store,
         store.storage_for(upload.bucket, upload.attributes.storage_class),
         payload,
@@ -177,7 +177,7 @@ def upload_part(
     except OutcomeUnknown:
         raise
     except S3Error:
-        ingest.give_up(store, part.blob)
+        ingest.discard_blob(store, part.blob)
         raise
     return part, received.declared
 
@@ -188,7 +188,7 @@ def complete_upload(
     key: str,
     upload_id: str,
     listed: Sequence[ListedPart],
-    claimed: Asked,
+    claimed: ExpectedObject,
     condition: Condition | None,
     lock_configuration: Configuration | None = None,
 ) -> Stored:
@@ -207,7 +207,7 @@ def complete_upload(
             return _repeated_result(upload, listed)
         parts = _listed_rows(store, upload, listed)
         new = _assemble(store, upload, parts, claimed, version_id)
-        new = new._replace(lock=of_new_object(upload.lock, lock_configuration, new.created_ms))
+        new = new._replace(lock=lock_for_new_object(upload.lock, lock_configuration, new.created_ms))
         try:
             published = store.metadata.publish(new, condition, new_op_id())
         except (ConditionalRequestConflict, NoSuchUpload):
@@ -287,7 +287,7 @@ def _assemble(
     store: Store,
     upload: Upload,
     parts: Sequence[Part],
-    claimed: Asked,
+    claimed: ExpectedObject,
     version_id: str,
 ) -> NewVersion:
     size_bytes = sum(part.size_bytes for part in parts)
@@ -319,7 +319,7 @@ def _assemble(
     )
 
 
-def _object_checksum(upload: Upload, parts: Sequence[Part], claimed: Asked) -> Checksum | None:
+def _object_checksum(upload: Upload, parts: Sequence[Part], claimed: ExpectedObject) -> Checksum | None:
     """Compute the object's checksum from its parts' checksums, without reading any data.
 
     A full-object CRC is combined from the parts' CRCs. A composite checksum is a hash of the parts' hashes. If the

@@ -8,7 +8,7 @@ from bleepstore.core.buckets import object_lock
 from bleepstore.core.lifecycle.transitions import SOON_MS
 from bleepstore.core.store import Store
 from bleepstore.domain.names import new_op_id, new_version_id
-from bleepstore.domain.object_lock import of_new_object
+from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.renames import Rename, Token
 from bleepstore.domain.types import Bucket, Condition, Published, Version
 from bleepstore.metadata.features.lifecycle import Reminder
@@ -66,7 +66,7 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) 
         marker_id=new_version_id(),
         owner_id=owner_id,
         created_ms=now_ms,
-        retention=of_new_object(None, object_lock.configuration(bucket), now_ms),
+        retention=lock_for_new_object(None, object_lock.configuration(bucket), now_ms),
     )
 
 

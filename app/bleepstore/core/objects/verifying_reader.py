@@ -26,7 +26,7 @@ def read_whole(storage: ObjectStorage, ref: BlobRef, length: int, etag: str, che
     expected = _comparable(etag, checksum) if storage.verifies_reads else None
     if expected is None or isinstance(body, FileSpan):
         return body
-    verified = Verified(iter((body,)) if isinstance(body, bytes) else body, ref, expected)
+    verified = VerifyingReader(iter((body,)) if isinstance(body, bytes) else body, ref, expected)
     if length > CHUNK_MAX_BYTES:
         return verified
     try:
@@ -35,7 +35,7 @@ def read_whole(storage: ObjectStorage, ref: BlobRef, length: int, etag: str, che
         verified.close()
 
 
-class Verified:
+class VerifyingReader:
     """Yields a body's chunks, holding one back. If the digest is wrong, InternalError replaces the last chunk."""
 
     def __init__(self, body: Iterator[bytes], ref: BlobRef, expected: Checksum) -> None:

@@ -6,17 +6,17 @@ import secrets
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from bleepstore.core.buckets.object_lock import refusal
+from bleepstore.core.buckets.object_lock import locked_error
 from bleepstore.core.buckets.quotas import require_room
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.objects import ingest
-from bleepstore.core.objects.ingest import Intake
+from bleepstore.core.objects.ingest import ReceivedBody
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.encryption import DataKey, Encryption
 from bleepstore.domain.errors import ObjectLocked, S3Error
 from bleepstore.domain.names import new_op_id, new_version_id
-from bleepstore.domain.object_lock import Configuration, Lock, of_new_object
+from bleepstore.domain.object_lock import Configuration, Lock, lock_for_new_object
 from bleepstore.domain.payload import Payload
 from bleepstore.domain.quotas import counted
 from bleepstore.domain.types import (
@@ -67,7 +67,7 @@ def put_object(store: Store, new: NewObject, payload: Payload, condition: Condit
     limits = store.limits
     if payload.size_bytes is not None and payload.size_bytes >= QUOTA_PRECHECK_MIN_BYTES:
         require_room(store, new.bucket, new.key, counted(new.writer, new.owner_id), payload.size_bytes)
-    received = ingest.take_in(
+    received = ingest.receive_body(
         store,
         store.storage_for(new.bucket, new.attributes.storage_class),
         payload,
@@ -79,7 +79,7 @@ def put_object(store: Store, new: NewObject, payload: Payload, condition: Condit
     return publish_received(store, new, received, condition)
 
 
-def publish_received(store: Store, new: NewObject, received: Intake, condition: Condition | None) -> Stored:
+def publish_received(store: Store, new: NewObject, received: ReceivedBody, condition: Condition | None) -> Stored:
     """Publish a received body as a new version of the object. Raises: any error of `publish`."""
     encryption = None if new.data_key is None else new.data_key.encryption._replace(seal=received.seal)
     etag = received.md5_hex if is_md5(encryption) else secrets.token_hex(16)
@@ -119,7 +119,7 @@ def publish(
         tags=new.tags,
         acl=new.acl,
         checksum=checksum,
-        lock=of_new_object(new.lock, new.object_lock, now_ms),
+        lock=lock_for_new_object(new.lock, new.object_lock, now_ms),
         encryption=encryption,
         writer=new.writer,
     )
@@ -131,7 +131,7 @@ def publish(
         raise
     except S3Error:
         if is_fresh:
-            ingest.give_up(store, content.blob)
+            ingest.discard_blob(store, content.blob)
         raise
 
 
@@ -160,10 +160,10 @@ def delete_object(
     try:
         return store.metadata.remove(removal, condition, new_op_id())
     except ObjectLocked:
-        raise refusal(removal.created_ms, date_ms) from None
+        raise locked_error(removal.created_ms, date_ms) from None
 
 
-class Doomed(NamedTuple):
+class DeleteTarget(NamedTuple):
     """An object or version to delete."""
 
     key: str
@@ -172,7 +172,9 @@ class Doomed(NamedTuple):
     bypasses_governance: bool = False
 
 
-def delete_objects(store: Store, bucket: str, owner_id: str, targets: Sequence[Doomed]) -> Sequence[Removed | S3Error]:
+def delete_objects(
+    store: Store, bucket: str, owner_id: str, targets: Sequence[DeleteTarget]
+) -> Sequence[Removed | S3Error]:
     """Delete many objects. Return a result or an error for each target, in the same order."""
     now_ms, date_ms = store.now_ms(), store.date_ms()
     outcomes = store.metadata.remove_all(
@@ -194,4 +196,4 @@ def delete_objects(store: Store, bucket: str, owner_id: str, targets: Sequence[D
             for each in targets
         ]
     )
-    return [refusal(now_ms, date_ms) if isinstance(each, ObjectLocked) else each for each in outcomes]
+    return [locked_error(now_ms, date_ms) if isinstance(each, ObjectLocked) else each for each in outcomes]

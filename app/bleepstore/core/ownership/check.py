@@ -39,7 +39,7 @@ class PlaceForeign(PlaceUnavailable):
     """The storage location holds blobs that belong to another store's metadata."""
 
 
-class Place(NamedTuple):
+class StorageLocation(NamedTuple):
     """Where a backend keeps its blobs. Log events and stored fields call this storage location a "place".
 
     `storage` takes references without the backend name. `address` describes the location to operators.
@@ -74,7 +74,7 @@ class OwnershipCheck:
         self._adopt = adopt
         self._known_as = known_as
 
-    def decide(self, location: Place, record: OwnershipRecord | None) -> Claim | None:
+    def decide(self, location: StorageLocation, record: OwnershipRecord | None) -> Claim | None:
         """Return a claim for the location, or None if it is already on record as ours.
 
         Raises: PlaceMissing, PlaceForeign, and any error from the backend.
@@ -93,7 +93,7 @@ class OwnershipCheck:
 
     # -- locations without an ownership record ---------------------------------------------------------------------
 
-    def _unmarked(self, location: Place) -> Claim:
+    def _unmarked(self, location: StorageLocation) -> Claim:
         found = first_blobs(location.storage, SCANNED)
         expected = self._expected_blobs(location)
         if not found:
@@ -109,7 +109,7 @@ class OwnershipCheck:
             )
         return self._adopted(location, token_of(location.address, "unmarked"), self._new_id(location, None), "")
 
-    def _marked(self, location: Place, marker: OwnershipMarker) -> Claim:
+    def _marked(self, location: StorageLocation, marker: OwnershipMarker) -> Claim:
         if marker.store == self._store:
             self._require_its_name(location, marker)
             # Either a server was killed between writing the marker and the record, or the metadata predates both.
@@ -131,9 +131,9 @@ class OwnershipCheck:
 
     # -- locations with an ownership record ------------------------------------------------------------------------
 
-    def _without_marker(self, location: Place, record: OwnershipRecord) -> Claim:
+    def _without_marker(self, location: StorageLocation, record: OwnershipRecord) -> Claim:
         expected, is_filled = self._expected_blobs(location), bool(first_blobs(location.storage, 1))
-        if is_filled and any(is_there(location.storage, blob) for blob in expected):
+        if is_filled and any(blob_exists(location.storage, blob) for blob in expected):
             return Claim(record.place)
         if not expected and not is_filled and record.location != location.address:
             return Claim(self._new_id(location, record))  # the configured location changed before any blob was stored
@@ -142,7 +142,7 @@ class OwnershipCheck:
             return Claim(self._new_id(location, record))
         raise missing_error(location, token)
 
-    def _mismatched(self, location: Place, record: OwnershipRecord, marker: OwnershipMarker) -> Claim:
+    def _mismatched(self, location: StorageLocation, record: OwnershipRecord, marker: OwnershipMarker) -> Claim:
         """Decide on a location whose marker does not match the record.
 
         Either it is a different location, or another store has overwritten the marker.
@@ -157,7 +157,7 @@ class OwnershipCheck:
 
     # -- helpers -------------------------------------------------------------------------------------------------
 
-    def _require_its_name(self, location: Place, marker: OwnershipMarker) -> None:
+    def _require_its_name(self, location: StorageLocation, marker: OwnershipMarker) -> None:
         name = self._known_as(marker.place)
         if name is not None and name != location.name:
             raise PlaceForeign(
@@ -167,7 +167,7 @@ class OwnershipCheck:
                 "storage.backends.",
             )
 
-    def _may_lack_blobs(self, location: Place, marker: OwnershipMarker) -> bool:
+    def _may_lack_blobs(self, location: StorageLocation, marker: OwnershipMarker) -> bool:
         """Return whether the metadata may not know all the location's blobs.
 
         This can happen if its progress counter is lower than the marker's, for example after an import.
@@ -176,7 +176,7 @@ class OwnershipCheck:
             return False
         return len(first_blobs(location.storage, SCANNED)) == SCANNED or not self._has_only_known_blobs(location)
 
-    def _shared(self, location: Place, marker: OwnershipMarker) -> Claim:
+    def _shared(self, location: StorageLocation, marker: OwnershipMarker) -> Claim:
         """Decide on a location that has blobs unknown to this metadata.
 
         If the metadata knows some of the blobs, this metadata and the other are copies of the same store.
@@ -188,34 +188,34 @@ class OwnershipCheck:
             )
         return self._adopted(location, token_of(marker.place, marker.store), marker.place, _last_seen(marker))
 
-    def _adopted(self, location: Place, token: str, location_id: str, last_seen: str) -> Claim:
+    def _adopted(self, location: StorageLocation, token: str, location_id: str, last_seen: str) -> Claim:
         """Return a claim if the operator has supplied `token`. Raises: PlaceForeign otherwise."""
         if self._adopt != token:
             raise foreign_error(location, token, last_seen)
         return Claim(location_id, "the location was taken over with blobs that this metadata does not know")
 
-    def _expected_blobs(self, location: Place) -> Sequence[BlobRef]:
+    def _expected_blobs(self, location: StorageLocation) -> Sequence[BlobRef]:
         """Return a sample of the blobs that should be in the location, as references without the backend name."""
         if location.name == MAIN:
             return self._metadata.some_blobs(None, SAMPLE)
         return [BlobRef(blob.rpartition(":")[2]) for blob in self._metadata.some_blobs(location.name, SAMPLE)]
 
-    def _has_only_known_blobs(self, location: Place) -> bool:
+    def _has_only_known_blobs(self, location: StorageLocation) -> bool:
         """Return whether the metadata knows every sampled blob, as in an empty or freshly restored location."""
         found = self._named(location, first_blobs(location.storage, SCANNED))
         return not found or not self._metadata.unreferenced(found)
 
-    def _has_any_known_blob(self, location: Place) -> bool:
+    def _has_any_known_blob(self, location: StorageLocation) -> bool:
         """Return whether a non-empty location has any blob that the metadata knows, based on a sample of each."""
-        if any(is_there(location.storage, blob) for blob in self._expected_blobs(location)):
+        if any(blob_exists(location.storage, blob) for blob in self._expected_blobs(location)):
             return True
         found = first_blobs(location.storage, SCANNED)
         return len(self._metadata.unreferenced(self._named(location, found))) < len(found)
 
-    def _named(self, location: Place, blobs: Sequence[BlobRef]) -> Sequence[BlobRef]:
+    def _named(self, location: StorageLocation, blobs: Sequence[BlobRef]) -> Sequence[BlobRef]:
         return blobs if location.name == MAIN else [BlobRef(f"{location.name}:{blob}") for blob in blobs]
 
-    def _new_id(self, location: Place, record: OwnershipRecord | None) -> str:
+    def _new_id(self, location: StorageLocation, record: OwnershipRecord | None) -> str:
         """Return the id for a newly claimed location. Processes that claim it concurrently compute the same id."""
         before = "" if record is None else record.place
         return hashlib.sha256(f"{self._store}\0{location.name}\0{before}".encode()).hexdigest()[:32]
@@ -229,7 +229,7 @@ def first_blobs(storage: ObjectStorage, count: int) -> list[BlobRef]:
         return []
 
 
-def is_there(storage: ObjectStorage, blob: BlobRef) -> bool:
+def blob_exists(storage: ObjectStorage, blob: BlobRef) -> bool:
     """Return whether a blob can be opened. Errors that leave this unknown, such as ServiceUnavailable, propagate."""
     try:
         body = storage.read(blob)
@@ -243,7 +243,7 @@ def token_of(*texts: str) -> str:
     return hashlib.sha256("\0".join(texts).encode()).hexdigest()[:12]
 
 
-def missing_error(location: Place, token: str) -> PlaceMissing:
+def missing_error(location: StorageLocation, token: str) -> PlaceMissing:
     return PlaceMissing(
         f"The storage{_named(location)} is not there: its disk may not be mounted.",
         f"{location} has none of the blobs that the metadata refers to: is the disk mounted, the volume attached and "
@@ -253,7 +253,7 @@ def missing_error(location: Place, token: str) -> PlaceMissing:
     )
 
 
-def foreign_error(location: Place, token: str, last_seen: str) -> PlaceForeign:
+def foreign_error(location: StorageLocation, token: str, last_seen: str) -> PlaceForeign:
     return PlaceForeign(
         f"The storage{_named(location)} belongs to other metadata.",
         f"{location} holds blobs that this metadata does not know{last_seen}. Nothing was changed. What to do:\n"
@@ -265,7 +265,7 @@ def foreign_error(location: Place, token: str, last_seen: str) -> PlaceForeign:
     )
 
 
-def _named(location: Place) -> str:
+def _named(location: StorageLocation) -> str:
     return "" if location.name == MAIN else f" backend {location.name}"
 
 
@@ -274,5 +274,5 @@ def _last_seen(marker: OwnershipMarker) -> str:
 
 
 __all__ = [
-    "Claim", "Place", "PlaceForeign", "PlaceMissing", "OwnershipCheck", "first_blobs", "token_of",
+    "Claim", "StorageLocation", "PlaceForeign", "PlaceMissing", "OwnershipCheck", "first_blobs", "token_of",
 ]  # fmt: skip

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Protocol
 
 
-class Custody(Protocol):
+class DeleteGate(Protocol):
     """Decides whether deletes are allowed on a backend. It is consulted before any blob is deleted."""
 
     def refusal(self, backend: str) -> str | None:
@@ -15,7 +15,7 @@ class Custody(Protocol):
         """
 
 
-class Trusting:
+class OpenDeleteGate:
     """Allows every delete. Used when the metadata engine cannot track the ownership of storage locations."""
 
     def refusal(self, backend: str) -> str | None:

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from bleepstore.core.ownership.check import Place
+from bleepstore.core.ownership.check import StorageLocation
 from bleepstore.core.ownership.marker import (
     RUN,
     OwnershipMarker,
@@ -23,10 +23,10 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataStore, attempts_at
 from bleepstore.storage.base import MAIN
 
-BEATS_MIN: Final = 3  # after finding its own marker this many times in a row, a server is the location's only user
+HEARTBEATS_MIN: Final = 3  # after finding its own marker this many times in a row, a server is the location's only user
 
 
-class Ledger:
+class MarkerStore:
     """Reads and writes ownership markers, ownership records and the current session.
 
     `home` is called when a session begins, and returns the value for `ServerRun.home`. `seen_as` tells the
@@ -85,12 +85,18 @@ class Ledger:
                 return name
         return None
 
-    def read_marker(self, location: Place) -> OwnershipMarker | None:
+    def read_marker(self, location: StorageLocation) -> OwnershipMarker | None:
         """Read a location's marker, if it has one. Raises: UnreadableMark, and any error from the backend."""
         return parse_marker(location.storage.read_mark())
 
     def write(
-        self, location: Place, record: OwnershipRecord, *, beats: int, is_disputed: bool = False, ticks: int = 0
+        self,
+        location: StorageLocation,
+        record: OwnershipRecord,
+        *,
+        beats: int,
+        is_disputed: bool = False,
+        ticks: int = 0,
     ) -> None:
         """Write a marker that names this store as the location's owner and records the metadata's progress."""
         marker = OwnershipMarker(
@@ -98,7 +104,7 @@ class Ledger:
             store=self.store_id(),
             session=record.session,
             progress=self._metadata.progress(),
-            beats=min(beats, BEATS_MIN),
+            beats=min(beats, HEARTBEATS_MIN),
             metadata=self._seen_as,
             seen=time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(self._now_ms() / 1_000)),
             home=self.run().home,

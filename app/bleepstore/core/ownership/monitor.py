@@ -26,9 +26,9 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.core.clock.ticks import TICK_S, Ticks
-from bleepstore.core.ownership.check import Claim, OwnershipCheck, Place, PlaceMissing, token_of
+from bleepstore.core.ownership.check import Claim, OwnershipCheck, PlaceMissing, StorageLocation, token_of
 from bleepstore.core.ownership.marker import OwnershipMarker, OwnershipRecord, ServerRun, UnreadableMark
-from bleepstore.core.ownership.marker_store import BEATS_MIN, Ledger
+from bleepstore.core.ownership.marker_store import HEARTBEATS_MIN, MarkerStore
 from bleepstore.domain.errors import S3Error
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage, PlaceUnavailable
@@ -39,7 +39,7 @@ HEARTBEAT_REMOTE_S: Final = 300.0
 ALLOWED_TTL_S: Final = 10.0  # how long the result "deletes allowed" is cached
 ALLOWED_REMOTE_TTL_S: Final = 60.0  # how long that result is cached for a remote backend
 BLOCKED_TTL_S: Final = 1.0  # how long the result "deletes blocked" is cached
-FIRST_MEETING_MAX_S: Final = 5.0
+FIRST_CONTACT_MAX_S: Final = 5.0
 LEASE: Final = "places"
 LEASE_TTL_MS: Final = 90_000
 LEASE_EVERY_S: Final = 20.0
@@ -48,7 +48,7 @@ WENT_BACK: Final = "the metadata went back in time: the database was restored, e
 _log = getLogger("bleepstore.places")
 
 
-class Custodian:
+class OwnershipMonitor:
     """Verifies and monitors the storage locations for one process. Implements `DeleteGate`.
 
     The metadata must be open before any method except `add` and `forbid_takeover` is called. `home` and `seen_as` are
@@ -73,21 +73,21 @@ class Custodian:
         self._metadata = metadata
         self._ticks = Ticks(metadata)
         self._sleep = sleep
-        self._ledger = Ledger(metadata, home, seen_as, now_ms)
+        self._markers = MarkerStore(metadata, home, seen_as, now_ms)
         self._adopt = adopt
         self._now_ms = now_ms
         self._monotonic = monotonic
         self._may_take_over = True
-        self._locations: dict[str, Place] = {}
+        self._locations: dict[str, StorageLocation] = {}
         self._results: dict[str, tuple[float, str | None]] = {}  # by backend: expiry time and result of `refusal`
         self._due_s: dict[str, float] = {}  # when each location's next heartbeat is due
         self._written_s: dict[str, float] = {}  # when each location's marker was last written
 
     def add(self, name: str, storage: ObjectStorage, location: str) -> None:
         """Add a backend. `storage` takes references without the backend name, and `location` is shown to operators."""
-        self._locations[name] = Place(name, storage, location)
+        self._locations[name] = StorageLocation(name, storage, location)
 
-    def only_look(self) -> None:
+    def forbid_takeover(self) -> None:
         """Stop this monitor from claiming locations. Used by commands that run alongside the server.
 
         Otherwise a command with a different configuration could claim a location that the server does not use.
@@ -107,16 +107,16 @@ class Custodian:
         """
         if not self._metadata.is_remote:
             return self._start()
-        from bleepstore.core.peers import Peers, not_shared
+        from bleepstore.core.peers import Peers, unshared_storage_error
 
         with Peers(self._metadata, self._now_ms, self._sleep) as peers:
             for location in self._locations.values():
-                record = self._ledger.record(location.name)
+                record = self._markers.record(location.name)
                 if record is not None and self._is_another_disk(location, record) and peers.are_running():
-                    raise not_shared(location, record.location)
+                    raise unshared_storage_error(location, record.location)
             return self._start()
 
-    def _is_another_disk(self, location: Place, record: OwnershipRecord) -> bool:
+    def _is_another_disk(self, location: StorageLocation, record: OwnershipRecord) -> bool:
         """Return whether a local location differs from the recorded one, without the operator having accepted that.
 
         A missing named backend does not count, because the server starts without it.
@@ -130,7 +130,7 @@ class Custodian:
         return claim is not None and claim.location_id != record.place
 
     def _start(self) -> dict[str, PlaceUnavailable]:
-        self._ledger.begin()
+        self._markers.begin()
         errors: dict[str, PlaceUnavailable] = {}
 
         def attempt(name: str) -> None:
@@ -144,19 +144,19 @@ class Custodian:
         for name, location in self._locations.items():
             if location.storage.threads is runtime.DISK:
                 attempt(name)
-            elif self._ledger.record(name) is None:
+            elif self._markers.record(name) is None:
                 thread = threading.Thread(target=attempt, args=(name,), daemon=True)
                 thread.start()
-                thread.join(FIRST_MEETING_MAX_S)
+                thread.join(FIRST_CONTACT_MAX_S)
         return dict(errors)  # a copy, because a slow service's thread may still add to the original
 
-    def foresee(self) -> dict[str, PlaceUnavailable]:
+    def dry_run_start(self) -> dict[str, PlaceUnavailable]:
         """Return the errors that `start` would return for the local storage locations, without changing anything."""
         errors: dict[str, PlaceUnavailable] = {}
         for name, location in self._locations.items():
             if location.storage.threads is runtime.DISK:
                 try:
-                    self._decide(location, self._ledger.record(name))
+                    self._decide(location, self._markers.record(name))
                 except PlaceUnavailable as error:
                     errors[name] = error
         return errors
@@ -165,7 +165,7 @@ class Custodian:
         """Verify a location and take it over for this session. Raises: the same errors as `recognise`."""
         self.recognise(name)
         location = self._locations[name]
-        record, marker = self._ledger.record(name), self._ledger.read_marker(location)
+        record, marker = self._markers.record(name), self._markers.read_marker(location)
         if record is not None and marker is not None:
             self._renew(location, record, marker)
 
@@ -176,7 +176,7 @@ class Custodian:
 
         Any process may call this at any time. Raises: PlaceUnavailable, and any error from the backend.
         """
-        location, record = self._locations[name], self._ledger.record(name)
+        location, record = self._locations[name], self._markers.record(name)
         claim = self._decide(location, record)
         if claim is None or (record is not None and claim.location_id == record.place and not self._may_take_over):
             return
@@ -188,13 +188,13 @@ class Custodian:
             )
         self._claim(location, record, claim)
 
-    def _decide(self, location: Place, record: OwnershipRecord | None) -> Claim | None:
-        check = OwnershipCheck(self._metadata, self._ledger.store_id(), self._adopt, self._ledger.known_as)
+    def _decide(self, location: StorageLocation, record: OwnershipRecord | None) -> Claim | None:
+        check = OwnershipCheck(self._metadata, self._markers.store_id(), self._adopt, self._markers.known_as)
         return check.decide(location, record)
 
-    def why_unsettled(self, name: str) -> str:
+    def why_suspended(self, name: str) -> str:
         """Return why deletes are suspended on a backend until the operator decides, or "" if they are not."""
-        record = self._ledger.record(name)
+        record = self._markers.record(name)
         return "" if record is None else record.unsettled
 
     # -- for the sweep -------------------------------------------------------------------------------------------
@@ -218,23 +218,23 @@ class Custodian:
         self._results[backend] = now_s + (ttl_s if reason is None else BLOCKED_TTL_S), reason
         return reason
 
-    def _check_deletes(self, location: Place) -> str | None:
-        record, marker = self._ledger.record(location.name), self._ledger.read_marker(location)
+    def _check_deletes(self, location: StorageLocation) -> str | None:
+        record, marker = self._markers.record(location.name), self._markers.read_marker(location)
         if record is None:
             return "the metadata has no record of this storage location yet: start the server with this configuration"
         if record.unsettled:
             return f"{record.unsettled}. {advice_for(record)}"
         if marker is None:
             return "the storage location is missing"
-        if (marker.place, marker.store) != (record.place, self._ledger.store_id()):
+        if (marker.place, marker.store) != (record.place, self._markers.store_id()):
             return f"the storage location is used by other metadata: {marker.metadata}"
-        if record.session != self._ledger.run().session or marker.session != record.session:
+        if record.session != self._markers.run().session or marker.session != record.session:
             return "the server has not verified the storage location since it started"
         if marker.is_disputed:
             return "another server uses the storage location"
         if self._ticks.is_behind(marker):
             return "the metadata is older than the storage location"
-        if marker.beats < BEATS_MIN:
+        if marker.beats < HEARTBEATS_MIN:
             return (
                 "the server that previously used the storage location may still be running elsewhere; this will be "
                 "known in a few minutes"
@@ -244,22 +244,22 @@ class Custodian:
     def in_dispute(self, name: str) -> str:
         """Return a message about another server that may be using a backend's location now, or "" if there is none."""
         location = self._locations.get(name)
-        record, marker = self._ledger.record(name), None if location is None else self._ledger.read_marker(location)
+        record, marker = self._markers.record(name), None if location is None else self._markers.read_marker(location)
         if record is None or marker is None or (marker.session == record.session and not marker.is_disputed):
             return ""
         return _used_by_another(marker)
 
     def resume_deletes(self, name: str) -> None:
         """Resume deletes on a backend. The operator has decided that blobs unknown to this metadata may be deleted."""
-        location, record = self._locations.get(name), self._ledger.record(name)
+        location, record = self._locations.get(name), self._markers.record(name)
         if location is not None and record is not None and record.unsettled:
             self._write(
-                location, self._change(location, record, record._replace(unsettled="", token="")), beats=BEATS_MIN
+                location, self._change(location, record, record._replace(unsettled="", token="")), beats=HEARTBEATS_MIN
             )
 
     def since_ms(self) -> int:
         """Return when the most recent server started. The writers of any older blobs are dead."""
-        return self._ledger.run().since_ms
+        return self._markers.run().since_ms
 
     # -- in the background ---------------------------------------------------------------------------------------
 
@@ -273,7 +273,7 @@ class Custodian:
         while True:
             try:
                 if self._metadata.lease(LEASE, holder, self._now_ms(), LEASE_TTL_MS):
-                    self.beat()
+                    self.heartbeat()
             except Exception as error:
                 # This loop must not end. If another server takes over a location meanwhile, the next heartbeat detects
                 # it.
@@ -292,10 +292,10 @@ class Custodian:
 
     def tick(self) -> None:
         """Advance the progress counter. If it has decreased, suspend deletes in all locations and set `is_outdated`."""
-        self._ticks.advance(self._ledger.run().session)
+        self._ticks.advance(self._markers.run().session)
         if not self._ticks.went_back or self.is_outdated:
             return
-        records = [(location, self._ledger.record(name)) for name, location in self._locations.items()]
+        records = [(location, self._markers.record(name)) for name, location in self._locations.items()]
         active = [(location, record) for location, record in records if record is not None and not record.unsettled]
         for location, record in active:
             if not self._suspend_deletes(location, record, WENT_BACK).unsettled:
@@ -307,11 +307,11 @@ class Custodian:
 
     def _begin_again(self) -> None:
         """Begin a session that no database dump contains, so that a second restore, of any dump, is detected too."""
-        self._ledger.begin()
+        self._markers.begin()
         self._due_s.clear()
-        self.beat()
+        self.heartbeat()
 
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         """For each location whose heartbeat is due, compare its marker with its record and renew the marker."""
         for location in self._locations.values():
             now_s, is_local = self._monotonic(), location.storage.threads is runtime.DISK
@@ -325,12 +325,12 @@ class Custodian:
             except (S3Error, OSError, UnreadableMark) as error:
                 _log.warning("place.not_seen", extra={"backend": location.name, "error": str(error)})
 
-    def _heartbeat(self, location: Place) -> None:
-        record, marker = self._ledger.record(location.name), self._ledger.read_marker(location)
-        if record is None or marker is None or record.session != self._ledger.run().session:
+    def _heartbeat(self, location: StorageLocation) -> None:
+        record, marker = self._markers.record(location.name), self._markers.read_marker(location)
+        if record is None or marker is None or record.session != self._markers.run().session:
             self.take_over(location.name)
             return
-        is_ours = (marker.place, marker.store) == (record.place, self._ledger.store_id())
+        is_ours = (marker.place, marker.store) == (record.place, self._markers.store_id())
         is_last = is_ours and marker.session == record.session  # this session was the last to write the marker
         if is_last and not record.unsettled and self._ticks.is_behind(marker):
             self._suspend_deletes(location, record, WENT_BACK)
@@ -341,41 +341,43 @@ class Custodian:
         ):
             beats = marker.beats + 1 if is_last else 0
             is_current = not self._ticks.is_needed and marker.progress == self._metadata.progress()
-            if beats > BEATS_MIN and is_current and not self._is_old(location):
+            if beats > HEARTBEATS_MIN and is_current and not self._is_old(location):
                 return
-            self._write(location, record, beats=beats, is_disputed=marker.is_disputed and beats < BEATS_MIN)
+            self._write(location, record, beats=beats, is_disputed=marker.is_disputed and beats < HEARTBEATS_MIN)
             return
         if not record.unsettled:
             record = self._suspend_deletes(location, record, _used_by_another(marker))
         self._write(location, record, beats=0, is_disputed=True)
 
-    def _is_old(self, location: Place) -> bool:
+    def _is_old(self, location: StorageLocation) -> bool:
         return self._monotonic() - self._written_s.get(location.name, -REWRITE_EVERY_S) >= REWRITE_EVERY_S
 
-    def _write(self, location: Place, record: OwnershipRecord, *, beats: int, is_disputed: bool = False) -> None:
+    def _write(
+        self, location: StorageLocation, record: OwnershipRecord, *, beats: int, is_disputed: bool = False
+    ) -> None:
         ticks = self._ticks.count(record.session)
-        self._ledger.write(location, record, beats=beats, is_disputed=is_disputed, ticks=ticks)
+        self._markers.write(location, record, beats=beats, is_disputed=is_disputed, ticks=ticks)
         self._written_s[location.name] = self._monotonic()
 
     # -- taking over locations -------------------------------------------------------------------------------------
 
-    def _claim(self, location: Place, old: OwnershipRecord | None, claim: Claim) -> None:
+    def _claim(self, location: StorageLocation, old: OwnershipRecord | None, claim: Claim) -> None:
         if old is not None and claim.location_id == old.place and not claim.suspension:
             _log.warning("place.mark_restored", extra={"backend": location.name, "location": location.address})
-            self._write(location, old, beats=BEATS_MIN)
+            self._write(location, old, beats=HEARTBEATS_MIN)
             return
-        run, before = self._ledger.run(), self._ledger.read_marker(location)
+        run, before = self._markers.run(), self._markers.read_marker(location)
         record = OwnershipRecord(claim.location_id, run.session, location=location.address)
         if claim.suspension:
             record = record._replace(unsettled=claim.suspension, token=secrets.token_hex(6))
             self._log_suspension(location, record)
         is_free = before is None or _is_dead(before, run)
         # Write the marker before the record, because a record without a marker means that the disk is missing.
-        self._write(location, record, beats=BEATS_MIN if is_free else 0)
+        self._write(location, record, beats=HEARTBEATS_MIN if is_free else 0)
         self._change(location, old, record)
 
-    def _renew(self, location: Place, record: OwnershipRecord, marker: OwnershipMarker) -> None:
-        run, beats = self._ledger.run(), min(marker.beats, BEATS_MIN)
+    def _renew(self, location: StorageLocation, record: OwnershipRecord, marker: OwnershipMarker) -> None:
+        run, beats = self._markers.run(), min(marker.beats, HEARTBEATS_MIN)
         if record.unsettled and record.token == self._adopt:
             _log.warning("place.settled", extra={"backend": location.name, "was": record.unsettled})
             record = self._change(location, record, record._replace(unsettled="", token=""))
@@ -402,17 +404,17 @@ class Custodian:
             return f"the metadata has lost changes that it had on {marker.seen}: an older copy was restored"
         return ""
 
-    def _change(self, location: Place, old: OwnershipRecord | None, new: OwnershipRecord) -> OwnershipRecord:
+    def _change(self, location: StorageLocation, old: OwnershipRecord | None, new: OwnershipRecord) -> OwnershipRecord:
         self._results.pop(location.name, None)
-        return self._ledger.change(location.name, old, new)
+        return self._markers.change(location.name, old, new)
 
-    def _suspend_deletes(self, location: Place, record: OwnershipRecord, reason: str) -> OwnershipRecord:
+    def _suspend_deletes(self, location: StorageLocation, record: OwnershipRecord, reason: str) -> OwnershipRecord:
         record = self._change(location, record, record._replace(unsettled=reason, token=secrets.token_hex(6)))
         if record.unsettled:
             self._log_suspension(location, record)
         return record
 
-    def _log_suspension(self, location: Place, record: OwnershipRecord) -> None:
+    def _log_suspension(self, location: StorageLocation, record: OwnershipRecord) -> None:
         fields = {"backend": location.name, "location": location.address, "reason": record.unsettled}
         _log.error("place.unsettled", extra={**fields, "advice": advice_for(record)})
 

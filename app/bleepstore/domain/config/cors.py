@@ -63,7 +63,7 @@ def check(rules: Sequence[Rule]) -> None:
             raise InvalidArgument(f"ID length should not exceed allowed limit of {ID_MAX}", ArgumentName="ID")
 
 
-def of_server(patterns: Collection[str], origin: str) -> tuple[Rule, ...]:
+def server_rules(patterns: Collection[str], origin: str) -> tuple[Rule, ...]:
     """Return a rule that allows everything if `origin` matches `server.cors_origins`, and no rules otherwise.
 
     As in MinIO, a pattern may contain any number of "*" and "?" wildcards.
@@ -117,4 +117,4 @@ def load(text: str) -> tuple[Rule, ...]:
     )
 
 
-__all__ = ["DOCUMENT", "METHODS", "Rule", "check", "dump", "find", "load", "of_server"]
+__all__ = ["DOCUMENT", "METHODS", "Rule", "check", "dump", "find", "load", "server_rules"]

@@ -111,7 +111,7 @@ class Configuration:
         return (rule for rule in self.rules if rule.is_enabled)
 
 
-class Standing(NamedTuple):
+class VersionPosition(NamedTuple):
     """A version's position in the history of its key.
 
     `superseded_ms` is when the next newer version was created, or None for the current version. `newer_noncurrent` is
@@ -144,7 +144,9 @@ def due_after(since_ms: int, days: int, day_ms: int = DAY_MS) -> int:
     return -(-(since_ms + days * day_ms) // day_ms) * day_ms
 
 
-def verdicts(configuration: Configuration, version: Version, standing: Standing, day_ms: int = DAY_MS) -> list[Verdict]:
+def verdicts(
+    configuration: Configuration, version: Version, standing: VersionPosition, day_ms: int = DAY_MS
+) -> list[Verdict]:
     """Return all actions that the enabled rules take on a version, whether or not they are due yet, in rule order."""
     found: list[Verdict] = []
     for rule in configuration.enabled:
@@ -159,7 +161,7 @@ def verdicts(configuration: Configuration, version: Version, standing: Standing,
     return found
 
 
-def chosen(found: Iterable[Verdict], storage_class: str, now_ms: int) -> Verdict | None:
+def due_verdict(found: Iterable[Verdict], storage_class: str, now_ms: int) -> Verdict | None:
     """Return the action to take now: a due deletion if there is one, otherwise the transition that became due last.
 
     Return None if nothing is due, or if that transition's target is the version's present `storage_class`.
@@ -187,7 +189,7 @@ def expiration(
     )
 
 
-def abortion(configuration: Configuration, upload: Upload, day_ms: int = DAY_MS) -> Verdict | None:
+def upload_abort(configuration: Configuration, upload: Upload, day_ms: int = DAY_MS) -> Verdict | None:
     """Return when an incomplete multipart upload will be aborted, and by which rule."""
     return min(
         (
@@ -207,7 +209,7 @@ def _on_current(rule: Rule, modified_ms: int, day_ms: int) -> Iterator[Verdict]:
         yield Verdict(due_ms, Action.EXPIRE, rule.id)
 
 
-def _on_noncurrent(rule: Rule, superseded_ms: int, standing: Standing, day_ms: int) -> Iterator[Verdict]:
+def _on_noncurrent(rule: Rule, superseded_ms: int, standing: VersionPosition, day_ms: int) -> Iterator[Verdict]:
     kept = rule.newer_noncurrent or 0
     days = rule.noncurrent_days
     if (days is not None or kept) and standing.newer_noncurrent >= kept:
@@ -215,7 +217,7 @@ def _on_noncurrent(rule: Rule, superseded_ms: int, standing: Standing, day_ms: i
         yield Verdict(due_ms, Action.DELETE_VERSION, rule.id, newer_noncurrent=kept)
 
 
-def _on_marker(rule: Rule, marker: Version, standing: Standing, day_ms: int) -> Iterator[Verdict]:
+def _on_marker(rule: Rule, marker: Version, standing: VersionPosition, day_ms: int) -> Iterator[Verdict]:
     """Yield a rule's actions on a delete marker. Rules that filter on tags or size never match a marker."""
     if rule.filter.tags or rule.filter.names_size or not marker.key.startswith(rule.filter.prefix or ""):
         return
@@ -229,7 +231,7 @@ def _on_marker(rule: Rule, marker: Version, standing: Standing, day_ms: int) -> 
 
 
 def _transitions(
-    configuration: Configuration, rule: Rule, version: Version, standing: Standing, day_ms: int
+    configuration: Configuration, rule: Rule, version: Version, standing: VersionPosition, day_ms: int
 ) -> Iterator[Verdict]:
     is_small = version.size_bytes < SMALL_MAX_BYTES and not rule.filter.names_size
     is_current = standing.superseded_ms is None
@@ -376,12 +378,12 @@ __all__ = [
     "Configuration",
     "Filter",
     "Rule",
-    "Standing",
+    "VersionPosition",
     "Transition",
     "Verdict",
-    "abortion",
+    "upload_abort",
     "check",
-    "chosen",
+    "due_verdict",
     "due_after",
     "dump",
     "expiration",

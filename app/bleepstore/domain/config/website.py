@@ -60,7 +60,7 @@ class Configuration(NamedTuple):
         return None
 
 
-class Visited(NamedTuple):
+class RequestedUrl(NamedTuple):
     """The URL that a client requested. `host` includes the port if the client sent one. `query` is as received."""
 
     protocol: str
@@ -109,7 +109,7 @@ def _check_redirect(redirect: Redirect) -> None:
         raise InvalidRequest("A HostName must be ASCII without spaces. Write other names in their xn-- form.")
 
 
-def location(redirect: Redirect, visited: Visited, matched_prefix: str = "") -> str:
+def location(redirect: Redirect, visited: RequestedUrl, matched_prefix: str = "") -> str:
     """Return the Location header of a redirect: a path, or an absolute URL if the redirect sets a host or protocol."""
     if redirect.key is not None:
         path = quote(redirect.key, safe=_SAFE_IN_REPLACEMENT)
@@ -155,7 +155,7 @@ __all__ = [
     "Configuration",
     "Redirect",
     "Rule",
-    "Visited",
+    "RequestedUrl",
     "check",
     "dump",
     "load",

@@ -141,7 +141,7 @@ class Statement:
         return self.resources.asks(names) or any(condition.asks(names) for condition in self.conditions)
 
 
-class Ruling:
+class PolicyEvaluator:
     """Evaluates a policy for one caller and one action, on any number of resources.
 
     A statement's conditions are evaluated once, when a resource first needs them. Only conditions that use `late` keys
@@ -236,12 +236,12 @@ class Policy:
     is_public: bool
     size_chars: int = 0
 
-    def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> Ruling:
+    def ruling(self, principal: Principal, action: str, values: Values, late: tuple[str, ...] = ()) -> PolicyEvaluator:
         """Return an evaluator that decides this caller's action for any number of resources."""
         lower = action.lower()
         applicable = [each for each in self.statements if each.is_about(principal, lower)]
         # Several statements may use the same value, and long values are slow to decode.
-        return Ruling(applicable, cache(values) if self.asks_request and len(applicable) > 1 else values, late)
+        return PolicyEvaluator(applicable, cache(values) if self.asks_request and len(applicable) > 1 else values, late)
 
     def verdict(
         self, principal: Principal, action: str, resource: str, values: Values, late: tuple[str, ...] = ()

@@ -79,7 +79,7 @@ class KeyedAnnotations(Feed, Annotations):
     def annotations(self, version: Version, prefix: str, after: str, limit: int) -> Sequence[Annotation]:
         tag = ANNOTATION + layout.number(version.sequence)
         start = max(tag + prefix.encode(), tag + after.encode() + b"\x00" if after else b"")
-        end = layout.behind(tag + prefix.encode())
+        end = layout.prefix_end(tag + prefix.encode())
         if start >= end:
             return []
         return [
@@ -168,7 +168,7 @@ class KeyedAnnotations(Feed, Annotations):
         def attempt() -> bool:
             tx = self._in(scope)
             keys = 1
-            rows = tx.scan(ANNOTATION + sequence, layout.behind(ANNOTATION + sequence), BATCH_MAX)
+            rows = tx.scan(ANNOTATION + sequence, layout.prefix_end(ANNOTATION + sequence), BATCH_MAX)
             for key, entry in rows:
                 *_, count = load(entry.value)
                 keys += 1 + count

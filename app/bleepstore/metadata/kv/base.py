@@ -19,11 +19,11 @@ from bleepstore.metadata.kv.rows import (
     Age,
     BucketRow,
     ContentRow,
-    Hold,
+    RefCount,
     dump,
     dump_bucket,
     dump_content,
-    dump_hold,
+    dump_ref_count,
     load,
     load_bucket,
     load_content,
@@ -55,7 +55,7 @@ class _Block(NamedTuple):
     owner: tuple[str, int]
 
 
-class Plumbing:
+class KeyValueBase:
     """Base class of the mixins that make up `KeyValueStore`. `clock_ms` supplies the timestamps of the change feed."""
 
     def __init__(
@@ -112,7 +112,7 @@ class Plumbing:
             start = rows[-1][0] + b"\x00"
 
     def _under(self, scope: bytes, prefix: bytes, page: int = SCAN_PAGE) -> Iterator[tuple[bytes, Entry]]:
-        return self._walk(scope, prefix, layout.behind(prefix), page)
+        return self._walk(scope, prefix, layout.prefix_end(prefix), page)
 
     # -- buckets -------------------------------------------------------------------------------------------------
 
@@ -243,7 +243,7 @@ class Plumbing:
         Raises: BlobCondemned if a fenced content would gain a reference; Conflict.
         """
         for content, delta in deltas.items():
-            ref_count = load_ref_count(tx.get(layout.HOLD + content))
+            ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
             if ref_count.is_fenced and delta >= 0:
                 raise BlobCondemned
             count = ref_count.count + delta
@@ -257,13 +257,13 @@ class Plumbing:
             if not count and delta < 0:
                 kind = "blob" if content.startswith(b"b") else "manifest"
                 garbage = self._add_garbage(tx, bucket, kind, content[1:].decode(), released_ms)
-            self._put_ref_count(tx, content, Hold(count, garbage, ref_count.is_fenced))
+            self._put_ref_count(tx, content, RefCount(count, garbage, ref_count.is_fenced))
 
-    def _put_ref_count(self, tx: Transaction, content: bytes, ref_count: Hold) -> None:
+    def _put_ref_count(self, tx: Transaction, content: bytes, ref_count: RefCount) -> None:
         if ref_count.is_empty:
-            tx.delete(layout.HOLD + content)
+            tx.delete(layout.REF_COUNT + content)
         else:
-            tx.put(layout.HOLD + content, dump_hold(ref_count))
+            tx.put(layout.REF_COUNT + content, dump_ref_count(ref_count))
 
     def _add_garbage(self, tx: Transaction, bucket: Bucket, kind: str, ref: str, created_ms: int) -> Age:
         id_ = self._sequence(bucket)

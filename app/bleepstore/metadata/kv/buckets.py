@@ -98,9 +98,9 @@ class Buckets(Feed):
         value = tx.get(layout.BUCKET)
         if value is None or not (row := load_bucket(value)).is_fenced:
             raise Conflict
-        if tx.scan(layout.VERSION, layout.behind(layout.VERSION), 1):
+        if tx.scan(layout.VERSION, layout.prefix_end(layout.VERSION), 1):
             raise BucketNotEmpty(BucketName=name)
-        if tx.scan(layout.OPEN_BY_KEY, layout.behind(layout.OPEN_BY_KEY), 1):
+        if tx.scan(layout.OPEN_BY_KEY, layout.prefix_end(layout.OPEN_BY_KEY), 1):
             self._add_garbage(tx, row.bucket, "bucket", str(row.bucket.id), now_ms)
         tx.put(layout.BUCKET, dump_bucket(dataclasses.replace(row, is_deleted=True)))
         self._log(tx, row, op_id, "delete_bucket")
@@ -123,7 +123,7 @@ class Buckets(Feed):
     def _buckets(self, query: BucketQuery) -> Iterator[Bucket]:
         prefix = layout.NAME + query.prefix.encode()
         start = max(prefix, layout.NAME + query.after.encode() + b"\x00") if query.after else prefix
-        for _, entry in self._walk(layout.CATALOGUE, start, layout.behind(prefix)):
+        for _, entry in self._walk(layout.CATALOGUE, start, layout.prefix_end(prefix)):
             id_, owner_id, region, _ = load(entry.value)
             if query.owner_id not in (None, owner_id) or query.region not in (None, region):
                 continue

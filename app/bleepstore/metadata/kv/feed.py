@@ -15,7 +15,7 @@ from typing import Any
 from bleepstore.domain.types import Change
 from bleepstore.metadata.base import CHANGES_PAGE_MAX
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Transaction
 from bleepstore.metadata.kv.rows import FeedRow, dump, dump_bucket, dump_feed, load, load_bucket, load_feed
 
@@ -23,7 +23,7 @@ MOVE_MAX = 40  # changes that one commit moves or trims
 ROUNDS_MAX = 1_000  # rounds of moving or trimming in one call
 
 
-class Feed(Plumbing):
+class Feed(KeyValueBase):
     def register_consumer(self, name: str) -> int:
         self._collect()
 
@@ -56,7 +56,7 @@ class Feed(Plumbing):
     def changes(self, after_sequence: int, limit: int) -> Sequence[Change]:
         self._collect()
         start = layout.LOG + layout.number(after_sequence + 1)
-        end = layout.behind(layout.LOG)
+        end = layout.prefix_end(layout.LOG)
         rows = self._keyspace.scan(layout.CATALOGUE, start, end, min(limit, CHANGES_PAGE_MAX))
         return [Change(int.from_bytes(key[1:], "big"), *load(entry.value)) for key, entry in rows]
 
@@ -102,7 +102,7 @@ class Feed(Plumbing):
             outboxes = {}
             for bucket_id in self._scope_ids():
                 rows = self._keyspace.scan(
-                    layout.bucket_scope(bucket_id), layout.OUTBOX, layout.behind(layout.OUTBOX), MOVE_MAX
+                    layout.bucket_scope(bucket_id), layout.OUTBOX, layout.prefix_end(layout.OUTBOX), MOVE_MAX
                 )
                 if rows:
                     outboxes[bucket_id] = [(int.from_bytes(key[1:], "big"), load(entry.value)) for key, entry in rows]
@@ -171,11 +171,11 @@ class Feed(Plumbing):
         if value is None or not load_bucket(value).is_deleted:
             return
         for tag in (layout.UPLOAD, layout.GARBAGE, layout.SLICE, layout.OUTBOX, layout.ANNOTATED):
-            if tx.scan(tag, layout.behind(tag), 1):
+            if tx.scan(tag, layout.prefix_end(tag), 1):
                 return
         # Delete the bucket's scheduled rechecks, idempotency tokens and quota claims. This may take several commits.
         for tag in (layout.REMINDER, layout.TOKEN, layout.CLAIM):
-            while leftovers := tx.scan(tag, layout.behind(tag), BATCH_MAX):
+            while leftovers := tx.scan(tag, layout.prefix_end(tag), BATCH_MAX):
                 rest = self._in(tx.scope)
                 for key, _ in leftovers:
                     rest.delete(key)

@@ -20,7 +20,7 @@ from typing import NamedTuple
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.key_rows import content_of
-from bleepstore.metadata.kv.rows import Hold, load_part, load_ref_count, load_upload, load_version
+from bleepstore.metadata.kv.rows import RefCount, load_part, load_ref_count, load_upload, load_version
 from bleepstore.metadata.kv.shared_blobs import SharedBlobs
 
 SAMPLE_ROWS_MAX = 1_000
@@ -75,7 +75,7 @@ class GarbageCheck(SharedBlobs):
         commit.
         """
         tx = self._in(layout.bucket_scope(bucket_id))
-        ref_count = load_ref_count(tx.get(layout.HOLD + content))
+        ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
         if ref_count.count >= len(keys):
             return False
         count = sum(_content_in(key, self._value(tx.scope, key)) == content for key in keys)
@@ -86,7 +86,7 @@ class GarbageCheck(SharedBlobs):
             self._register(content, bucket_id)
         if ref_count.garbage is not None:
             self._drop_garbage(tx, ref_count.garbage)
-        self._put_ref_count(tx, content, Hold(count))
+        self._put_ref_count(tx, content, RefCount(count))
         tx.commit()
         return True
 
@@ -106,7 +106,7 @@ class GarbageCheck(SharedBlobs):
         if upload is not None:
             start = layout.VERSION + layout.ended(load_upload(upload, "").upload.key)
             values += [
-                entry.value for _, entry in self._keyspace.scan(scope, start, layout.behind(start), MANIFESTS_MAX)
+                entry.value for _, entry in self._keyspace.scan(scope, start, layout.prefix_end(start), MANIFESTS_MAX)
             ]
         manifests = {load_version(value, "", is_current=False).content.manifest for value in values if value}
         return any(
@@ -136,7 +136,7 @@ class GarbageCheck(SharedBlobs):
     def _next_rows(self, bucket_id: int, tag: bytes) -> list[tuple[bytes, bytes]]:
         positions = dict(self._positions)
         start = positions.pop((bucket_id, tag), tag)
-        page = self._keyspace.scan(layout.bucket_scope(bucket_id), start, layout.behind(tag), SAMPLE_ROWS_MAX)
+        page = self._keyspace.scan(layout.bucket_scope(bucket_id), start, layout.prefix_end(tag), SAMPLE_ROWS_MAX)
         if len(page) == SAMPLE_ROWS_MAX:
             positions[bucket_id, tag] = page[-1][0] + b"\x00"
         self._positions = positions

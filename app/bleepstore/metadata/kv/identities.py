@@ -11,18 +11,18 @@ from typing import Any
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.rows import dump, load
-from bleepstore.metadata.polled_generation import Watched
+from bleepstore.metadata.polled_generation import PolledGeneration
 
 
-class KeyedIdentities(Plumbing, MetadataStore):
+class KeyedIdentities(KeyValueBase, MetadataStore):
     keeps_identities = True
 
     def __init__(self, *args: Any, **named: Any) -> None:
         super().__init__(*args, **named)
         # If other processes can change identities, the keyspace stores a change counter that each process watches.
-        self._watched = Watched(self._changes) if self.shared else None
+        self._watched = PolledGeneration(self._changes) if self.shared else None
 
     def identity(self, kind: str, name: str) -> str | None:
         value = self._value(layout.IDENTITIES, _row_key(kind, name))
@@ -30,7 +30,7 @@ class KeyedIdentities(Plumbing, MetadataStore):
 
     def identities(self, kind: str, after: str, limit: int) -> Sequence[tuple[str, str]]:
         start = _row_key(kind, after) + (b"\x00" if after else b"")
-        rows = self._keyspace.scan(layout.IDENTITIES, start, layout.behind(_row_key(kind, "")), limit)
+        rows = self._keyspace.scan(layout.IDENTITIES, start, layout.prefix_end(_row_key(kind, "")), limit)
         return [(key[len(_row_key(kind, "")) :].decode(), entry.value.decode()) for key, entry in rows]
 
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:

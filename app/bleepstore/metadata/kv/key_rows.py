@@ -123,7 +123,7 @@ class History:
         head is unchanged.
         """
         start = self._by_sequence(sequence) + b"\x00"
-        rows = self.tx.scan(start, layout.behind(layout.VERSION + self._end), 1)
+        rows = self.tx.scan(start, layout.prefix_end(layout.VERSION + self._end), 1)
         if not rows:
             return None
         value = self.tx.get(rows[0][0])

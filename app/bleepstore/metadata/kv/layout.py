@@ -109,7 +109,7 @@ NOTE = b"o"
 BUCKET, NEXT_SEQUENCE, OUTBOX_HEAD, OUTBOX = b"B", b"N", b"L", b"o"
 CURRENT, MARKER, VERSION, BY_ID, BY_SEQUENCE, INLINE = b"c", b"m", b"v", b"i", b"q", b"d"
 UPLOAD, OPEN_BY_KEY, OPEN_BY_AGE, PART = b"u", b"w", b"t", b"p"
-HOLD, GARBAGE, GARBAGE_BY_AGE, SLICE = b"h", b"g", b"a", b"x"
+REF_COUNT, GARBAGE, GARBAGE_BY_AGE, SLICE = b"h", b"g", b"a", b"x"
 REMINDER = b"r"
 USED, CLAIM = b"U", b"C"
 TOKEN = b"k"
@@ -145,7 +145,7 @@ def newest_first(sequence: int) -> bytes:
     return number(NUMBER_MAX - sequence)
 
 
-def behind(start: bytes) -> bytes:
+def prefix_end(start: bytes) -> bytes:
     """Return the smallest key above all keys that begin with `start`. It always exists, as keys begin with a letter."""
     end = start.rstrip(b"\xff")
     return end[:-1] + bytes([end[-1] + 1])

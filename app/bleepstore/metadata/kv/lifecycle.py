@@ -14,12 +14,12 @@ from bleepstore.domain.config.lifecycle import DOCUMENT
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.metadata.features.lifecycle import Aging, Reminder, Written
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Transaction
 from bleepstore.metadata.kv.rows import BucketRow, load, load_bucket, load_version
 
 
-class KeyedLifecycle(Plumbing, Aging):
+class KeyedLifecycle(KeyValueBase, Aging):
     ages = True
     checks_premises = True
 
@@ -32,7 +32,8 @@ class KeyedLifecycle(Plumbing, Aging):
         names = (
             bucket.name
             for bucket in self._all_buckets()
-            if bucket.name > after and self._keyspace.scan(layout.bucket_scope(bucket.id), tag, layout.behind(tag), 1)
+            if bucket.name > after
+            and self._keyspace.scan(layout.bucket_scope(bucket.id), tag, layout.prefix_end(tag), 1)
         )
         return sorted(names)[:limit]
 
@@ -54,7 +55,7 @@ class KeyedLifecycle(Plumbing, Aging):
         if bucket is None or bucket.is_deleted:
             return
         start = layout.BY_SEQUENCE + layout.number(after_sequence + 1)
-        for row_key, entry in self._walk(scope, start, layout.behind(layout.BY_SEQUENCE)):
+        for row_key, entry in self._walk(scope, start, layout.prefix_end(layout.BY_SEQUENCE)):
             key = layout.ended(entry.value.decode())
             row = self._value(scope, layout.VERSION + key + layout.newest_first(int.from_bytes(row_key[1:], "big")))
             if row is None:

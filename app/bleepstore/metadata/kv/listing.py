@@ -21,7 +21,7 @@ from bleepstore.domain.types import (
     VersionQuery,
 )
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import Keyspace
 from bleepstore.metadata.kv.rows import UploadRow, load, load_listed, load_upload, load_version
 
@@ -34,7 +34,7 @@ T = TypeVar("T")
 Query = ListQuery | VersionQuery | UploadQuery
 
 
-class Listings(Plumbing):
+class Listings(KeyValueBase):
     @overload
     def list_current(self, query: ListQuery) -> Page[Version]: ...
 
@@ -49,7 +49,7 @@ class Listings(Plumbing):
                 return load_listed(value, is_current=True), None
             return load_version(value, query.bucket, is_current=True), None
 
-        walk = Walk(self._keyspace, layout.bucket_scope(bucket.id), layout.CURRENT, query)
+        walk = PageReader(self._keyspace, layout.bucket_scope(bucket.id), layout.CURRENT, query)
         return walk.page(self._start(layout.CURRENT, query.after), load_row)
 
     @overload
@@ -82,7 +82,7 @@ class Listings(Plumbing):
             )
             return version, version.version_id
 
-        return Walk(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
+        return PageReader(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
 
     def _resume_sequence(self, scope: bytes, key: str, version_id: str) -> int | None:
         """Return the sequence after which the next page starts, or None to start with the key's newest version.
@@ -123,14 +123,14 @@ class Listings(Plumbing):
                 return None  # completed or aborted since the index was read
             return row.upload, row.upload.upload_id
 
-        return Walk(self._keyspace, scope, layout.OPEN_BY_KEY, query).page(start, load_row)
+        return PageReader(self._keyspace, scope, layout.OPEN_BY_KEY, query).page(start, load_row)
 
     def _start(self, tag: bytes, after: str) -> bytes:
         """Return the row key at which a listing of the object keys greater than `after` starts."""
-        return layout.behind(tag + layout.ended(after)) if after else tag
+        return layout.prefix_end(tag + layout.ended(after)) if after else tag
 
 
-class Walk:
+class PageReader:
     """Reads one page of a listing from the rows whose keys begin with `tag`."""
 
     def __init__(self, keyspace: Keyspace, scope: bytes, tag: bytes, query: Query) -> None:
@@ -139,7 +139,7 @@ class Walk:
         self._tag = tag
         self._query = query
         self._prefix = tag + layout.text(query.prefix)
-        self._end = layout.behind(self._prefix)
+        self._end = layout.prefix_end(self._prefix)
 
     def page(self, start: bytes, load_row: Callable[[bytes, bytes], tuple[T, str | None] | None]) -> Page[T]:
         """Return the page that starts at the row key `start`.
@@ -175,7 +175,7 @@ class Walk:
         """Return the row key to start at. If the query's `after` is a common prefix, skip all keys under it."""
         after = self._query.after
         if after.startswith(self._query.prefix) and self._common(after) == after:
-            return layout.behind(self._tag + layout.text(after))
+            return layout.prefix_end(self._tag + layout.text(after))
         return start
 
     def _rows(self, start: bytes) -> Iterator[tuple[bytes, bytes, str | None]]:
@@ -191,7 +191,7 @@ class Walk:
                 common = self._common(layout.split_text(key[len(self._tag) :])[0]) if self._query.delimiter else None
                 yield key, entry.value, common
                 if common is not None:
-                    jump = layout.behind(self._tag + layout.text(common))
+                    jump = layout.prefix_end(self._tag + layout.text(common))
                     break
             if jump is not None:
                 start, size = jump, CHUNK_FIRST

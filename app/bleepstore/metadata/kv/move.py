@@ -13,7 +13,7 @@ from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import BlobRef, Part, UploadState, Version
 from bleepstore.metadata.base import BlobCondemned
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.key_rows import History
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rows import (
@@ -28,7 +28,7 @@ from bleepstore.metadata.kv.rows import (
 )
 
 
-class Moving(Plumbing):
+class BlobMoves(KeyValueBase):
     def remember_backend(self, name: str) -> None:
         def attempt() -> None:
             tx = self._in(layout.CATALOGUE)
@@ -117,7 +117,7 @@ class Moving(Plumbing):
         Raises: BlobCondemned.
         """
         content = layout.blob_content(new)
-        if time.monotonic() >= sure_until_s and not load_ref_count(tx.get(layout.HOLD + content)).count:
+        if time.monotonic() >= sure_until_s and not load_ref_count(tx.get(layout.REF_COUNT + content)).count:
             raise BlobCondemned
         self._register(content, bucket_id)
         return Counter({content: 1, layout.blob_content(old): -1})

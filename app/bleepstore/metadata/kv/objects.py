@@ -237,7 +237,7 @@ class Objects(KeyedQuotas):
             history.add(marker, None)
             old = marker
         self._count(tx, row.bucket, counts, removal.created_ms)
-        self._charge(tx, row, history.tally, refuses=False)
+        self._charge(tx, row, history.tally, enforces=False)
         assert old is not None
         self._log(tx, row, op_id, "remove", removal.key, old.version_id)
         tx.commit()

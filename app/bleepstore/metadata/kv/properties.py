@@ -8,13 +8,13 @@ from itertools import islice
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.rows import load_ref_count
 
 _PAGE = 1_000
 
 
-class KeyedProperties(Plumbing, MetadataStore):
+class KeyedProperties(KeyValueBase, MetadataStore):
     keeps_notes = True
 
     def note(self, name: str) -> str | None:
@@ -44,7 +44,7 @@ class KeyedProperties(Plumbing, MetadataStore):
 
         This scans reference counts rather than versions, because most stores have many more versions with inline bytes.
         """
-        prefix = layout.HOLD + layout.blob_content("")
+        prefix = layout.REF_COUNT + layout.blob_content("")
         for bucket_id in self._scope_ids():
             for key, entry in self._under(layout.bucket_scope(bucket_id), prefix, _PAGE):
                 if load_ref_count(entry.value).count:

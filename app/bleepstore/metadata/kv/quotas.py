@@ -33,7 +33,7 @@ from bleepstore.metadata.kv.usage import Counters, add_to_counters, read_counter
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, Tally, Used, total
 
 HEADROOM_DIVISOR: Final = 256  # a new claim exceeds the needed amount by the limit divided by this number
-PATIENCE_MS: Final = 5_000  # if a claim waits this long for its first commit, its writer is presumed dead
+CLAIM_TIMEOUT_MS: Final = 5_000  # if a claim waits this long for its first commit, its writer is presumed dead
 NOT_WAITING: Final = LIMIT_MAX  # `waiting_since_ms` of a claim that is not waiting; later than any real time
 
 
@@ -78,7 +78,7 @@ class KeyedQuotas(Counters):
         value = self._value(layout.QUOTAS, layout.LIMITS + user_id.encode())
         return NO_LIMITS if value is None else Limits(*load(value))
 
-    def _charge(self, tx: Transaction, row: BucketRow, *tallies: Tally, refuses: bool = True) -> None:
+    def _charge(self, tx: Transaction, row: BucketRow, *tallies: Tally, enforces: bool = True) -> None:
         """Add changes in usage to the transaction, after checking them against the quotas if `enforces` is set.
 
         Raises: QuotaExceeded, Conflict.
@@ -88,7 +88,7 @@ class KeyedQuotas(Counters):
             for user_id, change in tally.changes.items():
                 totals[user_id] = total(totals.get(user_id, NOTHING), change)
         for user_id, change in totals.items():
-            if refuses and max(change.limited) > 0 and not self._admits(tx, row.bucket, user_id, change):
+            if enforces and max(change.limited) > 0 and not self._admits(tx, row.bucket, user_id, change):
                 tx.confirm()
                 raise quotas.error_for(None if user_id == EVERYBODY else user_id)
         for tally in tallies:
@@ -153,7 +153,7 @@ class KeyedQuotas(Counters):
         Raises: Conflict, if a claim has changed or has been waiting longer than the caller's.
         """
         for bucket_id, _, claim, _ in others:
-            is_alive = abs(self._clock_ms() - claim.waiting_since_ms) < PATIENCE_MS
+            is_alive = abs(self._clock_ms() - claim.waiting_since_ms) < CLAIM_TIMEOUT_MS
             if is_alive and (claim.waiting_since_ms, bucket_id) < rank:
                 raise Conflict
         for other in others:

@@ -187,7 +187,7 @@ Age = tuple[int, int]  # (creation time, id) of a garbage item; newer items comp
 
 
 @dataclass(frozen=True, slots=True)
-class Hold:
+class RefCount:
     """The number of rows in one bucket that refer to a content (a blob, or an upload's parts).
 
     `garbage` identifies the garbage item that is waiting for the sweep, and is set only while `count` is 0. While
@@ -200,18 +200,18 @@ class Hold:
 
     @property
     def is_empty(self) -> bool:
-        return self == Hold()
+        return self == RefCount()
 
 
-def dump_hold(ref_count: Hold) -> bytes:
+def dump_ref_count(ref_count: RefCount) -> bytes:
     return dump([ref_count.count, ref_count.garbage, ref_count.is_fenced])
 
 
-def load_ref_count(value: bytes | None) -> Hold:
+def load_ref_count(value: bytes | None) -> RefCount:
     if value is None:
-        return Hold()
+        return RefCount()
     count, garbage, is_fenced = load(value)
-    return Hold(count, tuple(garbage) if garbage else None, is_fenced)
+    return RefCount(count, tuple(garbage) if garbage else None, is_fenced)
 
 
 @dataclass(frozen=True, slots=True)

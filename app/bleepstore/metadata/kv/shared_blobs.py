@@ -9,7 +9,7 @@ from collections.abc import Callable
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.feed import Feed
 from bleepstore.metadata.kv.keyspace import Conflict
-from bleepstore.metadata.kv.rows import Age, ContentRow, Hold, dump_content, load_content, load_ref_count
+from bleepstore.metadata.kv.rows import Age, ContentRow, RefCount, dump_content, load_content, load_ref_count
 
 
 class Verdict(enum.Enum):
@@ -49,12 +49,12 @@ class SharedBlobs(Feed):
     def _is_in_use(self, row: ContentRow, content: bytes, age: Age | None) -> bool:
         return any(_is_used(self._ref_count(holder, content), age) for holder in row.holders)
 
-    def _ref_count(self, bucket_id: int, content: bytes) -> Hold:
-        return load_ref_count(self._value(layout.bucket_scope(bucket_id), layout.HOLD + content))
+    def _ref_count(self, bucket_id: int, content: bytes) -> RefCount:
+        return load_ref_count(self._value(layout.bucket_scope(bucket_id), layout.REF_COUNT + content))
 
     def _fence(self, bucket_id: int, content: bytes, age: Age | None) -> None:
         tx = self._in(layout.bucket_scope(bucket_id))
-        ref_count = load_ref_count(tx.get(layout.HOLD + content))
+        ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
         if _is_used(ref_count, age):
             raise Conflict
         if not ref_count.is_fenced:
@@ -76,17 +76,17 @@ class SharedBlobs(Feed):
         for holder in fenced:
             self._change_ref_count(holder, content, lambda ref_count: dataclasses.replace(ref_count, is_fenced=False))
 
-    def _change_ref_count(self, bucket_id: int, content: bytes, change: Callable[[Hold], Hold]) -> None:
+    def _change_ref_count(self, bucket_id: int, content: bytes, change: Callable[[RefCount], RefCount]) -> None:
         def attempt() -> None:
             tx = self._in(layout.bucket_scope(bucket_id))
-            ref_count = load_ref_count(tx.get(layout.HOLD + content))
+            ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
             self._put_ref_count(tx, content, change(ref_count))
             tx.commit()
 
         self._retried(attempt)
 
 
-def _is_used(ref_count: Hold, age: Age | None) -> bool:
+def _is_used(ref_count: RefCount, age: Age | None) -> bool:
     """Return whether rows refer to the content, or a garbage item newer than `age` exists for it.
 
     If `age` is None (an orphan), any garbage item counts.

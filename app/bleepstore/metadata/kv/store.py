@@ -16,7 +16,7 @@ from bleepstore.metadata.kv.buckets import Buckets
 from bleepstore.metadata.kv.identities import KeyedIdentities
 from bleepstore.metadata.kv.lifecycle import KeyedLifecycle
 from bleepstore.metadata.kv.listing import Listings
-from bleepstore.metadata.kv.move import Moving
+from bleepstore.metadata.kv.move import BlobMoves
 from bleepstore.metadata.kv.properties import KeyedProperties
 from bleepstore.metadata.kv.rows import dump, load
 from bleepstore.metadata.kv.sweeping import Sweeping
@@ -30,7 +30,7 @@ class KeyValueStore(
     Listings,
     Uploads,
     Sweeping,
-    Moving,
+    BlobMoves,
     KeyedProperties,
     KeyedLifecycle,
     KeyedAnnotations,

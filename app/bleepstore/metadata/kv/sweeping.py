@@ -120,7 +120,7 @@ class Sweeping(GarbageCheck):
     def _condemn_slice(self, item: GarbageItem, now_ms: int) -> list[BlobRef]:
         scope, tag = layout.bucket_scope(item.home), layout.SLICE + layout.number(item.id)
         blobs: list[BlobRef] = []
-        for key, _ in self._keyspace.scan(scope, tag, layout.behind(tag), GARBAGE_SLICE_MAX):
+        for key, _ in self._keyspace.scan(scope, tag, layout.prefix_end(tag), GARBAGE_SLICE_MAX):
             ref = key[len(tag) :].decode()
             if self._condemn_content(layout.blob_content(ref), item.age, now_ms) is Verdict.CONDEMNED:
                 blobs.append(BlobRef(ref))
@@ -170,7 +170,7 @@ class Sweeping(GarbageCheck):
                 raise Conflict
             tx.delete(key)
             content = layout.blob_content(load_part(value).blob)
-            ref_count = load_ref_count(tx.get(layout.HOLD + content))
+            ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
             garbage = ref_count.garbage
             if ref_count.count == 1:
                 garbage = item.age
@@ -227,7 +227,7 @@ class Sweeping(GarbageCheck):
 
     def _clear_garbage(self, tx: Transaction, content: bytes, age: Age) -> None:
         """Clear `garbage` in the content's reference count if it equals `age`. A newer garbage item is kept."""
-        ref_count = load_ref_count(tx.get(layout.HOLD + content))
+        ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
         if ref_count.garbage == age:
             self._put_ref_count(tx, content, dataclasses.replace(ref_count, garbage=None))
 

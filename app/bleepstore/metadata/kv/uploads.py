@@ -11,7 +11,7 @@ from itertools import islice
 from bleepstore.domain.errors import NoSuchUpload
 from bleepstore.domain.types import Part, Upload, UploadState
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import (
     UploadRow,
@@ -25,7 +25,7 @@ from bleepstore.metadata.kv.rows import (
 )
 
 
-class Uploads(Plumbing):
+class Uploads(KeyValueBase):
     def create_upload(self, upload: Upload, op_id: str) -> None:
         def attempt() -> None:
             tx, row = self._change_in(upload.bucket)
@@ -47,16 +47,17 @@ class Uploads(Plumbing):
         found = load_upload(value, bucket) if value else None
         if found is None or found.is_aborted or found.upload.key != key:
             raise NoSuchUpload(UploadId=upload_id)
-        if found.upload.state is UploadState.COMPLETED and not self._is_held(layout.upload_content(upload_id)):
+        if found.upload.state is UploadState.COMPLETED and not self._is_referenced(layout.upload_content(upload_id)):
             raise NoSuchUpload(UploadId=upload_id)
         return found.upload
 
-    def _is_held(self, content: bytes) -> bool:
+    def _is_referenced(self, content: bytes) -> bool:
         """Return whether a row in any bucket currently refers to the content."""
         value = self._value(layout.content_scope(content), content)
         holders = load_content(value).holders if value else ()
         return any(
-            load_ref_count(self._value(layout.bucket_scope(holder), layout.HOLD + content)).count for holder in holders
+            load_ref_count(self._value(layout.bucket_scope(holder), layout.REF_COUNT + content)).count
+            for holder in holders
         )
 
     def put_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
@@ -104,7 +105,7 @@ class Uploads(Plumbing):
             # Leave a reference count of 0 with a garbage item, as if the last object using these parts had been
             # deleted.
             content = layout.upload_content(upload_id)
-            ref_count = load_ref_count(tx.get(layout.HOLD + content))
+            ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
             garbage = self._add_garbage(tx, row.bucket, "manifest", upload_id, now_ms)
             self._put_ref_count(tx, content, dataclasses.replace(ref_count, garbage=garbage))
             self._log(tx, row, op_id, "abort_upload", key)
@@ -137,7 +138,7 @@ class Uploads(Plumbing):
     def _all_parts(self, after: tuple[str, int], limit: int) -> Iterator[tuple[str, Part]]:
         start = layout.upload_content(after[0])
         shards = [
-            self._walk(scope, start, layout.behind(layout.UPLOAD), page=min(max(limit, 1), 1_000))
+            self._walk(scope, start, layout.prefix_end(layout.UPLOAD), page=min(max(limit, 1), 1_000))
             for scope in layout.content_scopes()
         ]
         for content, entry in merge(*shards, key=lambda row: row[0]):

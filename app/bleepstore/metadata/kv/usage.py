@@ -13,7 +13,7 @@ from bleepstore.domain import quotas
 from bleepstore.domain.types import BucketUsage, NewVersion, Usage
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import Plumbing
+from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rows import dump, load, load_bucket, load_version
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, SHARDS, Tally, Used, total
@@ -22,7 +22,7 @@ WRITERS_MAX: Final = 10_000  # (user, bucket) pairs that a process caches
 COUNTED_NOTE: Final = "usage"  # the system property that is set once versions stored by earlier releases are counted
 
 
-class Counters(Plumbing, MetadataStore):
+class Counters(KeyValueBase, MetadataStore):
     def __init__(self, *args: Any, **named: Any) -> None:
         super().__init__(*args, **named)
         # Cache of the (user id, bucket id) pairs that are registered. A registration lasts as long as the bucket.

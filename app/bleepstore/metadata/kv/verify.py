@@ -42,7 +42,7 @@ class _Verification:
         yield from self._ref_counts()
 
     def _rows(self, tag: bytes) -> Iterator[tuple[bytes, Entry]]:
-        start, end = tag, layout.behind(tag)
+        start, end = tag, layout.prefix_end(tag)
         while rows := self._keyspace.scan(self._scope, start, end, PAGE):
             yield from rows
             start = rows[-1][0] + b"\x00"
@@ -87,7 +87,7 @@ class _Verification:
                 yield f"part {load_part(entry.value).number} of upload {upload_id} has no upload"
 
     def _ref_counts(self) -> Iterator[str]:
-        for row_key, entry in self._rows(layout.HOLD):
+        for row_key, entry in self._rows(layout.REF_COUNT):
             content, ref_count = row_key[1:], load_ref_count(entry.value)
             count = self._counts.pop(content, 0)
             if ref_count.count != count:

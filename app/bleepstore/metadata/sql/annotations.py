@@ -23,7 +23,7 @@ from bleepstore.metadata.features.annotations import STAGED_MS
 from bleepstore.metadata.sql import params
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO
 from bleepstore.metadata.sql.execution import Request
-from bleepstore.metadata.sql.listing import BEHIND_ALL, successor
+from bleepstore.metadata.sql.listing import AFTER_ALL_KEYS, successor
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
 from bleepstore.metadata.sql.objects import publish_of
 from bleepstore.metadata.sql.writing import SqlWrites
@@ -191,7 +191,7 @@ class SqlAnnotations(SqlWrites):
         return None
 
     def annotations(self, version: Version, prefix: str, after: str, limit: int) -> Sequence[Annotation]:
-        end = successor(prefix) or BEHIND_ALL
+        end = successor(prefix) or AFTER_ALL_KEYS
         named: params.Named = {
             "sequence": version.sequence,
             "prefix": prefix,

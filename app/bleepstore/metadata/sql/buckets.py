@@ -11,7 +11,7 @@ from typing import Any, Final
 from bleepstore.domain.types import Bucket, BucketQuery, Page
 from bleepstore.metadata.sql import rows, usage
 from bleepstore.metadata.sql.lifecycle import DELETE_BUCKET_REMINDERS
-from bleepstore.metadata.sql.listing import BEHIND_ALL, successor
+from bleepstore.metadata.sql.listing import AFTER_ALL_KEYS, successor
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Params, Step, plan
 from bleepstore.metadata.sql.rows import BUCKET_COLUMNS
 from bleepstore.metadata.sql.schema import HIDDEN, LISTED
@@ -150,7 +150,7 @@ def list_buckets(read: Callable[[str, Params], Sequence[Any]], query: BucketQuer
         {
             **of_owner,
             "start": query.prefix if query.after < query.prefix else query.after + "\0" if query.after else "",
-            "end": successor(query.prefix) or BEHIND_ALL,
+            "end": successor(query.prefix) or AFTER_ALL_KEYS,
             "region": query.region,
             "limit": query.limit + 1,
         },

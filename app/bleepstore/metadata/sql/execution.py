@@ -44,7 +44,7 @@ class Request:
             self._params = self._named()
         return self._params
 
-    def on(self, writer: SimpleWrites) -> object | None:
+    def execute_simple(self, writer: SimpleWrites) -> object | None:
         """Try to execute the request as a simple write. Return its result or error, or None if it does not qualify.
 
         If this raises an exception, the transaction must not be committed.
@@ -95,7 +95,7 @@ class PublishRequest(Request):
         is_simple = condition is None and content.manifest is None and new.lock is None
         self._columns = values.columns_of(new) if is_simple else None
 
-    def on(self, writer: SimpleWrites) -> object | None:
+    def execute_simple(self, writer: SimpleWrites) -> object | None:
         return None if self._columns is None else writer.publish(self._new, self._columns, self.op_id)
 
     def slot(self) -> int:
@@ -115,7 +115,7 @@ class RemoveRequest(Request):
         self._removal = removal
         self._condition = condition
 
-    def on(self, writer: SimpleWrites) -> object | None:
+    def execute_simple(self, writer: SimpleWrites) -> object | None:
         is_simple = self._condition is None and self._removal.version_id is None and self._removal.premise is None
         return writer.remove(self._removal, self.op_id) if is_simple else None
 

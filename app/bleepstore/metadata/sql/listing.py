@@ -23,7 +23,7 @@ Read = Callable[[str, Params], Sequence[Sequence[Any]]]
 KEY_MAX_BYTES: Final = 1_024
 _LAST_CHARACTER: Final = "\U0010ffff"
 # A string that sorts after every possible key. It repeats the highest code point and is longer than any key.
-BEHIND_ALL: Final = _LAST_CHARACTER * (KEY_MAX_BYTES // 4 + 1)
+AFTER_ALL_KEYS: Final = _LAST_CHARACTER * (KEY_MAX_BYTES // 4 + 1)
 
 _VERSION_ROW: Final = tuple(VERSION_COLUMNS.split(", "))
 _FLAT_CURRENT: Final = listing_statements.flat_current(_VERSION_ROW)
@@ -233,8 +233,8 @@ def _params(bucket_id: int, query: ListQuery | VersionQuery | UploadQuery) -> di
         "delimiter_bytes": len(query.delimiter.encode()),
         "delimiter": query.delimiter or None,
         "start": _start(query),
-        "end": successor(query.prefix) or BEHIND_ALL,
-        "past": successor(query.delimiter) or query.delimiter + BEHIND_ALL,
+        "end": successor(query.prefix) or AFTER_ALL_KEYS,
+        "past": successor(query.delimiter) or query.delimiter + AFTER_ALL_KEYS,
         "nul": "\0",
         "limit": query.limit + 1,
     }
@@ -246,7 +246,7 @@ def _start(query: ListQuery | VersionQuery | UploadQuery) -> str:
         return query.prefix
     if _is_common_prefix(query):
         stem = query.after[: -len(query.delimiter)]
-        return stem + (successor(query.delimiter) or query.delimiter + BEHIND_ALL)
+        return stem + (successor(query.delimiter) or query.delimiter + AFTER_ALL_KEYS)
     return query.after + "\0" if query.after else ""
 
 

@@ -25,7 +25,7 @@ from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchBucket, S
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.metadata.base import after_commit
 from bleepstore.metadata.features.identities import IdentityEdit
-from bleepstore.metadata.polled_generation import Watched
+from bleepstore.metadata.polled_generation import PolledGeneration
 from bleepstore.metadata.sql import rows
 from bleepstore.metadata.sql.changes import TRIM
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, s3_error
@@ -162,7 +162,7 @@ class RemoteSqlStore(SqlStore):
     def __init__(self) -> None:
         self.newest = 0
         self._reader = RemoteReader(self.query, self.read)
-        self._watched = Watched(lambda: int(self.query(_READ_IDENTITIES, {})[0][0]))
+        self._watched = PolledGeneration(lambda: int(self.query(_READ_IDENTITIES, {})[0][0]))
 
     @property
     def _opened(self) -> RemoteReader:

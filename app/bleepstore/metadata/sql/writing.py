@@ -30,14 +30,14 @@ from bleepstore.metadata.sql import buckets, move, objects, params, rows, upload
 from bleepstore.metadata.sql.constraint_errors import REPEATED
 from bleepstore.metadata.sql.execution import Batch, PublishRequest, RemoveRequest, Request
 from bleepstore.metadata.sql.mutation import Mutation, Outcome, PlanRow
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.domain.appends import Append
     from bleepstore.domain.renames import Rename
     from bleepstore.metadata.sql import append as appending, rename as renaming
 else:
-    appending, renaming = Later("bleepstore.metadata.sql.append"), Later("bleepstore.metadata.sql.rename")
+    appending, renaming = LazyModule("bleepstore.metadata.sql.append"), LazyModule("bleepstore.metadata.sql.rename")
 
 RENAMES_MAX = 1_000
 

@@ -23,7 +23,7 @@ import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Health
-from bleepstore.metadata.sqlite.checkpoint_thread import Beside
+from bleepstore.metadata.sqlite.checkpoint_thread import CheckpointThread
 from bleepstore.metadata.sqlite.space import Bounds
 from bleepstore.util.sqlite_files import file_size
 
@@ -47,7 +47,7 @@ class WalKeeper:
         bounds: Bounds,
         interrupt: Callable[[float], int],
         clock_s: Callable[[], float] = time.monotonic,
-        background: Beside | None = None,
+        background: CheckpointThread | None = None,
         record_content: Callable[[apsw.Connection], object] | None = None,
     ) -> None:
         self._wal = f"{path}-wal"

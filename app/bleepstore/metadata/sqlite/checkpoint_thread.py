@@ -23,7 +23,7 @@ BUSY_NAPS: Final = 5
 BUSY_NAP_S: Final = 0.002
 
 
-class Beside:
+class CheckpointThread:
     """Runs background checkpoints for one process's writer. `connect` opens a write connection, which is reused."""
 
     def __init__(self, connect: Callable[[], apsw.Connection]) -> None:

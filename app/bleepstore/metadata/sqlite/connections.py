@@ -108,7 +108,7 @@ def check_schema(path: str, version: int) -> None:
         )
 
 
-def patiently(read: Callable[[], Any]) -> Any:
+def retry_while_busy(read: Callable[[], Any]) -> Any:
     """Call `read`, and retry for up to two seconds while another process recovers the WAL."""
     for attempt in range(BUSY_TRIES_MAX):
         try:

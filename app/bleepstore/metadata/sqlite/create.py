@@ -16,7 +16,7 @@ from bleepstore.metadata.sqlite.migrate import migrate
 UNUSABLE = (apsw.NotADBError, apsw.CorruptError, apsw.IOError, apsw.CantOpenError, apsw.ReadOnlyError)
 
 
-def make(path: str, ballast: str) -> None:
+def create_or_migrate(path: str, ballast: str) -> None:
     """Run `migrate`. On a full disk, delete the file `ballast` and try again.
 
     Raises: SchemaMismatch, ServiceUnavailable.

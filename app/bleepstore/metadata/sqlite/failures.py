@@ -15,7 +15,7 @@ from bleepstore.metadata.sql.execution import Request
 Ticket = runtime.Ticket[Request, Any]
 
 
-class Lost(Exception):
+class TransactionLost(Exception):
     """The transaction ended without a commit, so none of its changes took effect."""
 
     def __init__(self, error: Exception) -> None:
@@ -35,7 +35,7 @@ def error_of(outcome: object) -> Exception:
     )
 
 
-def refusal_of(error: BaseException) -> SlowDown | ServiceUnavailable:
+def rejection_for(error: BaseException) -> SlowDown | ServiceUnavailable:
     if isinstance(error, SlowDown | ServiceUnavailable):
         return error
     if isinstance(error, apsw.FullError):
@@ -43,5 +43,5 @@ def refusal_of(error: BaseException) -> SlowDown | ServiceUnavailable:
     return ServiceUnavailable(f"The metadata database cannot be written: {error}")
 
 
-def unknown(error: BaseException) -> OutcomeUnknown:
+def outcome_unknown(error: BaseException) -> OutcomeUnknown:
     return OutcomeUnknown(f"The outcome is unknown: {error}")

@@ -12,7 +12,7 @@ import apsw
 
 from bleepstore.metadata.sqlite import wal_check
 from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, open_reader
-from bleepstore.metadata.sqlite.state import State
+from bleepstore.metadata.sqlite.state import StateFile
 
 
 def settle(path: str, max_s: float) -> None:
@@ -21,7 +21,7 @@ def settle(path: str, max_s: float) -> None:
     After an error, the log stays in place. Raises: ForeignLog if the log belongs to another file; SchemaMismatch;
     apsw.Error; OSError.
     """
-    state = State(path)
+    state = StateFile(path)
     try:
         wal_check.require_own_log(path, state)
         connection = open_reader(path, OTHER_CACHE_KIB)
@@ -31,7 +31,7 @@ def settle(path: str, max_s: float) -> None:
         timer.start()
         try:
             connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
-            wal_check.note_complete(state, connection)
+            wal_check.record_content(state, connection)
         except BaseException:
             # Closing the connection would start another checkpoint, which could not be interrupted.
             connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)

@@ -15,7 +15,7 @@ VACUUM_PAGES: Final = 200  # pages freed each time the write lock is held
 VACUUM_ABOVE_SHARE: Final = 0.2  # vacuum only if more than this share of the pages is free
 
 
-class Upkeep:
+class Housekeeping:
     """Runs housekeeping at most every EVERY_S, or after every group of writes during a space shortage or a vacuum.
 
     Call its methods under the write lock, outside a transaction.

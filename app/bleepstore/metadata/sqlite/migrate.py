@@ -17,8 +17,8 @@ from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.sqlite import checksums, rewrite_checksums, wal_check
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, check_schema, schema_version
-from bleepstore.metadata.sqlite.open_files import OURS, SQLITES
-from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES, SQLITE_SUFFIXES
+from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.util import file_modes, sqlite_files
 
 
@@ -29,12 +29,12 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None
     """
     directory = os.path.dirname(path) or "."
     file_modes.make_directories(directory)
-    for suffix in (*SQLITES, *OURS, ".ballast"):
+    for suffix in (*SQLITE_SUFFIXES, *OWN_SUFFIXES, ".ballast"):
         file_modes.restrict(path + suffix)
-    state = State(path)
+    state = StateFile(path)
     try:
         wal_check.require_own_log(path, state)
-        rewrite_checksums.reseal_where_explained(path, state)
+        rewrite_checksums.renew_if_written_elsewhere(path, state)
         _request_check_if_needed(path, state)
         # SQLite gives -wal and -shm the permissions of the database file, so that file is created first. SQLite treats
         # an empty file as a new database.
@@ -47,7 +47,7 @@ def migrate(path: str, migrations: Sequence[Sequence[str]] = MIGRATIONS) -> None
         _sync_directory(each)
 
 
-def _migrate(path: str, migrations: Sequence[Sequence[str]], state: State) -> None:
+def _migrate(path: str, migrations: Sequence[Sequence[str]], state: StateFile) -> None:
     can_check = checksums.load()
     connection = apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE | apsw.SQLITE_OPEN_CREATE)
     try:
@@ -65,7 +65,7 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: State) -> No
         connection.execute("PRAGMA synchronous = FULL")
         checksums.require(path, connection)
         # Until the final checkpoint completes, the file matches neither the old content record nor the new one.
-        state.write(Record.CONTENT, None)
+        state.write(StateRecord.CONTENT, None)
         state.sync()
         _apply(connection, migrations)
         if len(migrations) >= SCHEMA_VERSION:
@@ -75,7 +75,7 @@ def _migrate(path: str, migrations: Sequence[Sequence[str]], state: State) -> No
         connection.close()
 
 
-def _begin_epoch(connection: apsw.Connection, state: State) -> None:
+def _begin_epoch(connection: apsw.Connection, state: StateFile) -> None:
     """Give the file a new epoch and record its content, so that wal_check.py can detect a replaced file.
 
     If the disk is full or another program is reading the database, the server runs without that check.
@@ -83,18 +83,18 @@ def _begin_epoch(connection: apsw.Connection, state: State) -> None:
     with suppress(apsw.FullError, apsw.BusyError):
         wal_check.begin_epoch(connection)
         connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
-        wal_check.note_complete(state, connection)
+        wal_check.record_content(state, connection)
         state.sync()
 
 
-def _request_check_if_needed(path: str, state: State) -> None:
+def _request_check_if_needed(path: str, state: StateFile) -> None:
     """Request a check of the rows before the next search for orphans, unless the last server shut down cleanly."""
     is_new = not os.path.exists(path)
-    was_clean_shutdown = state.read(Record.CONTENT) is not None and not sqlite_files.has_log(path)
+    was_clean_shutdown = state.read(StateRecord.CONTENT) is not None and not sqlite_files.has_log(path)
     if is_new:
-        state.write(Record.CHECK, None)
+        state.write(StateRecord.CHECK, None)
     elif not was_clean_shutdown or wal_check.difference(path, state) is not None:
-        state.write(Record.CHECK, {"check": "due"})
+        state.write(StateRecord.CHECK, {"check": "due"})
 
 
 def end_leases(path: str) -> None:

@@ -19,16 +19,16 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite import wal_check
-from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.util.sqlite_files import MISSING, FileWatch, identity_or_missing
 
-SQLITES: Final = ("", "-wal", "-shm")
-OURS: Final = (".slots", ".next", ".turn", ".state")
+SQLITE_SUFFIXES: Final = ("", "-wal", "-shm")
+OWN_SUFFIXES: Final = (".slots", ".next", ".turn", ".state")
 ENTER_MAX_S: Final = 5.0
 ENTER_NAP_S: Final = 0.005
 
 
-class Replaced(ServiceUnavailable):
+class FilesReplaced(ServiceUnavailable):
     """Files of the open database were deleted or replaced. `detail` names them, for the operator."""
 
     def __init__(self, detail: str) -> None:
@@ -50,10 +50,12 @@ class OpenFiles:
         self._path = path
         self._clock_s = clock_s
         real = os.path.realpath(path)  # SQLite puts its files next to the target of a symlink
-        self._names = {suffix: real + suffix for suffix in SQLITES} | {suffix: path + suffix for suffix in OURS}
+        self._names = {suffix: real + suffix for suffix in SQLITE_SUFFIXES} | {
+            suffix: path + suffix for suffix in OWN_SUFFIXES
+        }
         self._database = real
         self._directories = sorted({os.path.dirname(os.path.abspath(path)), os.path.dirname(real)})
-        self.state = State(path)
+        self.state = StateFile(path)
         self._is_first = False
         self._watch: FileWatch  # set by `record_files`
         self._content: tuple[int, int] | None = None  # time and size of the database file when it was last checked
@@ -75,12 +77,12 @@ class OpenFiles:
 
     def record_files(self) -> None:
         """Record which files are open, or read what the first process recorded. Call it after opening the database."""
-        recorded = None if self._is_first else self.state.read(Record.FILES)
+        recorded = None if self._is_first else self.state.read(StateRecord.FILES)
         expected = recorded or {suffix: identity_or_missing(name) for suffix, name in self._names.items()}
         opened = {name: expected.get(suffix) for suffix, name in self._names.items()}
         self._watch = FileWatch(self._database, opened, self._directories, self._clock_s, compares_after_tick=True)
         if self._is_first:
-            self.state.write(Record.FILES, expected)
+            self.state.write(StateRecord.FILES, expected)
             fcntl.flock(self.state.fd, fcntl.LOCK_SH)
 
     def check(self) -> None:
@@ -90,13 +92,13 @@ class OpenFiles:
             database = os.stat(self._database)
         except OSError as error:
             _raise_if_changed(self._watch.check_all())
-            raise Replaced(f"{error.filename} cannot be checked: {error.strerror}") from None
+            raise FilesReplaced(f"{error.filename} cannot be checked: {error.strerror}") from None
         if (database.st_mtime_ns, database.st_size) != self._content:
             # While a checkpoint is changing the file, this costs each transaction 0.2 ms. Checking less often could
             # lose acknowledged writes.
             difference = wal_check.difference(self._path, self.state)
             if difference is not None:
-                raise Replaced(f"{self._path} was overwritten: {difference}. {_ADVICE}")
+                raise FilesReplaced(f"{self._path} was overwritten: {difference}. {_ADVICE}")
             self._content = (database.st_mtime_ns, database.st_size)
 
     def can_save_deleted_log(self) -> bool:
@@ -128,4 +130,4 @@ _ADVICE: Final = "The server refuses all writes. Put the right files in place, a
 def _raise_if_changed(path: str | None) -> None:
     if path is not None:
         how = "deleted" if identity_or_missing(path) == MISSING else "replaced"
-        raise Replaced(f"{path} was {how} while the server was running. {_ADVICE}")
+        raise FilesReplaced(f"{path} was {how} while the server was running. {_ADVICE}")

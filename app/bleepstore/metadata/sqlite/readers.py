@@ -19,7 +19,7 @@ from bleepstore.metadata.sql.mutation import Params
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS, VERSION_WIDTH, newest_of
 from bleepstore.metadata.sqlite import checksums
 from bleepstore.metadata.sqlite.cache import PointCache
-from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, POINT_CACHE_KIB, Readers, patiently
+from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, POINT_CACHE_KIB, Readers, retry_while_busy
 from bleepstore.metadata.sqlite.short_scans import ShortScans
 
 R = TypeVar("R")
@@ -132,7 +132,7 @@ class Reader:
     def _wait(self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
         with self.scans.long() as connection:
             try:
-                result: R = patiently(lambda: function(connection, *args))
+                result: R = retry_while_busy(lambda: function(connection, *args))
             except (apsw.Error, UnicodeDecodeError) as error:
                 raise _failure(error) from error
             return result
@@ -164,7 +164,7 @@ class Reader:
         with self.scans.long() as connection:
 
             def read(sql: str, params: Params) -> Sequence[Any]:
-                found: Sequence[Any] = patiently(lambda: connection.execute(sql, params).fetchall())
+                found: Sequence[Any] = retry_while_busy(lambda: connection.execute(sql, params).fetchall())
                 return found
 
             try:

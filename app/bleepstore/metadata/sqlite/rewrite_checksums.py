@@ -19,7 +19,7 @@ import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums
-from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.metadata.sqlite.wal_check import Content, content_of, open_without_log
 from bleepstore.util import sqlite_files
 
@@ -28,34 +28,34 @@ PROBLEMS_SHOWN: Final = 3
 _log = getLogger("bleepstore.metadata")
 
 
-def reseal_where_explained(path: str, state: State) -> None:
+def renew_if_written_elsewhere(path: str, state: StateFile) -> None:
     """Renew the checksums if another program has written the file. Call it at start-up, before any read.
 
     Raises: ServiceUnavailable, apsw.Error.
     """
     if _was_written_elsewhere(path, state) and not _checksums_match(path):
-        reseal(path, state)
+        renew(path, state)
 
 
-def reseal_as_told(path: str) -> None:
+def renew_checksums_on_request(path: str) -> None:
     """Renew the checksums if any are wrong. Used when the operator confirms that another program wrote the file."""
-    state = State(path)
+    state = StateFile(path)
     try:
         if not _checksums_match(path):
-            reseal(path, state)
+            renew(path, state)
     finally:
         state.close()
 
 
-def reseal(path: str, state: State) -> None:
+def renew(path: str, state: StateFile) -> None:
     """Check the file's integrity and rewrite it with a checksum on each page. The file must not be in use.
 
     This needs as much free space as the database occupies. Raises: ServiceUnavailable if the file is damaged;
     apsw.Error.
     """
     checksums.load()
-    state.write(Record.CONTENT, None)
-    state.write(Record.CHECK, {"check": "due"})
+    state.write(StateRecord.CONTENT, None)
+    state.write(StateRecord.CHECK, {"check": "due"})
     with closing(apsw.Connection(path, flags=apsw.SQLITE_OPEN_READWRITE)) as connection:
         connection.execute("PRAGMA checksum_verification = OFF").fetchall()
         found = [row[0] for row in connection.execute(f"PRAGMA integrity_check({PROBLEMS_SHOWN})")]
@@ -70,12 +70,12 @@ def reseal(path: str, state: State) -> None:
     _log.warning("metadata.checksums_renewed", extra={"path": path, "reason": "another program wrote to the database"})
 
 
-def _was_written_elsewhere(path: str, state: State) -> bool:
+def _was_written_elsewhere(path: str, state: StateFile) -> bool:
     """Return whether the file has no log and differs from the content that the state file records.
 
     In that case, another program has copied the log into the file, or the file was replaced by a copy.
     """
-    recorded = state.read(Record.CONTENT)
+    recorded = state.read(StateRecord.CONTENT)
     if not os.path.exists(path) or not recorded or sqlite_files.has_log(path):
         return False
     try:

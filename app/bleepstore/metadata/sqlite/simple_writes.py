@@ -66,7 +66,7 @@ class _Bucket(Account):
         self.versioning = versioning
 
 
-class Lane:
+class SimpleWriter:
     """Executes the simple writes of one transaction.
 
     It keeps the sequence number and the changes in usage in memory until `settle` writes them to the database.

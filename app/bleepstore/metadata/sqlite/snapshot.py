@@ -26,7 +26,7 @@ from bleepstore.metadata.sql import move
 from bleepstore.metadata.sql.properties import named_blobs
 from bleepstore.metadata.sql.verify import problems
 from bleepstore.metadata.sqlite import checksums
-from bleepstore.metadata.sqlite.connections import open_reader, patiently
+from bleepstore.metadata.sqlite.connections import open_reader, retry_while_busy
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.wal_check import open_without_log
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
@@ -161,7 +161,7 @@ def _copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[fl
             _begin_with_checksums(target, int(source.execute("PRAGMA page_size").get))
         log = _Log(path, wal_limit_bytes)
         source.execute("BEGIN")
-        patiently(lambda: source.execute("SELECT sequence FROM plan").fetchall())  # starts the snapshot
+        retry_while_busy(lambda: source.execute("SELECT sequence FROM plan").fetchall())  # starts the snapshot
         with target.backup("main", source, "main") as backup:
             while not backup.done:
                 backup.step(STEP_PAGES)

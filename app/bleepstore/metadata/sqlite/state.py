@@ -20,26 +20,26 @@ from bleepstore.util import file_modes
 RECORD_BYTES: Final = 512
 
 
-class Record(IntEnum):
+class StateRecord(IntEnum):
     CONTENT = 0
     FILES = 1
     CHECK = 2
 
 
-class State:
+class StateFile:
     """The state file, opened by one process. Callers may lock `fd`. Raises: OSError."""
 
     def __init__(self, path: str) -> None:
         self.fd = file_modes.open_file(f"{path}.state", os.O_RDWR)
 
-    def read(self, record: Record) -> dict[str, Any] | None:
+    def read(self, record: StateRecord) -> dict[str, Any] | None:
         try:
             found = json.loads(os.pread(self.fd, RECORD_BYTES, record * RECORD_BYTES))
         except (OSError, ValueError):
             return None
         return found if isinstance(found, dict) else None
 
-    def write(self, record: Record, content: dict[str, Any] | None) -> None:
+    def write(self, record: StateRecord, content: dict[str, Any] | None) -> None:
         """Replace a record; None empties it."""
         text = b"" if content is None else json.dumps(content, separators=(",", ":")).encode()
         assert len(text) < RECORD_BYTES

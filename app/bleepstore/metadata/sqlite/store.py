@@ -21,19 +21,19 @@ from bleepstore.metadata.sql.mutation import Mutation, Step
 from bleepstore.metadata.sql.store import SqlStore
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
-from bleepstore.metadata.sqlite.checkpoint_thread import Beside
+from bleepstore.metadata.sqlite.checkpoint_thread import CheckpointThread
 from bleepstore.metadata.sqlite.connections import open_writer
-from bleepstore.metadata.sqlite.create import UNUSABLE, make, unusable
+from bleepstore.metadata.sqlite.create import UNUSABLE, create_or_migrate, unusable
 from bleepstore.metadata.sqlite.final_checkpoint import settle
 from bleepstore.metadata.sqlite.migrate import end_leases
 from bleepstore.metadata.sqlite.open_files import OpenFiles
 from bleepstore.metadata.sqlite.readers import Reader
 from bleepstore.metadata.sqlite.space import DiskSpace, ballast_of
-from bleepstore.metadata.sqlite.state import Record
-from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_several
-from bleepstore.metadata.sqlite.wal_check import note_complete
+from bleepstore.metadata.sqlite.state import StateRecord
+from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_multiple_writers
+from bleepstore.metadata.sqlite.wal_check import record_content
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
-from bleepstore.metadata.sqlite.writer import Watch, Writer
+from bleepstore.metadata.sqlite.writer import Writer, WriterObserver
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -63,20 +63,20 @@ class SqliteStore(SqlStore):
         `look_up` and `bucket`.
         """
         self.path = path
-        self.shared = is_safe_for_several(apsw.sqlite_lib_version())
+        self.shared = is_safe_for_multiple_writers(apsw.sqlite_lib_version())
         self.inline_max_bytes = INLINE_MAX_BYTES
         self._synchronous = synchronous
         self._reserve_bytes = reserve_bytes
         self._now_ms = now_ms
         self._wait_max_s = wait_max_s
         self._cache_max_bytes = cache_max_bytes
-        self.watch: Watch | None = None  # receives the writer's measurements; set it before `open`
+        self.watch: WriterObserver | None = None  # receives the writer's measurements; set it before `open`
         self._files: OpenFiles | None = None
         self._slots: Slots | None = None
         self._reader: Reader | None = None
         self._writer: Writer | None = None
         self._write_lock: FairWriteLock | None = None
-        self._background: Beside | None = None
+        self._background: CheckpointThread | None = None
 
     @classmethod
     def from_config(cls, config: Config) -> Self:
@@ -102,7 +102,7 @@ class SqliteStore(SqlStore):
 
         Raises: SchemaMismatch, ServiceUnavailable.
         """
-        make(self.path, ballast_of(self.path))
+        create_or_migrate(self.path, ballast_of(self.path))
         end_leases(self.path)
 
     def settle(self, max_s: float) -> None:
@@ -133,13 +133,13 @@ class SqliteStore(SqlStore):
         connect = partial(open_writer, self.path, self._synchronous)
         # With an older SQLite, no connection may checkpoint while another one writes, not even in the same process
         # (version_check.py).
-        background = self._background = Beside(connect) if self.shared else None
+        background = self._background = CheckpointThread(connect) if self.shared else None
         keeper = WalKeeper(
             self.path,
             space.bounds,
             reader.scans.interrupt,
             background=background,
-            record_content=partial(note_complete, files.state),
+            record_content=partial(record_content, files.state),
         )
         writer = Writer(
             connect,
@@ -242,11 +242,11 @@ class SqliteStore(SqlStore):
 
     def recheck(self) -> Sequence[str]:
         files = self._files
-        if files is None or not files.state.read(Record.CHECK):
+        if files is None or not files.state.read(StateRecord.CHECK):
             return ()
         found = self._opened.scan(verify.recheck)
         if not found:
-            files.state.write(Record.CHECK, None)
+            files.state.write(StateRecord.CHECK, None)
         return found
 
     def file_bytes(self) -> Mapping[str, int]:

@@ -12,7 +12,7 @@ SAFE_VERSION = (3, 51, 3)
 OLDEST_VERSION = (3, 39, 0)  # for IS DISTINCT FROM, RETURNING and UPDATE … FROM
 
 
-def is_safe_for_several(version: str) -> bool:
+def is_safe_for_multiple_writers(version: str) -> bool:
     """Return whether several processes may write with a library of this version, such as "3.51.3"."""
     return _parts(version) >= SAFE_VERSION
 
@@ -21,7 +21,7 @@ def check_library(version: str, workers: int) -> None:
     """Check that the library is new enough, and safe for this number of workers. Raises: ConfigError."""
     if _parts(version) < OLDEST_VERSION:
         raise ConfigError(f"metadata.engine: SQLite {version} is too old; {_text(OLDEST_VERSION)} or newer is needed")
-    if workers > 1 and not is_safe_for_several(version):
+    if workers > 1 and not is_safe_for_multiple_writers(version):
         raise ConfigError(
             f"server.workers: {workers} workers need SQLite {_text(SAFE_VERSION)} or newer, and this is {version}, which "
             "can corrupt a database that several processes write. Upgrade the package apsw, or set server.workers to 1."

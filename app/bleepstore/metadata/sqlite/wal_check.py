@@ -17,7 +17,7 @@ import apsw
 
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sqlite import checksums
-from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.util import sqlite_files
 
 _UNREADABLE: Final = (apsw.NotADBError, apsw.CantOpenError)
@@ -42,13 +42,13 @@ def content_of(connection: apsw.Connection) -> Content:
     return Content(epoch, schema, int(connection.execute("SELECT sequence FROM plan").get))
 
 
-def note_complete(state: State, connection: apsw.Connection) -> None:
+def record_content(state: StateFile, connection: apsw.Connection) -> None:
     """Record the database file's epoch, schema number and sequence in the state file.
 
     Call it after a complete checkpoint, while no other process writes. Only then does the file contain everything that
     the connection sees.
     """
-    state.write(Record.CONTENT, content_of(connection)._asdict())
+    state.write(StateRecord.CONTENT, content_of(connection)._asdict())
 
 
 def open_without_log(path: str, vfs: str | None = None) -> apsw.Connection:
@@ -57,13 +57,13 @@ def open_without_log(path: str, vfs: str | None = None) -> apsw.Connection:
     return apsw.Connection(sqlite_files.uri_without_log(path), flags=flags, vfs=vfs)
 
 
-def difference(path: str, state: State) -> str | None:
+def difference(path: str, state: StateFile) -> str | None:
     """Describe how the database file differs from the state file's record. Return None if no difference is found.
 
     This reads the file without its log. A checkpoint may be changing the file, or a crash may have interrupted one, so
     unreadable content does not count as a difference.
     """
-    recorded = state.read(Record.CONTENT)
+    recorded = state.read(StateRecord.CONTENT)
     try:
         expected = Content(**recorded) if recorded else None
     except TypeError:
@@ -85,7 +85,7 @@ def difference(path: str, state: State) -> str | None:
         connection.close()
 
 
-def require_own_log(path: str, state: State) -> None:
+def require_own_log(path: str, state: StateFile) -> None:
     """Check the log before SQLite opens the database and replays it. Raises: ForeignLog."""
     message = sqlite_files.foreign_log_message(path, f"{path}.state", lambda: difference(path, state))
     if message is not None:

@@ -29,10 +29,10 @@ from bleepstore.metadata.sql.generations import IDENTITIES_SLOT, Slots
 from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
 from bleepstore.metadata.sqlite.connections import sync_log
-from bleepstore.metadata.sqlite.failures import Lost, Ticket, error_of, fail, refusal_of, unknown
-from bleepstore.metadata.sqlite.housekeeping import Upkeep
-from bleepstore.metadata.sqlite.open_files import OpenFiles, Replaced
-from bleepstore.metadata.sqlite.simple_writes import Lane
+from bleepstore.metadata.sqlite.failures import Ticket, TransactionLost, error_of, fail, outcome_unknown, rejection_for
+from bleepstore.metadata.sqlite.housekeeping import Housekeeping
+from bleepstore.metadata.sqlite.open_files import FilesReplaced, OpenFiles
+from bleepstore.metadata.sqlite.simple_writes import SimpleWriter
 from bleepstore.metadata.sqlite.space import DiskSpace
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
 
@@ -44,7 +44,7 @@ GROUP_MS_MAX: Final = 20
 BEGIN_NAP_S: Final = 0.002
 
 
-class Watch(Protocol):
+class WriterObserver(Protocol):
     """Receives the writer's measurements, in the writer's thread."""
 
     def committed(self, writes: int, seconds: float) -> None:
@@ -72,7 +72,7 @@ class Writer:
         slots: Slots,
         now_ms: Callable[[], int] = runtime.now_ms,
         wait_max_s: float = runtime.QUEUE_WAIT_MAX_S,
-        watch: Watch | None = None,
+        watch: WriterObserver | None = None,
         *,
         files: OpenFiles | None = None,
         is_lazy: bool = False,
@@ -86,7 +86,7 @@ class Writer:
         self._space = space
         self._keeper = keeper
         self._slots = slots
-        self._housekeeping = Upkeep(space)
+        self._housekeeping = Housekeeping(space)
         self._now_ms = now_ms
         self._wait_max_s = wait_max_s
         self._connection: apsw.Connection | None = None
@@ -166,7 +166,7 @@ class Writer:
             self._rejection = self._begin()
         except BaseException as error:
             self._last_failure = f"could not acquire the write lock: {error}"
-            self._rejection = refusal_of(error)
+            self._rejection = rejection_for(error)
 
     def _begin(self) -> Exception | None:
         """Begin a transaction. Return None on success, or the error with which to reject the waiting requests."""
@@ -174,7 +174,7 @@ class Writer:
         try:
             if self._files is not None:
                 self._files.check()
-        except Replaced as error:
+        except FilesReplaced as error:
             self._save_log(error)
             return error
         if self._keeper.is_over_limit:
@@ -186,7 +186,7 @@ class Writer:
         except (apsw.Error, ServiceUnavailable, OSError) as error:
             self._last_failure = f"a transaction could not begin: {error}"
             self._discard_connection()
-            return refusal_of(error)
+            return rejection_for(error)
 
     def _begin_in(self, connection: apsw.Connection) -> Exception | None:
         until_s = time.monotonic() + self._wait_max_s
@@ -208,7 +208,7 @@ class Writer:
             connection.execute(changes.TRIM, {"limit": changes.TRIM_ROWS_MAX})
         return None
 
-    def _save_log(self, error: Replaced) -> None:
+    def _save_log(self, error: FilesReplaced) -> None:
         """Stop writing, because files of the database were replaced.
 
         If only SQLite's log was deleted, this process still has it open. The acknowledged writes in it are then copied
@@ -232,7 +232,9 @@ class Writer:
         except BaseException as error:
             # Every ticket needs an outcome, or its submitter would wait forever. It is unknown whether the remaining
             # requests were committed.
-            fail([ticket for ticket in tickets if ticket.result is None and ticket.error is None], unknown(error))
+            fail(
+                [ticket for ticket in tickets if ticket.result is None and ticket.error is None], outcome_unknown(error)
+            )
             self._discard_connection()
         self._end_group()
 
@@ -243,18 +245,20 @@ class Writer:
         connection = self._connection
         assert connection is not None
         now_ms, until_s, size_bytes = self._now_ms(), time.monotonic() + GROUP_MS_MAX / 1000, 0
-        lane = None if has_savepoints else Lane(connection, self._sequence, now_ms, is_logging=self._is_logging)
+        simple_writer = (
+            None if has_savepoints else SimpleWriter(connection, self._sequence, now_ms, is_logging=self._is_logging)
+        )
         outcomes: list[object] = []
         try:
             for ticket in tickets:
                 request = ticket.item
-                outcomes.append(self._execute(connection, lane, request, now_ms))
+                outcomes.append(self._execute(connection, simple_writer, request, now_ms))
                 size_bytes += request.size_bytes
                 if size_bytes > GROUP_BYTES_MAX or time.monotonic() > until_s:
                     break
-            if lane is not None:
-                lane.settle()
-        except Lost as lost:
+            if simple_writer is not None:
+                simple_writer.settle()
+        except TransactionLost as lost:
             return self._start_over(tickets, lost.error, may_retry)
         except Exception as error:
             if isinstance(error, apsw.FullError) or not connection.in_transaction:
@@ -268,23 +272,25 @@ class Writer:
             return []
         return self._commit(connection, tickets, outcomes, may_retry=may_retry)
 
-    def _execute(self, connection: apsw.Connection, lane: Lane | None, request: Request, now_ms: int) -> object:
+    def _execute(
+        self, connection: apsw.Connection, simple_writer: SimpleWriter | None, request: Request, now_ms: int
+    ) -> object:
         """Execute a request and return its result or error. Raises: TransactionLost; any error of a simple write."""
         if self._shortage is not None and request.mutation.grows:
             return SlowDown(self._shortage)
-        if lane is not None:
-            outcome = request.on(lane)
+        if simple_writer is not None:
+            outcome = request.execute_simple(simple_writer)
             if outcome is not None:
                 return outcome
-            lane.settle()
+            simple_writer.settle()
         outcome = execute(connection, request, self._is_logging, now_ms)
         if isinstance(outcome, apsw.FullError) or not connection.in_transaction:
-            raise Lost(error_of(outcome))
+            raise TransactionLost(error_of(outcome))
         if request.mutation is changes.REGISTER:
             self._is_logging = True
-        if lane is not None:
+        if simple_writer is not None:
             found = outcome.found if isinstance(outcome, Outcome) else None
-            lane.resume(None if found is None else found.sequence, is_logging=self._is_logging)
+            simple_writer.resume(None if found is None else found.sequence, is_logging=self._is_logging)
         return outcome
 
     def _commit(
@@ -311,7 +317,7 @@ class Writer:
             return _fail_as_unknown(done, rest, error)
         try:
             self._sync_and_check(connection, done)
-        except Replaced as error:
+        except FilesReplaced as error:
             self._save_log(error)
             return _fail_as_unknown(done, rest, error)
         except apsw.Error as error:
@@ -345,7 +351,7 @@ class Writer:
         """
         self._last_failure = f"a transaction failed: {error}"
         self._discard_connection()
-        rejection = refusal_of(error)
+        rejection = rejection_for(error)
         if isinstance(error, apsw.FullError) and may_retry and self._space.drop_ballast():
             self._shortage = rejection.message
             if self._begin() is None:
@@ -414,8 +420,8 @@ def _fail_as_unknown(done: list[Ticket], rest: list[Ticket], error: Exception) -
 
     The generation counters stay odd, so all processes bypass their caches for the affected keys and buckets.
     """
-    fail(done, unknown(error))
-    fail(rest, refusal_of(error))
+    fail(done, outcome_unknown(error))
+    fail(rest, rejection_for(error))
     return []
 
 

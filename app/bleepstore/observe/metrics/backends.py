@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from bleepstore.observe.metrics import families
 from bleepstore.observe.metrics.instruments import Series, adder, observer
-from bleepstore.observe.metrics.mmap_values import Cells
+from bleepstore.observe.metrics.mmap_values import MmapValues
 
 # Maps a backend's result to the `outcome` label. Any other result becomes "error", which bounds the label's values.
 _OUTCOMES = {
@@ -19,7 +19,7 @@ _OUTCOMES = {
 class BackendMetrics:
     """Counts the requests to one storage backend. Thread-safe. `op` must come from a small, fixed set."""
 
-    def __init__(self, cells: Callable[[], Cells], name: str) -> None:
+    def __init__(self, cells: Callable[[], MmapValues], name: str) -> None:
         """`cells` returns this process's counters. It is first called when a request is counted, after the fork."""
         self._name = name
         self._lock = threading.Lock()

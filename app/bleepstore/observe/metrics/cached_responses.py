@@ -26,7 +26,7 @@ from math import floor
 from typing import Final
 
 from bleepstore.observe.metrics.families import DURATION_BUCKETS_S
-from bleepstore.observe.metrics.mmap_values import Cells, Key
+from bleepstore.observe.metrics.mmap_values import Key, MmapValues
 
 REPEAT: Final = "repeat"
 # Each process has one record per combination of labels and size. Beyond this limit, cached responses are counted like
@@ -35,38 +35,38 @@ RECORDS_MAX: Final = 1_024
 # Slower responses are counted like other requests, so every response in a record falls in the first duration bucket.
 QUICK_S: Final = DURATION_BUCKETS_S[0]
 PACKED_PER_S: Final = 1 / 256  # the fractions of half a million requests of QUICK_S add up to less than 1
-SETTLED_FROM: Final = 4_096  # a record is settled once `packed` holds this many requests
+SETTLE_THRESHOLD: Final = 4_096  # a record is settled once `packed` holds this many requests
 
 ENDED, PACKED, COUNT, SECONDS, NEW_COUNT, NEW_SECONDS, BEGUN, WIDTH = range(8)
 
 
-class Repeats:
+class CachedResponseCounts:
     """The cached-response records of one process. Use it only on the gevent hub."""
 
-    def __init__(self, cells: Cells) -> None:
+    def __init__(self, cells: MmapValues) -> None:
         self._cells = cells
         self._values = cells.values
-        self._places: dict[Key, int] = {}
+        self._offsets: dict[Key, int] = {}
 
-    def place(self, *key: str | int) -> int | None:
+    def offset(self, *key: str | int) -> int | None:
         """Return the offset at which to add `1 + seconds * PACKED_PER_S` for a response that took at most QUICK_S.
 
         Return None if there are already RECORDS_MAX records. The last element of `key` is the response's size.
         """
-        found = self._places.get(key)
-        if found is None and len(self._places) < RECORDS_MAX:
-            found = self._places[key] = self._cells.place((REPEAT, *key), WIDTH) + PACKED
+        found = self._offsets.get(key)
+        if found is None and len(self._offsets) < RECORDS_MAX:
+            found = self._offsets[key] = self._cells.offset((REPEAT, *key), WIDTH) + PACKED
             self._repair(found - PACKED)
         return found
 
     def settle(self) -> None:
-        for place in self._places.values():
-            if self._values[place] >= SETTLED_FROM:
-                self._settle(place - PACKED)
+        for offset in self._offsets.values():
+            if self._values[offset] >= SETTLE_THRESHOLD:
+                self._settle(offset - PACKED)
 
     def _settle(self, base: int) -> None:
         values = self._values
-        count, seconds = taken_apart(list(values[base : base + WIDTH]))
+        count, seconds = unpack_record(list(values[base : base + WIDTH]))
         values[base + NEW_COUNT], values[base + NEW_SECONDS] = count, seconds
         values[base + BEGUN] += 1.0
         self._finish(base)
@@ -83,7 +83,7 @@ class Repeats:
         values[base + ENDED] = values[base + BEGUN]
 
 
-def taken_apart(values: list[float]) -> tuple[float, float]:
+def unpack_record(values: list[float]) -> tuple[float, float]:
     """Return the number of requests in a record and their total duration in seconds."""
     if values[ENDED] != values[BEGUN]:
         return values[NEW_COUNT], values[NEW_SECONDS]

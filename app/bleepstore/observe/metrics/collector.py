@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from bleepstore.observe.metrics import families, worker_files
 from bleepstore.observe.metrics.aggregate import Tally
 from bleepstore.observe.metrics.instruments import LIVE_GAUGES, lag_at
-from bleepstore.observe.metrics.mmap_values import Cells, Key, read
+from bleepstore.observe.metrics.mmap_values import Key, MmapValues, read
 from bleepstore.observe.metrics.request_samples import RequestSamples
 from bleepstore.version import __version__
 
@@ -28,7 +28,7 @@ class CountedCollector:
     `own` holds this process's counters, which are read directly if there is no shared metrics directory.
     """
 
-    def __init__(self, own: Cells) -> None:
+    def __init__(self, own: MmapValues) -> None:
         self._own = own
 
     def collect(self) -> Iterator[Metric]:

@@ -12,7 +12,7 @@ from typing import Final
 
 from bleepstore.observe.metrics import families
 from bleepstore.observe.metrics.families import Family
-from bleepstore.observe.metrics.mmap_values import Cells, Key
+from bleepstore.observe.metrics.mmap_values import Key, MmapValues
 
 Add = Callable[[float], None]
 
@@ -22,32 +22,32 @@ LIVE_GAUGES: Final = (families.S3_IN_FLIGHT, families.SQLITE_QUEUE, families.HUB
 HUB_LAG_WIDTH: Final = 2  # two values: the lag in seconds, and the time at which it was written
 
 
-def adder(cells: Cells, family: Family, *labels: str) -> Add:
-    values, place = cells.values, cells.place(_key(family, labels), 1)
+def adder(cells: MmapValues, family: Family, *labels: str) -> Add:
+    values, offset = cells.values, cells.offset(_key(family, labels), 1)
 
     def add(amount: float) -> None:
-        values[place] += amount
+        values[offset] += amount
 
     return add
 
 
-def setter(cells: Cells, family: Family, *labels: str) -> Add:
-    values, place = cells.values, cells.place(_key(family, labels), 1)
+def setter(cells: MmapValues, family: Family, *labels: str) -> Add:
+    values, offset = cells.values, cells.offset(_key(family, labels), 1)
 
     def set_to(value: float) -> None:
-        values[place] = value
+        values[offset] = value
 
     return set_to
 
 
-def observer(cells: Cells, family: Family, *labels: str) -> Add:
+def observer(cells: MmapValues, family: Family, *labels: str) -> Add:
     """Return a function that records a value in a histogram, by updating its bucket and the sum after the buckets."""
     bounds, width = family.buckets, len(family.buckets) + 2
-    values, place = cells.values, cells.place(_key(family, labels), width)
-    total = place + width - 1
+    values, offset = cells.values, cells.offset(_key(family, labels), width)
+    total = offset + width - 1
 
     def observe(value: float) -> None:
-        values[place + bisect_left(bounds, value)] += 1.0
+        values[offset + bisect_left(bounds, value)] += 1.0
         values[total] += value
 
     return observe
@@ -63,7 +63,7 @@ class Series:
     Each function is created on first use, which is after the fork.
     """
 
-    def __init__(self, cells: Callable[[], Cells], make: Callable[..., Add], family: Family) -> None:
+    def __init__(self, cells: Callable[[], MmapValues], make: Callable[..., Add], family: Family) -> None:
         self._cells = cells
         self._make = make
         self._family = family
@@ -80,7 +80,7 @@ class Series:
 class SqliteMetrics:
     """Metrics of the SQLite engine. Use it only from the engine's writer thread."""
 
-    def __init__(self, cells: Callable[[], Cells]) -> None:
+    def __init__(self, cells: Callable[[], MmapValues]) -> None:
         self._commit_seconds = Series(cells, observer, families.SQLITE_COMMIT)
         self._batch = Series(cells, observer, families.SQLITE_BATCH)
         self._busy = Series(cells, adder, families.SQLITE_BUSY)
@@ -100,7 +100,9 @@ class SqliteMetrics:
 class BackgroundMetrics:
     """Metrics of one background task. Use it only from the greenlet or thread that runs the task."""
 
-    def __init__(self, cells: Callable[[], Cells], task: str, wall_clock_s: Callable[[], float] = time.time) -> None:
+    def __init__(
+        self, cells: Callable[[], MmapValues], task: str, wall_clock_s: Callable[[], float] = time.time
+    ) -> None:
         self._task = task
         self._wall_clock_s = wall_clock_s
         self._runs = Series(cells, adder, families.BACKGROUND_RUNS)
@@ -127,7 +129,7 @@ class Vitals:
 
     def __init__(
         self,
-        cells: Cells,
+        cells: MmapValues,
         queue_depth: Callable[[], int],
         settle: Callable[[], None],
         sleep: Callable[[float], object],
@@ -138,7 +140,7 @@ class Vitals:
         `settle` is called after each sample.
         """
         self._values = cells.values
-        self._lag = cells.place((families.HUB_LAG.name,), HUB_LAG_WIDTH)
+        self._lag = cells.offset((families.HUB_LAG.name,), HUB_LAG_WIDTH)
         self._set_depth = setter(cells, families.SQLITE_QUEUE)
         self._queue_depth = queue_depth
         self._settle = settle
@@ -173,10 +175,10 @@ def lag_at(now_s: float, lag_s: float, written_s: float) -> float:
     return max(lag_s, now_s - written_s - VITALS_EVERY_S) if written_s else 0.0
 
 
-def reset_live(cells: Cells) -> None:
+def reset_live(cells: MmapValues) -> None:
     """Reset the gauges that describe a live worker, which still hold the previous worker's values."""
     for family in LIVE_GAUGES:
         width = HUB_LAG_WIDTH if family is families.HUB_LAG else 1
-        place = cells.place(_key(family, ()), width)
-        for index in range(place, place + width):
+        offset = cells.offset(_key(family, ()), width)
+        for index in range(offset, offset + width):
             cells.values[index] = 0.0

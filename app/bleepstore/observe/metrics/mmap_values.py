@@ -33,7 +33,7 @@ _FIRST: Final = 2
 _LOST: Final = "lost"
 
 
-class Cells:
+class MmapValues:
     """One process's metric records, in a file, or in anonymous memory if `path` is None.
 
     An existing file keeps its values, so a new worker continues its predecessor's counts. Variables called `cells` hold
@@ -56,47 +56,47 @@ class Cells:
         if self._memory[:_WORD] != MAGIC:
             self.values[_NEXT] = float(_FIRST)
             self._memory[:_WORD] = MAGIC
-        self._places = {key: (place, width) for key, place, width in _records(self.values, self._memory)}
-        self._lost = self.place((_LOST,), VALUES_MAX)
+        self._offsets = {key: (offset, width) for key, offset, width in _records(self.values, self._memory)}
+        self._lost = self.offset((_LOST,), VALUES_MAX)
 
-    def place(self, key: Key, width: int) -> int:
+    def offset(self, key: Key, width: int) -> int:
         """Return the index in `values` of a record's first value, adding a record of `width` values if necessary.
 
         This method is thread-safe. If there is no space, it returns the index of a scratch record that scrapes ignore,
         so the counts are lost but no error occurs.
         """
         with self._lock:
-            found, known_width = self._places.get(key, (None, width))
+            found, known_width = self._offsets.get(key, (None, width))
             if found is not None and known_width == width:
                 return found
             added = self._add_record(key, width)
             if added is None:
                 return self._lost
-            self._places[key] = added, width
+            self._offsets[key] = added, width
             return added
 
     def count(self) -> int:
         """Return the number of records."""
-        return len(self._places)
+        return len(self._offsets)
 
     def read(self) -> Iterator[tuple[Key, list[float]]]:
         """Yield the key and the values of each record, as counted by this process and its predecessors."""
-        for key, place, width in _records(self.values, self._memory):
-            yield key, list(self.values[place : place + width])
+        for key, offset, width in _records(self.values, self._memory):
+            yield key, list(self.values[offset : offset + width])
 
     def _add_record(self, key: Key, width: int) -> int | None:
         text = json.dumps(key, separators=(",", ":")).encode()
         text += b" " * (-len(text) % _WORD)
         begin = int(self.values[_NEXT])
-        place = begin + 2 + len(text) // _WORD
-        if not self._allocate((place + width) * _WORD):
+        offset = begin + 2 + len(text) // _WORD
+        if not self._allocate((offset + width) * _WORD):
             return None
         # A previous worker may have died while writing a record here, so overwrite every byte.
         self.values[begin], self.values[begin + 1] = float(len(text)), float(width)
-        self._memory[(begin + 2) * _WORD : place * _WORD] = text
-        self._memory[place * _WORD : (place + width) * _WORD] = bytes(width * _WORD)
-        self.values[_NEXT] = float(place + width)
-        return place
+        self._memory[(begin + 2) * _WORD : offset * _WORD] = text
+        self._memory[offset * _WORD : (offset + width) * _WORD] = bytes(width * _WORD)
+        self.values[_NEXT] = float(offset + width)
+        return offset
 
     def _allocate(self, size_bytes: int) -> bool:
         """Allocate space for the first `size_bytes` of the file, and return whether that succeeded.
@@ -127,8 +127,8 @@ def read(path: str) -> Iterator[tuple[Key, list[float]]]:
         os.close(file)
     if memory[:_WORD] == MAGIC:
         values: memoryview[float] = memoryview(memory).cast("d")
-        for key, place, width in _records(values, memory):
-            yield key, list(values[place : place + width])
+        for key, offset, width in _records(values, memory):
+            yield key, list(values[offset : offset + width])
 
 
 def _records(values: Sequence[float], memory: mmap.mmap) -> Iterator[tuple[Key, int, int]]:
@@ -136,6 +136,6 @@ def _records(values: Sequence[float], memory: mmap.mmap) -> Iterator[tuple[Key, 
     begin, end = _FIRST, int(values[_NEXT])
     while begin < end:
         length, width = int(values[begin]), int(values[begin + 1])
-        place = begin + 2 + length // _WORD
-        yield tuple(json.loads(memory[(begin + 2) * _WORD : place * _WORD].decode())), place, width
-        begin = place + width
+        offset = begin + 2 + length // _WORD
+        yield tuple(json.loads(memory[(begin + 2) * _WORD : offset * _WORD].decode())), offset, width
+        begin = offset + width

@@ -36,7 +36,7 @@ def read_process(pid: int) -> Process | None:
     return Process(int(fields[_RESIDENT]) * PAGE_BYTES, open_fds, cpu_seconds)
 
 
-def begun_s(pid: int) -> float:
+def start_time_s(pid: int) -> float:
     """Return a process's start time in seconds since the epoch. Raises: OSError."""
     with open("/proc/stat", encoding="ascii") as file:
         booted_s = next(int(line.split()[1]) for line in file if line.startswith("btime "))
@@ -75,7 +75,7 @@ class ProcessCollector:
             gauge(
                 "process_start_time_seconds",
                 "Server start time in seconds since the epoch",
-                {(): begun_s(self._master())},
+                {(): start_time_s(self._master())},
             ),
             *(
                 gauge(name, text, {(slot,): getattr(each, field) for slot, each in live.items()}, "worker")

@@ -25,7 +25,7 @@ from bleepstore.observe.metrics.instruments import (
     observer,
     reset_live,
 )
-from bleepstore.observe.metrics.mmap_values import Cells
+from bleepstore.observe.metrics.mmap_values import MmapValues
 from bleepstore.observe.metrics.requests import RequestCounts
 from bleepstore.observe.metrics.worker_files import LiveWorker, live_workers
 
@@ -49,7 +49,7 @@ class Metrics:
 
     def __init__(self, bucket_labels_max: int = BUCKET_LABELS_MAX) -> None:
         self._bucket_labels_max = bucket_labels_max
-        self._cells: Cells | None = None
+        self._cells: MmapValues | None = None
         self._cells_lock = threading.Lock()
         self._collectors: list[Collector] = []
         self.requests = RequestCounts(self.cells, self._labels)
@@ -103,7 +103,7 @@ class Metrics:
         """Claim a worker index and its counter file, so that this worker is reported as live."""
         self.cells()
 
-    def cells(self) -> Cells:
+    def cells(self) -> MmapValues:
         """Return this process's memory-mapped counters, creating them on first use. Thread-safe."""
         with self._cells_lock:
             if self._cells is None:
@@ -159,21 +159,21 @@ class Metrics:
         return text.encode(), content_type
 
 
-def _own_cells(directory: str | None) -> Cells:
+def _own_cells(directory: str | None) -> MmapValues:
     """Create this process's counters, in a file in the shared metrics directory if there is one.
 
     If the file cannot be created, the counters are private to this process, so that requests can still be served.
     """
     if directory is not None:
         try:
-            with worker_files.taking(directory) as path:
-                return _reset(Cells(path))
+            with worker_files.claim_index(directory) as path:
+                return _reset(MmapValues(path))
         except OSError as error:
             _log.error("metrics.no_room", extra={"error": str(error)})
-    return _reset(Cells())
+    return _reset(MmapValues())
 
 
-def _reset(cells: Cells) -> Cells:
+def _reset(cells: MmapValues) -> MmapValues:
     reset_live(cells)
     return cells
 

@@ -14,7 +14,7 @@ from typing import Final
 from bleepstore.domain.errors import SlowDown
 from bleepstore.observe.metrics import families
 from bleepstore.observe.metrics.aggregate import Tally
-from bleepstore.observe.metrics.cached_responses import REPEAT, taken_apart
+from bleepstore.observe.metrics.cached_responses import REPEAT, unpack_record
 from bleepstore.observe.metrics.families import SIZE_BUCKETS_BYTES
 from bleepstore.observe.metrics.mmap_values import Key
 from bleepstore.observe.metrics.requests import (
@@ -93,7 +93,7 @@ class RequestSamples:
             count = sum(values[:DURATIONS])
             self._histograms[key[1:4]].add_whole(values, count, int(key[7]), int(key[8]))
         elif kind == REPEAT:
-            count, seconds = taken_apart(values)
+            count, seconds = unpack_record(values)
             self._histograms[key[1:4]].add_cached(count, seconds, int(key[7]))
         elif kind == STREAMED:
             count = sum(values[:DURATIONS])

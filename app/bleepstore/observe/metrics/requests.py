@@ -22,9 +22,9 @@ from typing import Final, Protocol
 
 from bleepstore.domain.errors import S3Error
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS, BucketLabels
-from bleepstore.observe.metrics.cached_responses import Repeats
+from bleepstore.observe.metrics.cached_responses import CachedResponseCounts
 from bleepstore.observe.metrics.families import DURATION_BUCKETS_S, OBJECT_SIZE, S3_IN_FLIGHT, SIZE_BUCKETS_BYTES
-from bleepstore.observe.metrics.mmap_values import Cells
+from bleepstore.observe.metrics.mmap_values import MmapValues
 
 # Once a process has this many records, new records use OTHER_BUCKETS as their bucket label.
 RECORDS_MAX: Final = 8_192
@@ -79,18 +79,18 @@ class RequestCounts:
     It is created before the fork, and opens its memory-mapped values on the first request.
     """
 
-    _cells: Cells
+    _cells: MmapValues
     values: memoryview[float]
-    _repeats: Repeats
+    _repeats: CachedResponseCounts
     _labels: BucketLabels
     _objects: int
     _in_flight: int
 
-    def __init__(self, cells: Callable[[], Cells], labels: Callable[[], BucketLabels]) -> None:
+    def __init__(self, cells: Callable[[], MmapValues], labels: Callable[[], BucketLabels]) -> None:
         self._make_cells = cells
         self._make_labels = labels
         self._is_open = False
-        self._places: dict[RecordKey, int] = {}
+        self._offsets: dict[RecordKey, int] = {}
         self._slow: dict[int, int] = {}  # offset of a cached response's record -> offset for slow responses
         self._codes = _codes(S3Error) | {""}
 
@@ -106,61 +106,61 @@ class RequestCounts:
 
     def whole(self, request: Request, seconds: float, sent_bytes: int) -> None:
         """Count a request whose response is about to be sent in one chunk."""
-        place = self._place(request, request.bytes_in, sent_bytes)
-        self._add(place, seconds, sent_bytes)
+        offset = self._offset(request, request.bytes_in, sent_bytes)
+        self._add(offset, seconds, sent_bytes)
         if request.bytes_in:
-            self.values[place + RECEIVED] += request.bytes_in
+            self.values[offset + RECEIVED] += request.bytes_in
         if request.object_bytes is not None:
             self._count_object(request.object_bytes)
 
-    def repeat_place(self, request: Request, sent_bytes: int) -> int:
+    def cached_offset(self, request: Request, sent_bytes: int) -> int:
         """Return the offset at which to count repeats of this cached 200 response.
 
         If the offset is positive and a repeat took at most QUICK_S, count it with a single addition
         (cached_responses.py). If the repeat was slower, or the offset is negative, call `again`.
         """
-        place = self._place(request, 0, sent_bytes)
-        quick = self._repeats.place(*self._labels_of(request), sent_bytes)
+        offset = self._offset(request, 0, sent_bytes)
+        quick = self._repeats.offset(*self._labels_of(request), sent_bytes)
         if quick is None:
-            return -place
-        self._slow[quick] = place
+            return -offset
+        self._slow[quick] = offset
         return quick
 
-    def again(self, repeat_place: int, seconds: float, sent_bytes: int) -> None:
-        place = -repeat_place if repeat_place < 0 else self._slow[repeat_place]
-        self._add(place, seconds, sent_bytes)
+    def again(self, cached_offset: int, seconds: float, sent_bytes: int) -> None:
+        offset = -cached_offset if cached_offset < 0 else self._slow[cached_offset]
+        self._add(offset, seconds, sent_bytes)
 
     def settle(self) -> None:
         """Settle the packed counts of cached responses (cached_responses.py). Called a few times a second."""
         if self._is_open:
             self._repeats.settle()
 
-    def _add(self, place: int, seconds: float, sent_bytes: int) -> None:
+    def _add(self, offset: int, seconds: float, sent_bytes: int) -> None:
         values = self.values
-        values[place + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
-        values[place + SECONDS] += seconds
-        values[place + SENT] += sent_bytes
+        values[offset + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
+        values[offset + SECONDS] += seconds
+        values[offset + SENT] += sent_bytes
 
     def first(self, request: Request, seconds: float) -> int:
         """Count a request whose response is about to be streamed. Return the offset to pass to `last`."""
-        place = self._find_record(request, -1, bisect_left(SIZE_BUCKETS_BYTES, request.bytes_in))
+        offset = self._find_record(request, -1, bisect_left(SIZE_BUCKETS_BYTES, request.bytes_in))
         values = self.values
-        values[place + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
-        values[place + FIRST_SECONDS] += seconds
-        values[place + IN_BYTES] += request.bytes_in
+        values[offset + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
+        values[offset + FIRST_SECONDS] += seconds
+        values[offset + IN_BYTES] += request.bytes_in
         if request.object_bytes is not None:
             self._count_object(request.object_bytes)
-        return place
+        return offset
 
-    def last(self, place: int, seconds: float, sent_bytes: int) -> None:
+    def last(self, offset: int, seconds: float, sent_bytes: int) -> None:
         """Record the duration and size of a streamed response that has ended."""
         values = self.values
-        values[place + LAST + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
-        values[place + LAST_SECONDS] += seconds
-        values[place + OUT + bisect_left(SIZE_BUCKETS_BYTES, sent_bytes)] += 1.0
-        values[place + OUT_BYTES] += sent_bytes
+        values[offset + LAST + bisect_left(DURATION_BUCKETS_S, seconds)] += 1.0
+        values[offset + LAST_SECONDS] += seconds
+        values[offset + OUT + bisect_left(SIZE_BUCKETS_BYTES, sent_bytes)] += 1.0
+        values[offset + OUT_BYTES] += sent_bytes
 
-    def _place(self, request: Request, received_bytes: int, sent_bytes: int) -> int:
+    def _offset(self, request: Request, received_bytes: int, sent_bytes: int) -> int:
         """Return the record offset for a response that is sent in one chunk."""
         received = bisect_left(SIZE_BUCKETS_BYTES, received_bytes) if received_bytes else 0
         return self._find_record(request, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes), received)
@@ -168,7 +168,7 @@ class RequestCounts:
     def _find_record(self, request: Request, sent_class: int, received_class: int) -> int:
         """Return the offset of the request's record. `sent_class` is -1 for a streamed response."""
         key: RecordKey = (*self._labels_of(request), received_class, sent_class)
-        found = self._places.get(key)
+        found = self._offsets.get(key)
         return self._add_record(key) if found is None else found
 
     def _labels_of(self, request: Request) -> Labels:
@@ -193,24 +193,26 @@ class RequestCounts:
             self._open()
         method = method if method in METHODS else OTHER_METHOD
         key: RecordKey = ("", method, path, status, "", "", 0, bisect_left(SIZE_BUCKETS_BYTES, sent_bytes))
-        self._add(self._places.get(key) or self._add_record(key), seconds, sent_bytes)
+        self._add(self._offsets.get(key) or self._add_record(key), seconds, sent_bytes)
 
     def _open(self) -> None:
         self._cells, self._labels = self._make_cells(), self._make_labels()
         self.values = self._cells.values
-        self._repeats = Repeats(self._cells)
-        self._objects = self._cells.place((OBJECT_SIZE.name,), SIZES + 1)
-        self._in_flight = self._cells.place((S3_IN_FLIGHT.name,), 1)
+        self._repeats = CachedResponseCounts(self._cells)
+        self._objects = self._cells.offset((OBJECT_SIZE.name,), SIZES + 1)
+        self._in_flight = self._cells.offset((S3_IN_FLIGHT.name,), 1)
         self._is_open = True
 
     def _add_record(self, key: RecordKey) -> int:
-        if len(self._places) >= RECORDS_MAX and key[5]:
+        if len(self._offsets) >= RECORDS_MAX and key[5]:
             key = (*key[:5], OTHER_BUCKETS, *key[6:])
         is_whole = key[7] >= 0
-        place = self._cells.place((WHOLE if is_whole else STREAMED, *key), WHOLE_WIDTH if is_whole else STREAMED_WIDTH)
-        if len(self._places) < 2 * RECORDS_MAX:
-            self._places[key] = place
-        return place
+        offset = self._cells.offset(
+            (WHOLE if is_whole else STREAMED, *key), WHOLE_WIDTH if is_whole else STREAMED_WIDTH
+        )
+        if len(self._offsets) < 2 * RECORDS_MAX:
+            self._offsets[key] = offset
+        return offset
 
     def _count_object(self, size_bytes: int) -> None:
         self.values[self._objects + bisect_left(SIZE_BUCKETS_BYTES, size_bytes)] += 1.0

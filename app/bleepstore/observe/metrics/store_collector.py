@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from bleepstore.domain.types import BucketUsage, Usage
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS
-from bleepstore.observe.singleflight import Kept
+from bleepstore.observe.singleflight import CachedReading
 
 if TYPE_CHECKING:
     from prometheus_client import Metric
@@ -46,7 +46,7 @@ class Sources:
         disks: Mapping[str, str],
         bucket_labels_max: int,
     ) -> None:
-        self.usage: Callable[[], Usage] = Kept(lambda: usage(bucket_labels_max))
+        self.usage: Callable[[], Usage] = CachedReading(lambda: usage(bucket_labels_max))
         self.files = files
         self._directories = disks
 

@@ -153,7 +153,7 @@ def _is_own_directory(entry: os.DirEntry[str]) -> bool:
 
 
 @contextlib.contextmanager
-def taking(metrics_dir: str) -> Iterator[str]:
+def claim_index(metrics_dir: str) -> Iterator[str]:
     """Claim a free worker index until the process exits, and yield the path of its counter file.
 
     The worker is reported as alive only after the `with` block, so the block can reset the previous worker's gauges

@@ -10,7 +10,7 @@ from bleepstore.core.objects.write import NewObject
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Bucket, Version
-from bleepstore.s3.access.authorize import About
+from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.request import S3Request
 
@@ -58,11 +58,13 @@ def require_movable(request: S3Request, source: Version) -> None:
 
 def _may_copy(request: S3Request, bucket: Bucket, source: Version, version_id: str | None) -> bool:
     """Return whether the caller may both read the source's annotations and add them to the new object."""
-    principal, about = request.principal, About(request)
-    source_context = access.With(about, {"s3:versionid": None if version_id is None else (version_id,)})
+    principal, about = request.principal, PolicyContext(request)
+    source_context = access.ContextOverride(about, {"s3:versionid": None if version_id is None else (version_id,)})
     return access.permits(
         principal, "s3:GetObjectAnnotation", bucket, source, source.key, source_context
-    ) and access.permits_beside(principal, "s3:PutObjectAnnotation", "s3:PutObject", request.bucket, request.key, about)
+    ) and access.permits_with_write(
+        principal, "s3:PutObjectAnnotation", "s3:PutObject", request.bucket, request.key, about
+    )
 
 
 __all__ = ["require_movable", "with_annotations"]

@@ -44,7 +44,7 @@ _CONDITIONAL = frozenset({"PutObject", "CopyObject", "CompleteMultipartUpload", 
 _STATE_CONDITIONS = ("if-match", "x-amz-if-match-size", "x-amz-if-match-last-modified-time")
 
 
-class About:
+class PolicyContext:
     """Provides a request's values for policy conditions. It imports `policy_context` only when a policy needs one."""
 
     __slots__ = ("_request",)
@@ -105,11 +105,11 @@ def authorise(request: S3Request) -> None:
     version = request.version
     if version is not None and version.is_delete_marker and bucket is not None:
         # Callers who may list the bucket may learn that the object is deleted. The view raises that error.
-        if access.may_list(request.principal, bucket, request.key, About(request)):
+        if access.may_list(request.principal, bucket, request.key, PolicyContext(request)):
             return
         raise AccessDenied
     action = request.rule.action_for(request.query)
-    if access.permits(request.principal, action, bucket, version, request.target.key, About(request)):
+    if access.permits(request.principal, action, bucket, version, request.target.key, PolicyContext(request)):
         _check_extra_permissions(request, bucket)
         if version is not None or request.rule.needs not in _NEEDS_VERSION:
             return
@@ -130,7 +130,7 @@ def _require_payment(request: S3Request, bucket: Bucket) -> None:
     """
     if request.principal.id == bucket.owner_id:
         return
-    if not access.agrees_to_pay(request.principal, About(request)):
+    if not access.agrees_to_pay(request.principal, PolicyContext(request)):
         raise AccessDenied(
             "This is a Requester Pays bucket. Sign the request, and send the header x-amz-request-payer: requester."
         )
@@ -144,11 +144,13 @@ def _denial(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
     if request.target.key is None:
         # Only the bucket owner may read or change the bucket policy. If the policy grants this to another caller, that
         # caller gets MethodNotAllowed, as on AWS.
-        if action in access.OWNER_ONLY and access.allows(request.principal, action, bucket, None, About(request)):
+        if action in access.OWNER_ONLY and access.allows(
+            request.principal, action, bucket, None, PolicyContext(request)
+        ):
             return MethodNotAllowed(Method=request.method, ResourceType="BUCKETPOLICY")
         return AccessDenied()
     is_absent = request.rule.needs in _NEEDS_VERSION and request.version is None
-    if is_absent and access.may_list(request.principal, bucket, request.key, About(request)):
+    if is_absent and access.may_list(request.principal, bucket, request.key, PolicyContext(request)):
         return _absent(request)
     return AccessDenied()
 
@@ -164,7 +166,7 @@ def _is_left_to_view(request: S3Request, action: str, bucket: Bucket | None) -> 
         # nor read any object by policy.
         return any(access.might_permit(request.principal, each, bucket) for each in (action, "s3:ListBucket"))
     if request.rule.operation in _INITIATOR_OPERATIONS and not request.principal.is_anonymous:
-        return access.initiator_may(request.principal, action, bucket, request.key, About(request))
+        return access.initiator_may(request.principal, action, bucket, request.key, PolicyContext(request))
     return False
 
 
@@ -173,7 +175,7 @@ def _check_extra_permissions(request: S3Request, bucket: Bucket | None) -> None:
 
     Raises: AccessDenied.
     """
-    if bucket is not None and access.is_judged(request.principal, bucket):
+    if bucket is not None and access.policies_apply(request.principal, bucket):
         _check_object_headers(request, bucket)
     elif request.rule.operation == "CreateBucket" and request.principal.member is not None:
         _check_bucket_headers(request)
@@ -208,7 +210,7 @@ def require_for_new_bucket(request: S3Request, action: str) -> None:
     principal = request.principal
     if not request.enforces_access or principal.member is None:
         return
-    if not access.permits(principal, action, None, None, None, About(request)):
+    if not access.permits(principal, action, None, None, None, PolicyContext(request)):
         raise AccessDenied
 
 
@@ -234,13 +236,15 @@ def may_compare(request: S3Request, key: str) -> bool:
         return True
     principal, bucket = request.principal, request.bucket
     if access.owns(principal, bucket):
-        return not (access.has_policy(bucket) and access.denies(principal, "s3:GetObject", bucket, key, About(request)))
+        return not (
+            access.has_policy(bucket) and access.denies(principal, "s3:GetObject", bucket, key, PolicyContext(request))
+        )
     version = lookup.version(request.store, bucket.name, key, None).version
     if version is None or version.is_delete_marker:
-        return access.may_list(principal, bucket, key, About(request)) or access.allows(
-            principal, "s3:GetObject", bucket, key, About(request)
+        return access.may_list(principal, bucket, key, PolicyContext(request)) or access.allows(
+            principal, "s3:GetObject", bucket, key, PolicyContext(request)
         )
-    return access.permits(principal, "s3:GetObject", bucket, version, key, About(request))
+    return access.permits(principal, "s3:GetObject", bucket, version, key, PolicyContext(request))
 
 
 def may_use_any_upload(request: S3Request) -> bool:
@@ -252,7 +256,7 @@ def may_use_any_upload(request: S3Request) -> bool:
     return (
         not request.enforces_access
         or access.owns(principal, bucket)
-        or access.allows(principal, request.rule.action, bucket, request.key, About(request))
+        or access.allows(principal, request.rule.action, bucket, request.key, PolicyContext(request))
     )
 
 
@@ -262,22 +266,22 @@ def _check_object_headers(request: S3Request, bucket: Bucket) -> None:
         return
     principal, key, write = request.principal, request.key, request.rule.action
     headers = request.policy_headers
-    if _sets_tags(request) and not access.permits_beside(
-        principal, "s3:PutObjectTagging", write, bucket, key, About(request)
+    if _sets_tags(request) and not access.permits_with_write(
+        principal, "s3:PutObjectTagging", write, bucket, key, PolicyContext(request)
     ):
         raise AccessDenied
     for action, names in _LOCKING:
-        if any(name in headers for name in names) and not access.permits_beside(
-            principal, action, write, bucket, key, About(request)
+        if any(name in headers for name in names) and not access.permits_with_write(
+            principal, action, write, bucket, key, PolicyContext(request)
         ):
             raise AccessDenied
     granted = headers.with_prefix("x-amz-grant-")
     if not granted and "x-amz-acl" not in headers:
         return
     if _grants_only_to_owners(headers.get("x-amz-acl"), granted, bucket.owner_id):
-        may_set = not access.denies(principal, "s3:PutObjectAcl", bucket, key, About(request))
+        may_set = not access.denies(principal, "s3:PutObjectAcl", bucket, key, PolicyContext(request))
     else:
-        may_set = access.permits_beside(principal, "s3:PutObjectAcl", write, bucket, key, About(request))
+        may_set = access.permits_with_write(principal, "s3:PutObjectAcl", write, bucket, key, PolicyContext(request))
     if not may_set:
         raise AccessDenied
 
@@ -321,11 +325,15 @@ def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | 
         _require_payment(request, found.bucket)
     version = found.version
     if version is None or (version.is_delete_marker and version_id is None):
-        if request.enforces_access and not access.may_list(request.principal, found.bucket, key, About(request)):
+        if request.enforces_access and not access.may_list(
+            request.principal, found.bucket, key, PolicyContext(request)
+        ):
             raise AccessDenied
         raise (NoSuchKey if version_id is None else NoSuchVersion)(Key=key)
     if version.is_delete_marker:
-        if request.enforces_access and not access.may_list(request.principal, found.bucket, key, About(request)):
+        if request.enforces_access and not access.may_list(
+            request.principal, found.bucket, key, PolicyContext(request)
+        ):
             raise AccessDenied
         raise InvalidRequest(
             "The source of a copy request may not specifically refer to a delete marker by version id."
@@ -354,7 +362,9 @@ def _may_read(request: S3Request, action: str, bucket: Bucket, source: Version, 
     """Return whether the caller may perform `action` on a copy source. `version_id` is the requested one, if any."""
     if version_id is not None:
         action = action.replace("Object", "ObjectVersion")
-    about = access.With(About(request), {"s3:versionid": None if version_id is None else (version_id,)})
+    about = access.ContextOverride(
+        PolicyContext(request), {"s3:versionid": None if version_id is None else (version_id,)}
+    )
     return access.permits(request.principal, action, bucket, source, source.key, about)
 
 
@@ -364,7 +374,7 @@ def may(request: S3Request, action: str, key: str | None = None, version: Versio
     Pass `version` for actions on an existing object.
     """
     return not request.enforces_access or access.permits(
-        request.principal, action, request.bucket, version, key, About(request)
+        request.principal, action, request.bucket, version, key, PolicyContext(request)
     )
 
 
@@ -372,15 +382,15 @@ def may_on_keys(request: S3Request, action: str, late: tuple[str, ...] = ()) -> 
     """Return a check like `may` for many keys of the request's bucket. See `access.permits_on_keys`."""
     if not request.enforces_access:
         return lambda _key, _values: True
-    return access.permits_on_keys(request.principal, action, request.bucket, About(request), late)
+    return access.permits_on_keys(request.principal, action, request.bucket, PolicyContext(request), late)
 
 
-def is_judged(request: S3Request) -> bool:
+def policies_apply(request: S3Request) -> bool:
     """Return whether a bucket policy or an identity policy applies to the request. The bucket must exist."""
-    return request.enforces_access and access.is_judged(request.principal, request.bucket)
+    return request.enforces_access and access.policies_apply(request.principal, request.bucket)
 
 
 def reauthorise(request: S3Request) -> None:
     """Authorise the request again once the view knows more values that policies test. Raises: as `authorise`."""
-    if is_judged(request):
+    if policies_apply(request):
         authorise(request)

@@ -11,7 +11,7 @@ from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Tags
-from bleepstore.s3.access.authorize import About, is_judged, reauthorise
+from bleepstore.s3.access.authorize import PolicyContext, policies_apply, reauthorise
 from bleepstore.s3.request import S3Request
 
 
@@ -23,7 +23,7 @@ def replace(request: S3Request, new: Tags) -> None:
         _permit(request, {**removed, **{key: value for key, value in new if (key, value) not in old}})
         return new
 
-    if is_judged(request):
+    if policies_apply(request):
         buckets.edit_tags(request.store, request.bucket, edit)
     else:
         buckets.put_tags(request.store, request.bucket, new)
@@ -42,17 +42,19 @@ def change(request: S3Request, changes: Mapping[str, str | None]) -> None:
     buckets.edit_tags(request.store, request.bucket, edit)
 
 
-def refuse_denied(request: S3Request, action: str) -> None:
+def reject_if_denied(request: S3Request, action: str) -> None:
     """Raise AccessDenied if a policy explicitly denies `action`, which has the same effect as the requested one."""
-    if is_judged(request) and access.denies(request.principal, action, request.bucket, None, About(request)):
+    if policies_apply(request) and access.denies(
+        request.principal, action, request.bucket, None, PolicyContext(request)
+    ):
         raise AccessDenied
 
 
 def _permit(request: S3Request, changes: Mapping[str, str | None]) -> None:
     request.tag_changes = changes
     reauthorise(request)
-    refuse_denied(request, "s3:PutBucketTagging")
+    reject_if_denied(request, "s3:PutBucketTagging")
     for action, is_removal in (("s3:TagResource", False), ("s3:UntagResource", True)):
         request.tag_changes = {key: value for key, value in changes.items() if (value is None) == is_removal}
         if request.tag_changes:
-            refuse_denied(request, action)
+            reject_if_denied(request, action)

@@ -7,7 +7,7 @@ from bleepstore.core import lookup
 from bleepstore.domain import conditions
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Condition
-from bleepstore.s3.access.authorize import About, may, may_compare
+from bleepstore.s3.access.authorize import PolicyContext, may, may_compare
 from bleepstore.s3.request import S3Request
 
 
@@ -48,7 +48,8 @@ def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
         return True
     if access.owns(principal, bucket):
         return not (
-            access.has_policy(bucket) and access.denies(principal, "s3:GetObjectVersion", bucket, key, About(request))
+            access.has_policy(bucket)
+            and access.denies(principal, "s3:GetObjectVersion", bucket, key, PolicyContext(request))
         )
     version = lookup.version(request.store, bucket.name, key, version_id).version
     if version is None or version.is_delete_marker:

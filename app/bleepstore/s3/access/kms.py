@@ -14,11 +14,11 @@ from bleepstore.domain.encryption import SSE_KMS, Encryption, context_pairs
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import ACCOUNT_ID, VAULT_MOUNT
 from bleepstore.domain.types import Upload, Version
-from bleepstore.s3.access.authorize import About
+from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.request import S3Request
 
 if TYPE_CHECKING:
-    from bleepstore.auth.authz.identity import Member
+    from bleepstore.auth.authz.identity import IamIdentity
     from bleepstore.domain.policy.patterns import Values
 
 DECRYPT: Final = "kms:Decrypt"
@@ -40,13 +40,13 @@ def _require(request: S3Request, action: str, described: Encryption | None, buck
     principal = request.principal
     if described is None or described.kind != SSE_KMS or principal.member is None:
         return
-    rights = cast("Member", principal.member).rights
+    rights = cast("IamIdentity", principal.member).rights
     if not rights.might_deny(principal, action):
         return
     region = request.store.region or request.bucket.region
     arn = _key_arn(described.key_id, region)
     values = _values(request, region, context_pairs(described.context), f"arn:aws:s3:::{bucket}/{key}")
-    if rights.deny(principal, action, arn, values, About(request).late_keys()):
+    if rights.deny(principal, action, arn, values, PolicyContext(request).late_keys()):
         raise AccessDenied(f"A policy of the caller explicitly denies {action} on {arn}.")
 
 
@@ -67,7 +67,7 @@ def _values(request: S3Request, region: str, context: dict[str, str], object_arn
         **{f"kms:encryptioncontext:{name.lower()}": (value,) for name, value in context.items()},
         "kms:encryptioncontext:aws:s3:arn": (object_arn,),  # last, so that a client's context cannot replace it
     }
-    return access.values_of(request.bucket, None, access.With(About(request), added))
+    return access.values_of(request.bucket, None, access.ContextOverride(PolicyContext(request), added))
 
 
 __all__ = ["DECRYPT", "GENERATE", "require_kms", "require_kms_for_new"]

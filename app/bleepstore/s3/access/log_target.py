@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Final
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.auth.authz.identity import Member
-from bleepstore.auth.authz.identity_policies import S3_ARN, Rights
+from bleepstore.auth.authz.identity import IamIdentity
+from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
 from bleepstore.domain.acl import LOG_DELIVERY, Permission
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import ACCOUNT_ID
@@ -15,7 +15,7 @@ from bleepstore.domain.policy.model import SERVICE, Verdict
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.s3.access import stored_headers
-from bleepstore.s3.access.authorize import About, authorise, is_judged
+from bleepstore.s3.access.authorize import PolicyContext, authorise, policies_apply
 from bleepstore.s3.request import Headers, S3Request
 
 _DELIVERY: Final = "logging.s3.amazonaws.com"
@@ -35,7 +35,7 @@ def permit(request: S3Request, target: Bucket, example: Version) -> None:
             item for item in request.headers if item[0] != "x-amz-expected-bucket-owner"
         ),
     )
-    if not is_judged(write):
+    if not policies_apply(write):
         return  # the caller's account owns both buckets
 
     def check(described: S3Request) -> None:
@@ -55,14 +55,16 @@ def _allows_log_delivery(write: S3Request, source: Bucket) -> bool:
     """Return whether the target lets AWS's log delivery service write, and no policy denies the write to the caller."""
     caller, target, key = write.principal, write.bucket, write.key
     account = Principal(target.owner_id, "account")
-    service = replace(account, member=Member(_DELIVERY, account, Rights(()), roles=frozenset({SERVICE + _DELIVERY})))
+    service = replace(
+        account, member=IamIdentity(_DELIVERY, account, IdentityPolicies(()), roles=frozenset({SERVICE + _DELIVERY}))
+    )
     values = {
         "aws:sourcearn": (S3_ARN + source.name,),
         "aws:sourceaccount": (ACCOUNT_ID,),
         "aws:principalservicename": (_DELIVERY,),
         "aws:principalisawsservice": ("true",),
     }
-    about = access.With(About(write), values)
+    about = access.ContextOverride(PolicyContext(write), values)
     if access.denies(caller, "s3:PutObject", target, key, about):
         return False
     verdict = access.policy_verdict(service, "s3:PutObject", target, key, about)

@@ -13,7 +13,7 @@ from bleepstore.s3.request import S3Request
 BYPASS = "x-amz-bypass-governance-retention"
 
 
-def wished_lock(request: S3Request) -> Lock | None:
+def requested_lock(request: S3Request) -> Lock | None:
     """Validate and return the lock that a write requests.
 
     Raises: InvalidRequest (Object Lock is not enabled on the bucket), InvalidArgument.
@@ -56,5 +56,5 @@ __all__ = [
     "asks_to_bypass",
     "bypasses_governance",
     "lock_headers",
-    "wished_lock",
+    "requested_lock",
 ]

@@ -20,7 +20,7 @@ _MASK: Final = SLOTS - 1
 _BYTES: Final = 8  # the size of each hash and timestamp
 
 
-class Rate:
+class RateCounter:
     """One rate limit. Create it before forking, so that workers share its memory and Python's hash seed."""
 
     def __init__(self, count: int, per_s: float) -> None:

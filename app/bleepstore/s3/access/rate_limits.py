@@ -14,7 +14,7 @@ from typing import Final
 
 from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.domain.principals import Principal
-from bleepstore.s3.access.rate_counter import Rate
+from bleepstore.s3.access.rate_counter import RateCounter
 
 Callback = Callable[[str], object]
 
@@ -46,8 +46,8 @@ class RequestLimits:
     """
 
     def __init__(self, user_per_s: int, address_per_s: int, on_rejection: Callback) -> None:
-        self._users = Rate(user_per_s, 1.0) if user_per_s else None
-        self._addresses = Rate(address_per_s, 1.0) if address_per_s else None
+        self._users = RateCounter(user_per_s, 1.0) if user_per_s else None
+        self._addresses = RateCounter(address_per_s, 1.0) if address_per_s else None
         self._user_share, self._address_share = max(1, user_per_s // SHARE), max(1, address_per_s // SHARE)
         self._reserved_by_key: dict[str, int] = {}  # by access key
         self._reserved_by_address: dict[str, int] = {}
@@ -91,7 +91,7 @@ class RequestLimits:
         self.check_user(principal)
         return principal
 
-    def _take(self, rate: Rate, name: str, limit: str) -> None:
+    def _take(self, rate: RateCounter, name: str, limit: str) -> None:
         now_s = time.perf_counter()
         if not rate.take(name, now_s):
             self._on_rejection(limit)
@@ -112,7 +112,7 @@ class FailureLimit:
         `on_failure` is called with the reason for each failure. `on_rejection` is called with "failures" whenever a
         failure is turned into SlowDown.
         """
-        self._failures = Rate(per_min, 60.0) if per_min else None
+        self._failures = RateCounter(per_min, 60.0) if per_min else None
         self._on_failure = on_failure
         self._on_rejection = on_rejection
 
@@ -143,7 +143,7 @@ def _store_reservation(shares: dict[str, int], holder: str, taken: int) -> bool:
     return taken > 0
 
 
-def _slow_down(message: str, rate: Rate, name: str, now_s: float) -> SlowDown:
+def _slow_down(message: str, rate: RateCounter, name: str, now_s: float) -> SlowDown:
     wait_s = max(1, math.ceil(rate.wait_s(name, now_s)))
     return SlowDown(message, headers=(("Retry-After", str(wait_s)),))
 

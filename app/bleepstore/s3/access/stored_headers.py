@@ -22,7 +22,7 @@ from bleepstore.domain import acl, names
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.encryption import SSE_S3
 from bleepstore.domain.errors import AccessDenied
-from bleepstore.domain.object_lock import Lock, of_new_object
+from bleepstore.domain.object_lock import Lock, lock_for_new_object
 from bleepstore.domain.types import Upload, Version
 from bleepstore.s3.parsing.encryption import KEY_ID, PREFIX, encryption_headers
 from bleepstore.s3.parsing.lock_headers import HOLD, MODE, UNTIL
@@ -95,7 +95,7 @@ def _encryptions(request: S3Request, stored: Version | Upload) -> list[Items]:
         is_encrypted_by_storage = store.encrypted_at_rest and not store.keys.has(SSE_S3)
         return [[], [(PREFIX, SSE_S3)]] if is_encrypted_by_storage else [[]]
     named = encryption_headers(request, described)
-    default = encryption.wish_for(store, request.bucket, None)
+    default = encryption.choose_encryption(store, request.bucket, None)
     is_default = (
         default is not None
         and default.kind == described.kind
@@ -117,5 +117,5 @@ def _retentions(request: S3Request, stored: Version | Upload) -> list[Items]:
     if lock.mode is None or lock.until_ms is None or not lock.retains(now_ms):
         return [[]]
     named = [(MODE, lock.mode), (UNTIL, iso_date(lock.until_ms))]
-    default = of_new_object(None, object_lock.configuration(request.bucket), now_ms) or Lock()
+    default = lock_for_new_object(None, object_lock.configuration(request.bucket), now_ms) or Lock()
     return [[], named] if default.mode == lock.mode and default.retains(lock.until_ms) else [named]

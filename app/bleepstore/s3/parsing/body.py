@@ -257,7 +257,7 @@ def read_all(payload: Payload, max_bytes: int, *, has_checksum: bool = True) -> 
     if declared is not None and declared > max_bytes:
         raise _too_long(max_bytes)
     chunks = []
-    pace = runtime.Pace()
+    pace = runtime.Yielder()
     while received := payload.receive(_CHUNK_MAX_BYTES):
         if len(received) > HASHED_IN_PLACE_BYTES:
             chunk = runtime.offload(_decode, payload, received, digests)

@@ -19,7 +19,7 @@ from bleepstore.domain.encryption import (
     SSE_S3,
     DataKey,
     Encryption,
-    Wish,
+    EncryptionSpec,
     bucket_key_in,
     check_context,
 )
@@ -44,7 +44,7 @@ def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey
     is_asked = request.headers.beginning_with(PREFIX)
     if not (is_asked or store.keys.by_default or DOCUMENT in bucket.documents):
         return None
-    wish = encryption.wish_for(store, bucket, _asked(request) if is_asked else None)
+    wish = encryption.choose_encryption(store, bucket, _asked(request) if is_asked else None)
     if wish is None:
         return None
     made = store.keys.make(wish) if source_key is None else store.keys.wrap(source_key, wish)
@@ -121,19 +121,19 @@ def created_headers(request: S3Request, new: NewObject, described: Encryption) -
     return [*encryption_headers(request, described), *context, *bucket_key_in(new.attributes.headers)]
 
 
-def _asked(request: S3Request) -> Wish | None:
+def _asked(request: S3Request) -> EncryptionSpec | None:
     """Return the encryption that a write's headers request, or None."""
     headers = request.headers
     kind, customer_key = headers.get(PREFIX), _customer_key(request, CUSTOMER)
     if customer_key is not None:
         if kind is not None:
             raise InvalidArgument("Server Side Encryption with Customer provided key is incompatible with the encryption method specified", ArgumentName=PREFIX, ArgumentValue=kind)  # fmt: skip
-        return Wish(SSE_C, customer_key=customer_key)
+        return EncryptionSpec(SSE_C, customer_key=customer_key)
     key_id, context = headers.get(KEY_ID) or "", headers.get(CONTEXT) or ""
     if kind == SSE_KMS:
         if context:
             check_context(context)
-        return Wish(SSE_KMS, key_id, context)
+        return EncryptionSpec(SSE_KMS, key_id, context)
     if key_id or context:
         name = KEY_ID if key_id else CONTEXT
         raise InvalidArgument(f"{name} needs {PREFIX}: {SSE_KMS}.", ArgumentName=name, ArgumentValue=key_id or context)
@@ -146,7 +146,7 @@ def _asked(request: S3Request) -> Wish | None:
     )
 
 
-def _sse_s3(request: S3Request) -> Wish:
+def _sse_s3(request: S3Request) -> EncryptionSpec:
     store = request.store
     if not store.keys.has(SSE_S3) and not store.encrypted_at_rest:
         raise S3NotImplemented(
@@ -154,7 +154,7 @@ def _sse_s3(request: S3Request) -> Wish:
             "with storage.encrypted_at_rest that the underlying storage is encrypted.",
             Header=PREFIX,
         )
-    return Wish(SSE_S3)
+    return EncryptionSpec(SSE_S3)
 
 
 def _customer_key(request: S3Request, prefix: str) -> bytes | None:

@@ -152,13 +152,13 @@ def is_form(content_type: str | None) -> bool:
     return (content_type or "").partition(";")[0].strip().lower() == FORM_TYPE
 
 
-def is_to_unpack(headers: Headers) -> bool:
+def requests_extraction(headers: Headers) -> bool:
     """Return whether a PutObject request asks the server to extract its body, an archive, into objects."""
     value = headers.get(UNPACK)
     return value is not None and value.lower() == "true"
 
 
-def refuse_unbuilt(headers: Headers) -> None:
+def reject_write_offset(headers: Headers) -> None:
     """Reject the append header on an operation other than PutObject. Raises: S3NotImplemented."""
     if WRITE_OFFSET in headers:
         raise S3NotImplemented(

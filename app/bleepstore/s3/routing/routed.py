@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
-from bleepstore.auth.parsed_signature import Proof, SignedAlike
+from bleepstore.auth.parsed_signature import ParsedSignature, SignatureTemplate
 from bleepstore.auth.signer_cache import query_signed_in_header
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import check_key
@@ -46,18 +46,18 @@ class Routed(NamedTuple):
     query: Query
     rule: Rule
     form: str | None = None
-    proof: Proof | None = None
+    proof: ParsedSignature | None = None
     services: tuple[str, ...] = ()
 
 
-class RoutedAlike:
+class TemplateRouter:
     """Routes reads that differ from an earlier one only in target, x-amz-date, invocation id and signature."""
 
     __slots__ = ("_object", "_read_target", "_route", "_signed")
 
     def __init__(
         self,
-        signed: SignedAlike,
+        signed: SignatureTemplate,
         route: Callable[[str], Routed | None],
         read_target: Callable[[str], tuple[Target, Query]],
     ) -> None:

@@ -9,16 +9,16 @@ from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.access_logs import config as access_logs
     from bleepstore.s3.access import log_target
     from bleepstore.s3.xml import access_logs as xml
 else:
-    access_logs = Later("bleepstore.core.access_logs.config")
-    log_target = Later("bleepstore.s3.access.log_target")
-    xml = Later("bleepstore.s3.xml.access_logs")
+    access_logs = LazyModule("bleepstore.core.access_logs.config")
+    log_target = LazyModule("bleepstore.s3.access.log_target")
+    xml = LazyModule("bleepstore.s3.xml.access_logs")
 
 bp = S3Blueprint("access_logs")
 

@@ -9,7 +9,7 @@ from bleepstore.core import lookup
 from bleepstore.core.buckets import public_access
 from bleepstore.core.encryption import selection as encryption
 from bleepstore.core.objects import write as objects
-from bleepstore.domain.encryption import Wish
+from bleepstore.domain.encryption import EncryptionSpec
 from bleepstore.domain.errors import (
     AccessDenied,
     EncryptionTypeMismatch,
@@ -19,20 +19,20 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Condition, Version
-from bleepstore.s3.access.authorize import is_judged, may, may_compare
+from bleepstore.s3.access.authorize import may, may_compare, policies_apply
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.parsing.encryption import PREFIX, key_of, written_headers
 from bleepstore.s3.parsing.headers import WRITE_OFFSET
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.objects import appends
     from bleepstore.s3.access import stored_headers
 else:
-    stored_headers = Later("bleepstore.s3.access.stored_headers")
-    appends = Later("bleepstore.core.objects.appends")
+    stored_headers = LazyModule("bleepstore.s3.access.stored_headers")
+    appends = LazyModule("bleepstore.core.objects.appends")
 
 _OFFSET_DIGITS_MAX = 18
 # What describes a new object. An append cannot change it.
@@ -105,11 +105,13 @@ def _permit(request: S3Request, version: Version) -> None:
 
     Raises: AccessDenied.
     """
-    if is_judged(request):
+    if policies_apply(request):
         stored_headers.require(request, version, _require_put)
     public_access.refuse_public_object(request.bucket, version)
     if version.encryption is not None:
-        encryption.wish_for(request.store, request.bucket, Wish(version.encryption.kind))  # the bucket may block it
+        encryption.choose_encryption(
+            request.store, request.bucket, EncryptionSpec(version.encryption.kind)
+        )  # the bucket may block it
 
 
 def _require_put(request: S3Request) -> None:

@@ -10,7 +10,7 @@ from bleepstore.domain import conditions
 from bleepstore.domain.errors import InvalidRequest, InvalidURI, S3Error, S3NotImplemented
 from bleepstore.domain.names import check_key, shown
 from bleepstore.domain.types import Condition
-from bleepstore.s3.access.authorize import authorise, is_judged
+from bleepstore.s3.access.authorize import authorise, policies_apply
 from bleepstore.s3.access.kms import require_kms_for_new
 from bleepstore.s3.parsing.body import require_client
 from bleepstore.s3.parsing.headers import DEFAULT_CONTENT_TYPE, UNPACK
@@ -20,7 +20,7 @@ from bleepstore.s3.views.writing import new_object, sealed_headers
 if TYPE_CHECKING:
     from mimetypes import MimeTypes
 
-    from bleepstore.core.archives.tar_reader import File
+    from bleepstore.core.archives.tar_reader import TarEntry
     from bleepstore.core.objects.write import NewObject
 
 _MINIO: Final = "x-amz-meta-minio-snowball-"
@@ -63,9 +63,9 @@ class _Places:
         self._ignores_folders = ignores_folders
         self.like = new_object(request)
         # Where no policy is asked, who may write the archive's own key may write all keys.
-        self._differ = is_judged(request)
+        self._differ = policies_apply(request)
 
-    def place(self, file: File) -> NewObject | None:
+    def place(self, file: TarEntry) -> NewObject | None:
         """Return the object for a file, or None for a folder that is ignored.
 
         Raises: AccessDenied, and what `_check_file` and `check_key` raise.
@@ -94,7 +94,7 @@ class _Places:
         return self.like._replace(key=key, attributes=attributes._replace(headers=headers))
 
 
-def _check_file(file: File, name: str) -> None:
+def _check_file(file: TarEntry, name: str) -> None:
     """Refuse a file that cannot become an object, and say how to pack it instead. Raises: InvalidRequest, InvalidURI."""
     if not (file.is_folder or file.is_regular or file.same_as is not None):
         raise InvalidRequest(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bleepstore.core.buckets import crud as buckets
-from bleepstore.core.buckets.crud import BucketWish
+from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.domain.errors import InvalidArgument
 from bleepstore.domain.names import shown
 from bleepstore.s3 import xml
@@ -36,7 +36,7 @@ def create_bucket(request: S3Request) -> S3Response:
     authorise(request)
     if configuration.tags:
         require_for_new_bucket(request, "s3:TagResource")
-    wish = BucketWish(
+    wish = BucketSpec(
         name=name,
         owner_id=owner_id,
         location=configuration.location,

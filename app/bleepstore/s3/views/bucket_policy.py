@@ -8,12 +8,12 @@ from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import policy as bucket_policy
 else:
-    bucket_policy = Later("bleepstore.core.buckets.policy")
+    bucket_policy = LazyModule("bleepstore.core.buckets.policy")
 
 bp = S3Blueprint("bucket_policy")
 

@@ -60,7 +60,7 @@ def expiration_header(request: S3Request, size_bytes: int, tags: Tags, modified_
 
 def abort_headers(request: S3Request, upload: Upload) -> dict[str, str]:
     """Return the headers that say when a lifecycle rule aborts an upload, and which one."""
-    verdict = lifecycle.abortion(request.store, request.bucket, upload)
+    verdict = lifecycle.upload_expiration(request.store, request.bucket, upload)
     if verdict is None:
         return {}
     return {"x-amz-abort-date": http_date(verdict.due_ms), "x-amz-abort-rule-id": quote(verdict.rule_id)}

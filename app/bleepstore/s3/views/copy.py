@@ -18,14 +18,14 @@ from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import expiration_header
 from bleepstore.s3.views.writing import new_object, sealed_headers, version_id_header
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.s3 import access_logs
     from bleepstore.s3.access import annotations as annotating
 else:
-    access_logs = Later("bleepstore.s3.access_logs")
-    annotating = Later("bleepstore.s3.access.annotations")
+    access_logs = LazyModule("bleepstore.s3.access_logs")
+    annotating = LazyModule("bleepstore.s3.access.annotations")
 
 bp = S3Blueprint("copy")
 
@@ -51,7 +51,7 @@ def copy_object(request: S3Request) -> S3Response:
         )
     if not replaces_tags:
         require_tags_of_source(request, found.bucket, source)
-    new = copies.described_as(new, source, attributes=not replaces_attributes, tags=not replaces_tags)
+    new = copies.apply_copy_directives(new, source, attributes=not replaces_attributes, tags=not replaces_tags)
     new = annotating.with_annotations(request, found.bucket, source, new, source_key)
     condition = write_condition(request)
     stored = copies.copy_object(request.store, new, source, condition, algorithm, source_key)

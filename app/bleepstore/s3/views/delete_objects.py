@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from bleepstore.auth.authz.resource import With
+from bleepstore.auth.authz.resource import ContextOverride
 from bleepstore.core.objects import write as objects
-from bleepstore.core.objects.write import Doomed
+from bleepstore.core.objects.write import DeleteTarget
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import AccessDenied, InvalidRequest, NoSuchVersion, S3Error
 from bleepstore.domain.names import check_key, is_version_id
@@ -14,19 +14,19 @@ from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.types import Condition, Removed
 from bleepstore.runtime import paced
 from bleepstore.s3 import xml
-from bleepstore.s3.access.authorize import About, may_compare, may_on_keys
+from bleepstore.s3.access.authorize import PolicyContext, may_compare, may_on_keys
 from bleepstore.s3.access.conditional import may_compare_version
 from bleepstore.s3.access.object_lock import asks_to_bypass
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.s3 import access_logs
 else:
-    access_logs = Later("bleepstore.s3.access_logs")
+    access_logs = LazyModule("bleepstore.s3.access_logs")
 
 bp = S3Blueprint("delete_objects")
 
@@ -43,7 +43,7 @@ def delete_objects(request: S3Request) -> S3Response:
 
     refused = [_refusal(item, permitted) for item in paced(document.items)]
     doomed = [
-        Doomed(item.key, item.version_id, _condition(item), permitted.bypass(item))
+        DeleteTarget(item.key, item.version_id, _condition(item), permitted.bypass(item))
         for item, refusal in zip(document.items, refused, strict=True)
         if refusal is None
     ]
@@ -99,7 +99,9 @@ class _Permitted:
     def _about(self, item: xml.DeleteItem) -> Values:
         """Return the values of condition keys for one item."""
         of_item = {"s3:versionid": item.version_id, "s3:if-match": item.etag}
-        about = With(About(self._request), {name: None if text is None else (text,) for name, text in of_item.items()})
+        about = ContextOverride(
+            PolicyContext(self._request), {name: None if text is None else (text,) for name, text in of_item.items()}
+        )
         return lambda name: about.policy_value(name, None)
 
 

@@ -26,12 +26,12 @@ from bleepstore.s3.parsing.encryption import key_of
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.subresources import ARCHIVE
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.archives import download as archives
 else:
-    archives = Later("bleepstore.core.archives.download")
+    archives = LazyModule("bleepstore.core.archives.download")
 
 bp = S3Blueprint("downloads")
 

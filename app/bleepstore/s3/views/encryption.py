@@ -10,12 +10,12 @@ from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.s3.xml import encryption as xml
 else:
-    xml = Later("bleepstore.s3.xml.encryption")
+    xml = LazyModule("bleepstore.s3.xml.encryption")
 
 bp = S3Blueprint("encryption")
 

@@ -10,12 +10,12 @@ from bleepstore.domain.errors import InvalidArgument
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.s3.xml import lifecycle as xml
 else:
-    xml = Later("bleepstore.s3.xml.lifecycle")
+    xml = LazyModule("bleepstore.s3.xml.lifecycle")
 
 bp = S3Blueprint("lifecycle")
 

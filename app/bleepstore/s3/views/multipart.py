@@ -11,7 +11,7 @@ from bleepstore.domain import ranges
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchUpload
 from bleepstore.domain.types import Checksum, Upload, UploadQuery
 from bleepstore.s3 import xml
-from bleepstore.s3.access.authorize import authorise, is_judged, may, may_use_any_upload
+from bleepstore.s3.access.authorize import authorise, may, may_use_any_upload, policies_apply
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.access.kms import DECRYPT, GENERATE, require_kms
 from bleepstore.s3.parsing.body import read_all
@@ -23,12 +23,12 @@ from bleepstore.s3.views.common import abort_headers, encodes_urls, expiration_h
 from bleepstore.s3.views.copy import require_source, source_of, source_version_header
 from bleepstore.s3.views.parts import part_number, whole_number
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.s3.access import stored_headers
 else:
-    stored_headers = Later("bleepstore.s3.access.stored_headers")
+    stored_headers = LazyModule("bleepstore.s3.access.stored_headers")
 
 bp = S3Blueprint("multipart")
 
@@ -202,7 +202,7 @@ def _upload(request: S3Request) -> Upload:
             raise
         raise AccessDenied from None
     began = upload.initiator_id == request.principal.caller_id and not request.principal.is_anonymous
-    if request.rule.action == "s3:PutObject" and is_judged(request):
+    if request.rule.action == "s3:PutObject" and policies_apply(request):
         stored_headers.require(request, upload, partial(_require_write, began=began), or_none=began)
     elif not began and not may_use_any_upload(request):
         raise AccessDenied
@@ -215,7 +215,7 @@ def _require_write(request: S3Request, *, began: bool) -> None:
         raise AccessDenied
 
 
-def _asked(request: S3Request) -> uploads.Asked:
+def _asked(request: S3Request) -> uploads.ExpectedObject:
     """Return the checksum and size that the headers of CompleteMultipartUpload declare for the whole object."""
     headers = request.headers
     checksum = None
@@ -233,4 +233,4 @@ def _asked(request: S3Request) -> uploads.Asked:
         raise InvalidArgument(
             "Value for x-amz-mp-object-size header is invalid.", ArgumentName="x-amz-mp-object-size", ArgumentValue=size
         )
-    return uploads.Asked(checksum, checksum_type(request), None if size is None else int(size))
+    return uploads.ExpectedObject(checksum, checksum_type(request), None if size is None else int(size))

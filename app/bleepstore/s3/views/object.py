@@ -24,9 +24,9 @@ from bleepstore.s3.parsing.encryption import PREFIX, check_customer_key, encrypt
 from bleepstore.s3.parsing.headers import (
     WRITE_OFFSET,
     checksum_algorithm,
-    is_to_unpack,
     object_headers,
-    refuse_unbuilt,
+    reject_write_offset,
+    requests_extraction,
     response_overrides,
 )
 from bleepstore.s3.request import S3Request, S3Response
@@ -35,12 +35,12 @@ from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import expiration_header, require_object
 from bleepstore.s3.views.parts import part_number
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.s3.views import append as appending, archives
 else:
-    appending, archives = Later("bleepstore.s3.views.append"), Later("bleepstore.s3.views.archives")
+    appending, archives = LazyModule("bleepstore.s3.views.append"), LazyModule("bleepstore.s3.views.archives")
 
 bp = S3Blueprint("object")
 
@@ -59,8 +59,8 @@ _READ_PARAMETERS = (
 @bp.put("/<bucket>/<key:key>", action="s3:PutObject")
 def put_object(request: S3Request) -> S3Response:
     checksum_algorithm(request.headers)  # not used here, but an unknown algorithm must be refused
-    if is_to_unpack(request.headers):
-        refuse_unbuilt(request.headers)
+    if requests_extraction(request.headers):
+        reject_write_offset(request.headers)
         return archives.unpack(request)
     if WRITE_OFFSET in request.headers:
         return appending.append_object(request)

@@ -25,14 +25,14 @@ from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import decode_token, encode_token, limit_parameter, require_object
 from bleepstore.s3.views.writing import checksum_headers
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.objects import annotations as core
     from bleepstore.s3.xml import annotations as xml
 else:
-    core = Later("bleepstore.core.objects.annotations")
-    xml = Later("bleepstore.s3.xml.annotations")
+    core = LazyModule("bleepstore.core.objects.annotations")
+    xml = LazyModule("bleepstore.s3.xml.annotations")
 
 bp = S3Blueprint("object_annotations")
 

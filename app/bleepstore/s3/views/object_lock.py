@@ -17,12 +17,12 @@ from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import require_object
 from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.s3.xml import object_lock as xml
 else:
-    xml = Later("bleepstore.s3.xml.object_lock")
+    xml = LazyModule("bleepstore.s3.xml.object_lock")
 
 bp = S3Blueprint("object_lock")
 

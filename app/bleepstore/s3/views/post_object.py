@@ -16,7 +16,7 @@ from bleepstore.domain.tags import OBJECT_TAGS_MAX
 from bleepstore.s3 import xml
 from bleepstore.s3.access.authorize import authorise
 from bleepstore.s3.parsing.body import expected_in
-from bleepstore.s3.parsing.headers import refuse_unbuilt
+from bleepstore.s3.parsing.headers import reject_write_offset
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
@@ -59,7 +59,7 @@ def post_object(request: S3Request) -> S3Response:
     authorise(posted)
     request.answer_headers = posted.answer_headers
     check_key(key)
-    refuse_unbuilt(posted.headers)
+    reject_write_offset(posted.headers)
     form.file.expected = expected_in(posted.headers)
     new = new_object(posted)
     stored = objects.put_object(request.store, new, form.file, None)

@@ -8,14 +8,14 @@ from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import public_access
     from bleepstore.s3.xml import public_access as xml
 else:
-    public_access = Later("bleepstore.core.buckets.public_access")
-    xml = Later("bleepstore.s3.xml.public_access")
+    public_access = LazyModule("bleepstore.core.buckets.public_access")
+    xml = LazyModule("bleepstore.s3.xml.public_access")
 
 bp = S3Blueprint("public_access")
 

@@ -22,22 +22,22 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import check_key
 from bleepstore.domain.renames import Token
 from bleepstore.domain.types import Condition, Published, Version
-from bleepstore.s3.access.authorize import About, authorise, is_judged, may
+from bleepstore.s3.access.authorize import PolicyContext, authorise, may, policies_apply
 from bleepstore.s3.access.conditional import require_comparable
 from bleepstore.s3.access.kms import DECRYPT, require_kms, require_kms_for_new
 from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.request import Headers, S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.writing import version_id_header
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.objects import renames
     from bleepstore.s3.access import annotations as annotating, stored_headers
 else:
-    annotating = Later("bleepstore.s3.access.annotations")
-    stored_headers = Later("bleepstore.s3.access.stored_headers")
-    renames = Later("bleepstore.core.objects.renames")
+    annotating = LazyModule("bleepstore.s3.access.annotations")
+    stored_headers = LazyModule("bleepstore.s3.access.stored_headers")
+    renames = LazyModule("bleepstore.core.objects.renames")
 
 bp = S3Blueprint("rename")
 
@@ -95,7 +95,7 @@ def _rename(
     except NoSuchKey:
         if version is not None:
             raise NoSuchKey(Key=request.key) from None  # a condition needs an object there
-        if request.enforces_access and not may_list(request.principal, request.bucket, source, About(request)):
+        if request.enforces_access and not may_list(request.principal, request.bucket, source, PolicyContext(request)):
             raise AccessDenied from None
         raise NoSuchKey(Key=source) from None
 
@@ -144,7 +144,7 @@ def _permit(request: S3Request, source: str, version: Version | None) -> None:
     if version is not None:
         if not may(request, "s3:GetObject", source, version):
             raise AccessDenied
-        if is_judged(request):
+        if policies_apply(request):
             stored_headers.require(request, version, authorise)
         require_kms(request, version, DECRYPT)
         require_kms_for_new(request, version.encryption, request.key)

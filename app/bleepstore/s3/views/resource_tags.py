@@ -21,7 +21,7 @@ _PATH = "/v20180820/tags/<bucket>"
 
 @bp.get(_PATH, action="s3:ListTagsForResource")
 def list_tags_for_resource(request: S3Request) -> S3Response:
-    bucket_tags.refuse_denied(request, "s3:GetBucketTagging")
+    bucket_tags.reject_if_denied(request, "s3:GetBucketTagging")
     try:
         tags = buckets.tags(request.bucket)
     except NoSuchTagSet:

@@ -11,7 +11,7 @@ from bleepstore.core.buckets import crud as buckets
 from bleepstore.domain.errors import AccessDenied, NoSuchBucket
 from bleepstore.domain.types import Bucket, BucketQuery
 from bleepstore.s3 import xml
-from bleepstore.s3.access.authorize import About
+from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import decode_token, encode_token, limit_parameter
@@ -58,7 +58,7 @@ def list_buckets(request: S3Request) -> S3Response:
             request.store.directory,
             prefix=prefix,
             next_token=encode_token(_TOKEN, page.last) if page.is_truncated else None,
-            pause=runtime.Pace().pause,
+            pause=runtime.Yielder().pause,
         )
     )
 
@@ -73,4 +73,4 @@ def _is_visible(request: S3Request, name: str) -> bool:
 
 
 def _may(request: S3Request, action: str, bucket: Bucket | None) -> bool:
-    return access.permits(request.principal, action, bucket, None, None, About(request))
+    return access.permits(request.principal, action, bucket, None, None, PolicyContext(request))

@@ -9,14 +9,14 @@ from bleepstore.s3 import xml
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import settings as bucket_settings
     from bleepstore.s3.xml import bucket_settings as settings_xml
 else:
-    bucket_settings = Later("bleepstore.core.buckets.settings")
-    settings_xml = Later("bleepstore.s3.xml.bucket_settings")
+    bucket_settings = LazyModule("bleepstore.core.buckets.settings")
+    settings_xml = LazyModule("bleepstore.s3.xml.bucket_settings")
 
 bp = S3Blueprint("versioning")
 

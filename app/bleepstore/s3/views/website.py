@@ -9,14 +9,14 @@ from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.xml import CONFIGURATION_MAX_BYTES
-from bleepstore.util.lazy_import import Later
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.buckets import website
     from bleepstore.s3.xml import website as xml
 else:
-    website = Later("bleepstore.core.buckets.website")
-    xml = Later("bleepstore.s3.xml.website")
+    website = LazyModule("bleepstore.core.buckets.website")
+    xml = LazyModule("bleepstore.s3.xml.website")
 
 bp = S3Blueprint("website")
 

@@ -9,7 +9,7 @@ from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import AccessControlListNotSupported
 from bleepstore.domain.tags import parse_tagging_header
 from bleepstore.domain.types import Checksum, Published, Tags, Versioning
-from bleepstore.s3.access.object_lock import wished_lock
+from bleepstore.s3.access.object_lock import requested_lock
 from bleepstore.s3.parsing.encryption import created_headers, data_key_for, with_bucket_key
 from bleepstore.s3.parsing.headers import acl_from_headers, read_attributes
 from bleepstore.s3.request import S3Request
@@ -21,7 +21,7 @@ def new_object(request: S3Request, source_key: bytes | None = None) -> NewObject
     `source_key` is the data key of an encrypted copy source.
 
     Raises: AccessControlListNotSupported, AccessDenied (a public ACL that the bucket blocks), and what `read_attributes`, `acl_from_headers`, `tags_in_header`,
-    `wished_lock` and `data_key_for` raise.
+    `requested_lock` and `data_key_for` raise.
     """
     owner_id, acl = _owner_and_acl(request)
     writer = request.principal.writer_id
@@ -32,7 +32,7 @@ def new_object(request: S3Request, source_key: bytes | None = None) -> NewObject
         attributes=read_attributes(request.headers, request.store.own_classes),
         tags=tags_in_header(request),
         acl=acl,
-        lock=wished_lock(request),
+        lock=requested_lock(request),
         object_lock=object_lock.configuration(request.bucket),
         data_key=data_key_for(request, source_key),
         writer=None if writer == owner_id else writer,

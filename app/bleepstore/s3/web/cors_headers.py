@@ -13,7 +13,7 @@ from typing import Final
 from bleepstore.core import lookup
 from bleepstore.core.buckets import cors
 from bleepstore.core.store import Store
-from bleepstore.domain.config.cors import DOCUMENT, Rule, find, of_server
+from bleepstore.domain.config.cors import DOCUMENT, Rule, find, server_rules
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.request import Headers, S3Response
@@ -25,7 +25,7 @@ REQUEST_HEADERS: Final = "access-control-request-headers"
 VARY: Final = ("Vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
 
 
-class Page:
+class CrossOriginRequest:
     """A request with an Origin header, and the CORS headers that its response will get."""
 
     __slots__ = ("_allowed", "_bucket", "_headers", "_method", "_origins")
@@ -66,7 +66,7 @@ class Page:
 
     def _apply(self, bucket_rules: tuple[Rule, ...]) -> None:
         origin, requested = self._headers.get("origin") or "", requested_headers(self._headers)
-        rule = find(bucket_rules or of_server(self._origins, origin), origin, self._method, requested)
+        rule = find(bucket_rules or server_rules(self._origins, origin), origin, self._method, requested)
         if rule is not None:
             self._allowed = access_control_headers(rule, origin, requested)
 

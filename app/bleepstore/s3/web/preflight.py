@@ -10,7 +10,7 @@ from typing import Final
 
 from bleepstore.core.buckets import cors
 from bleepstore.core.store import Store
-from bleepstore.domain.config.cors import METHODS, find, of_server
+from bleepstore.domain.config.cors import METHODS, find, server_rules
 from bleepstore.domain.errors import AccessForbidden, BadRequest
 from bleepstore.domain.types import Bucket
 from bleepstore.s3.request import Headers, S3Response, Target
@@ -55,7 +55,7 @@ def respond(
     if method not in METHODS:
         raise BadRequest(f"Invalid Access-Control-Request-Method: {'null' if method is None else method}")
     requested = requested_headers(headers)
-    rule = find(rules or of_server(origins, origin), origin, method, requested)
+    rule = find(rules or server_rules(origins, origin), origin, method, requested)
     if rule is None:
         raise AccessForbidden(_NOT_ALLOWED, Method=method, ResourceType="BUCKET" if target.key is None else "OBJECT")
     return S3Response(200, [VARY, *access_control_headers(rule, origin, requested)])

@@ -15,7 +15,7 @@ from bleepstore.core import lookup
 from bleepstore.core.buckets import website
 from bleepstore.core.store import Store
 from bleepstore.domain.config import cors
-from bleepstore.domain.config.website import Configuration, Redirect, Visited, location
+from bleepstore.domain.config.website import Configuration, Redirect, RequestedUrl, location
 from bleepstore.domain.errors import (
     InternalError,
     InvalidRange,
@@ -31,14 +31,14 @@ from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.domain.types import Bucket, FileSpan
 from bleepstore.s3 import access_logs
 from bleepstore.s3.access.authorize import authorise
-from bleepstore.s3.outcome import Counts, Ending, Handled, Recorder
+from bleepstore.s3.outcome import Counts, HandledOutcome, Recorder, RequestTracker
 from bleepstore.s3.pipeline import Settings
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.response import SentBody, start_line
 from bleepstore.s3.routing.service_paths import LISTENER, WEBSITE
 from bleepstore.s3.routing.target import parse_target
 from bleepstore.s3.views.object import bp as object_blueprint
-from bleepstore.s3.web.cors_headers import VARY, Page
+from bleepstore.s3.web.cors_headers import VARY, CrossOriginRequest
 from bleepstore.s3.web.error_page import error_page
 
 OPERATIONS: Final = {"GET": "GetWebsiteObject", "HEAD": "HeadWebsiteObject"}  # the names in metrics and logs
@@ -65,8 +65,8 @@ class _Visit:
     raw_target: str
     raw_path: str
     headers: Headers
-    visited: Visited
-    outcome: Handled
+    visited: RequestedUrl
+    outcome: HandledOutcome
     protocols: access_logs.Protocols
     is_secure: bool
 
@@ -104,18 +104,20 @@ class Websites:
         start_response(*start_line(response))
         return SentBody(response, tracker, tracker.begin)
 
-    def _handle(self, bucket: str, environ: dict[str, Any]) -> tuple[S3Response, Ending]:
+    def _handle(self, bucket: str, environ: dict[str, Any]) -> tuple[S3Response, RequestTracker]:
         method, headers = environ["REQUEST_METHOD"], environ["bleepstore.fields"]
         peer, is_secure = environ.get("REMOTE_ADDR", ""), environ.get("wsgi.url_scheme") == "https"
         client = peer
         if self._proxies is not None:
             client = self._proxies.client(headers, peer)
             is_secure = self._proxies.is_secure(headers, peer, is_secure=is_secure)
-        outcome = Handled(new_request_id(), method, OPERATIONS.get(method, "Unknown"), bucket, remote_address=client)
+        outcome = HandledOutcome(
+            new_request_id(), method, OPERATIONS.get(method, "Unknown"), bucket, remote_address=client
+        )
         if self._reads_traces:
             outcome.traceparent = headers.get("traceparent") or ""
-        tracker = Ending(outcome, self._counts, self._record)
-        page = Page(method, headers) if headers.get("origin") else None
+        tracker = RequestTracker(outcome, self._counts, self._record)
+        page = CrossOriginRequest(method, headers) if headers.get("origin") else None
         try:
             try:
                 response = self._dispatch(environ, outcome, page, is_secure=is_secure)
@@ -130,7 +132,9 @@ class Websites:
         _finalise(response, outcome)
         return response, tracker
 
-    def _dispatch(self, environ: dict[str, Any], outcome: Handled, page: Page | None, *, is_secure: bool) -> S3Response:
+    def _dispatch(
+        self, environ: dict[str, Any], outcome: HandledOutcome, page: CrossOriginRequest | None, *, is_secure: bool
+    ) -> S3Response:
         method, bucket_name, raw_target = outcome.method, outcome.bucket, environ["bleepstore.target"]
         if method not in _READS:
             raise MethodNotAllowed(headers=(("Allow", "GET, HEAD"),), Method=method, ResourceType="WEBSITE")
@@ -141,7 +145,7 @@ class Websites:
         target, _ = parse_target(path, f"{bucket_name}.{_ANY_DOMAIN}", (_ANY_DOMAIN,))
         key = outcome.key = target.key or ""
         scheme = "https" if is_secure else "http"
-        visited = Visited(scheme, environ.get("HTTP_HOST", ""), key, environ.get("QUERY_STRING", ""))
+        visited = RequestedUrl(scheme, environ.get("HTTP_HOST", ""), key, environ.get("QUERY_STRING", ""))
         protocols = environ.get("bleepstore.protocols", access_logs.PLAIN[1])
         visit = _Visit(
             raw_target, target.raw_path, environ["bleepstore.fields"], visited, outcome, protocols, is_secure
@@ -255,11 +259,11 @@ def _no_payload() -> NoReturn:
     raise InternalError
 
 
-def _redirect(redirect: Redirect, visited: Visited, matched_prefix: str | None = None) -> S3Response:
+def _redirect(redirect: Redirect, visited: RequestedUrl, matched_prefix: str | None = None) -> S3Response:
     return S3Response(redirect.status or 301, [("Location", location(redirect, visited, matched_prefix or ""))])
 
 
-def _error_response(error: S3Error, outcome: Handled) -> S3Response:
+def _error_response(error: S3Error, outcome: HandledOutcome) -> S3Response:
     outcome.code = error.code
     if error.status == 304:
         return S3Response(304, list(error.headers))
@@ -271,7 +275,7 @@ def _headers_of(error: S3Error) -> list[tuple[str, str]]:
     return [*error.headers, ("x-amz-error-code", error.code), ("x-amz-error-message", error.default)]
 
 
-def _finalise(response: S3Response, outcome: Handled) -> None:
+def _finalise(response: S3Response, outcome: HandledOutcome) -> None:
     """Add the request id and host id, and set the content length. For HEAD, drop the body."""
     response.headers += [("x-amz-request-id", outcome.request_id), ("x-amz-id-2", HOST_ID)]
     if response.content_length is None:

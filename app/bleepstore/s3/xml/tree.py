@@ -14,7 +14,7 @@ from collections import deque
 from typing import Any
 
 from bleepstore.domain.errors import MalformedXML, MaxMessageLengthExceeded
-from bleepstore.runtime import Pace
+from bleepstore.runtime import Yielder
 
 DEPTH_MAX = 16
 ELEMENTS_MAX = 2_000  # in a document without a long list
@@ -127,7 +127,7 @@ class _Reader:
         return root
 
     def _feed(self, document: bytes) -> None:
-        pace, silent_bytes = Pace(), 0
+        pace, silent_bytes = Yielder(), 0
         for at in range(0, len(document), PIECE_BYTES):
             told = self._builder.told
             self._parser.feed(document[at : at + PIECE_BYTES])

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from bleepstore.server.http.congestion import is_paced, send_freely_within_machine
+from bleepstore.server.http.congestion import disable_pacing_if_local, is_paced
 from bleepstore.server.http.connection import READABLE, Connection
 from bleepstore.server.http.environ import base_environ
 from bleepstore.server.http.limits import WireLimits
@@ -119,7 +119,7 @@ class Acceptor:
                 _log.warning("accept.exhausted", extra={"error": errno.errorcode.get(error.errno or 0, "?")})
             return error.errno == errno.ECONNABORTED
         if self._is_paced:
-            send_freely_within_machine(sock, address)
+            disable_pacing_if_local(sock, address)
         kind = Connection if self._service.tls is None else SecureConnection
         kind(sock, address, self._base_environ, self._service).start()
         return True

@@ -14,7 +14,7 @@ _FREE = -1
 _BYTES = 8  # per slot
 
 
-class Shares:
+class ConnectionBalancer:
     """Each worker's connection count, in shared memory.
 
     The master creates it before the first fork, assigns each worker a slot, and frees the slot when the worker exits.

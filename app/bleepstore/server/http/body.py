@@ -27,7 +27,7 @@ BRIEF_WAIT_MS = 2
 _CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
-class Wire:
+class BodyReader:
     """The reader for one request body, `environ["bleepstore.body"]`. `length` is the Content-Length, or None."""
 
     def __init__(self, transport: Transport, head: RequestHead, limits: WireLimits) -> None:
@@ -234,7 +234,7 @@ NO_BODY = NoBody()
 class WsgiInput(io.RawIOBase):
     """Adapts a `BodyReader` to `wsgi.input`, for applications that do not use `bleepstore.body`."""
 
-    def __init__(self, wire: Wire | NoBody) -> None:
+    def __init__(self, wire: BodyReader | NoBody) -> None:
         super().__init__()
         self._wire = wire
 

@@ -7,7 +7,7 @@ import re
 from bleepstore.domain.errors import BadRequest, IncompleteBody
 from bleepstore.server.http.header_parser import FIELD_LINE
 from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.min_rate import Pace
+from bleepstore.server.http.min_rate import MinTransferRate
 from bleepstore.server.http.transport import Transport
 
 CHUNK_LINE_MAX_BYTES = 1_024
@@ -27,14 +27,14 @@ class BodySource:
     def __init__(self, transport: Transport, limits: WireLimits) -> None:
         self.transport = transport
         self._limits = limits
-        self._pace: Pace | None = None
+        self._pace: MinTransferRate | None = None
 
     @property
-    def pace(self) -> Pace:
+    def pace(self) -> MinTransferRate:
         """The minimum-rate check. Created on the first wait, because most bodies arrive with the request head."""
         if self._pace is None:
             limits = self._limits
-            self._pace = Pace(limits.body_stall_ms, limits.body_window_ms, limits.body_rate_min_bytes_per_s)
+            self._pace = MinTransferRate(limits.body_stall_ms, limits.body_window_ms, limits.body_rate_min_bytes_per_s)
         return self._pace
 
     def receive(self, max_bytes: int) -> bytes:

@@ -25,7 +25,7 @@ def is_paced(listener: Any) -> bool:
         return False
 
 
-def send_freely_within_machine(sock: Any, address: Any) -> None:
+def disable_pacing_if_local(sock: Any, address: Any) -> None:
     """Disable pacing if the client is on this machine, that is, if it connected to its own `address`."""
     if _OPTION is not None and isinstance(address, tuple):
         with contextlib.suppress(OSError):  # on failure the connection still works, only more slowly

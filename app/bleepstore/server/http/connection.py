@@ -16,16 +16,16 @@ from time import monotonic
 from typing import Any
 
 from bleepstore.domain.errors import InternalError, RequestTimeout, S3Error
-from bleepstore.s3.outcome import PLAIN, Repeat
+from bleepstore.s3.outcome import PLAIN, CachedResponse
 from bleepstore.s3.response import SentBody
 from bleepstore.s3.routing.routed import Incoming, Routed
-from bleepstore.server.http.body import NO_BODY, NoBody, Wire
+from bleepstore.server.http.body import NO_BODY, BodyReader, NoBody
 from bleepstore.server.http.environ import make_environ
 from bleepstore.server.http.error_responses import render_error
-from bleepstore.server.http.head_cache import Remembered
-from bleepstore.server.http.head_template import Samples
+from bleepstore.server.http.head_cache import CachedHead
+from bleepstore.server.http.head_template import TemplateMatcher
 from bleepstore.server.http.min_rate import TooSlow
-from bleepstore.server.http.parser import HeadReader, RequestHead, check_arriving, refused_request
+from bleepstore.server.http.parser import HeadReader, RequestHead, check_arriving, method_and_path
 from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, Disconnected, TimedOut
 from bleepstore.server.http.response import Response, render_cached
 from bleepstore.server.http.transport import Transport
@@ -69,8 +69,8 @@ class Connection:
         self._service = service
         self._transport = Transport(sock, service.next_tick, is_secure=False)
         self._heads = HeadReader(service.limits)
-        self._templates = Samples()
-        self._early: tuple[bytes, Remembered] | None = None  # a request head parsed before its greenlet started
+        self._templates = TemplateMatcher()
+        self._early: tuple[bytes, CachedHead] | None = None  # a request head parsed before its greenlet started
         self._watcher: Any = None
         self.idle_since: float | None = monotonic()
         self.requests_served = 0
@@ -142,7 +142,7 @@ class Connection:
             service.greenlets.run(partial(self._serve, partial(self._send_rest, cached, data, sent)))
         return True
 
-    def _read_single(self, block: bytes) -> Remembered | None:
+    def _read_single(self, block: bytes) -> CachedHead | None:
         """Parse a GET or HEAD without a body. Return None for any other request, and for an invalid request head."""
         if block[:4] not in _READS or b"\r\n\r\n" in block:
             return None
@@ -160,7 +160,7 @@ class Connection:
         routed = self._route(block, head, NO_BODY)
         if routed is not None and service.short_way is not None:
             self._templates.learn(block, head, routed, service.short_way.alike)
-        return Remembered(head, routed)
+        return CachedHead(head, routed)
 
     def _begin(self) -> None:
         """Serve the request whose first bytes are buffered."""
@@ -227,7 +227,7 @@ class Connection:
             return False
         self._transport.take(len(block) + 4)
         has_body = head.content_length is not None or head.is_chunked
-        wire = Wire(self._transport, head, self._service.limits) if has_body else NO_BODY
+        wire = BodyReader(self._transport, head, self._service.limits) if has_body else NO_BODY
         keeps = self._respond(block, head, wire, read, cache_missed=cache_missed)
         self.requests_served += 1
         self._service.requests_served += 1
@@ -238,7 +238,7 @@ class Connection:
         return keeps
 
     def _respond(
-        self, block: bytes, head: RequestHead, wire: Wire | NoBody, read: Remembered | None, *, cache_missed: bool
+        self, block: bytes, head: RequestHead, wire: BodyReader | NoBody, read: CachedHead | None, *, cache_missed: bool
     ) -> bool:
         """Run the application and send its response. Return whether the connection can be reused.
 
@@ -264,7 +264,7 @@ class Connection:
             if close is not None:
                 close()
 
-    def _route(self, block: bytes, head: RequestHead, wire: Wire | NoBody) -> Routed | None:
+    def _route(self, block: bytes, head: RequestHead, wire: BodyReader | NoBody) -> Routed | None:
         """Return the route of an S3 request, or None if routing is left to the WSGI path."""
         short_way = self._service.short_way
         routed = None if short_way is None else short_way.route(head.method, head.target, head.fields)
@@ -278,7 +278,7 @@ class Connection:
         if service.short_way is not None and service.short_way.takes(routed):
             service.head_cache.note(block, head, routed, service.short_way.prove)
 
-    def _run(self, head: RequestHead, wire: Wire | NoBody, routed: Routed | None, response: Response) -> Any:
+    def _run(self, head: RequestHead, wire: BodyReader | NoBody, routed: Routed | None, response: Response) -> Any:
         """Run the application on the fast path or through WSGI, and return the response body."""
         service, protocols = self._service, self._protocols[head.minor_version]
         if routed is not None and service.short_way is not None and service.short_way.takes(routed):
@@ -287,24 +287,24 @@ class Connection:
             return service.short_way.answer(incoming, response.start_response, routed)
         # The shared NO_BODY has no connection, so long-running work could not detect a client disconnect.
         if wire is NO_BODY:
-            wire = Wire(self._transport, head, service.limits)
+            wire = BodyReader(self._transport, head, service.limits)
         environ = make_environ(self._base_environ, head, wire, self._peer)
         environ["bleepstore.routed"], environ["bleepstore.protocols"] = routed, protocols
         return service.application(environ, response.start_response)
 
-    def _cached_response(self, head: RequestHead, routed: Routed) -> Repeat | None:
+    def _cached_response(self, head: RequestHead, routed: Routed) -> CachedResponse | None:
         """Return the cached response, or None if there is none or this is not an HTTP/1.1 keep-alive connection."""
         service = self._service
         if service.short_way is None or service.is_stopping or not head.keeps_alive or head.minor_version == 0:
             return None
         return service.short_way.repeat(routed, head.fields, self._peer[0])
 
-    def _send_cached(self, cached: Repeat) -> bool:
+    def _send_cached(self, cached: CachedResponse) -> bool:
         """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""
         data = render_cached(cached)
         return self._send_rest(cached, data, self._send_at_once(cached, data))
 
-    def _send_at_once(self, cached: Repeat, data: bytes) -> int:
+    def _send_at_once(self, cached: CachedResponse, data: bytes) -> int:
         """Send as much as the kernel accepts without waiting, and return the number of bytes sent.
 
         Raises: Disconnected, after recording the response as finished.
@@ -315,7 +315,7 @@ class Connection:
             cached.finish(0, has_waited=True)
             raise
 
-    def _send_rest(self, cached: Repeat, data: bytes, sent: int) -> bool:
+    def _send_rest(self, cached: CachedResponse, data: bytes, sent: int) -> bool:
         """Finish sending a cached response after its first `sent` bytes. Return whether the connection can be reused."""
         has_waited = sent < len(data)
         try:
@@ -395,7 +395,7 @@ class Connection:
 
     def _reject_head(self, error: S3Error) -> None:
         self._service.note_rejected("head_timeout" if isinstance(error, RequestTimeout) else "bad_request")
-        method, path = refused_request(self._transport.peek())
+        method, path = method_and_path(self._transport.peek())
         self._reject(error, method, path)
         self._linger()
 

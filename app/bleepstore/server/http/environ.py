@@ -7,7 +7,7 @@ import sys
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from bleepstore.server.http.body import NoBody, Wire, WsgiInput
+from bleepstore.server.http.body import BodyReader, NoBody, WsgiInput
 from bleepstore.server.http.parser import RequestHead
 
 
@@ -31,7 +31,9 @@ def base_environ(
     }
 
 
-def make_environ(base: dict[str, Any], head: RequestHead, wire: Wire | NoBody, peer: tuple[str, str]) -> dict[str, Any]:
+def make_environ(
+    base: dict[str, Any], head: RequestHead, wire: BodyReader | NoBody, peer: tuple[str, str]
+) -> dict[str, Any]:
     """Return the environ of one request. `peer` is the client's (address, port)."""
     path, _, query = _origin_form(head.target).partition("?")
     environ = dict(base)

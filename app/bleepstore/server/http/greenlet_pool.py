@@ -14,17 +14,17 @@ from typing import Any
 
 from greenlet import getcurrent, greenlet
 
-RUNNERS_KEPT_MAX = 256
+IDLE_GREENLETS_MAX = 256
 
 _switch = greenlet.switch  # gevent's own switch checks for hooks that a pooled greenlet does not have
 
 
-class Runners:
+class GreenletPool:
     """One worker's pool of greenlets. `hub` is the gevent hub, to which each greenlet returns when it is done."""
 
     def __init__(self, hub: Any) -> None:
         self._hub = hub
-        self._shelf: list[greenlet] = []
+        self._idle: list[greenlet] = []
         # The function for a new greenlet. If passed as an argument, it would stay alive as long as the greenlet.
         self._first: Callable[[], object] = _nothing
 
@@ -33,27 +33,27 @@ class Runners:
 
         Call this only from an event loop callback, because the greenlet switches back to the hub, not to the caller.
         """
-        shelf = self._shelf
-        if shelf:
-            shelf.pop().switch(function)
+        idle = self._idle
+        if idle:
+            idle.pop().switch(function)
         else:
             self._first = function
             greenlet(self._serve, self._hub).switch()
 
     def _serve(self) -> None:
-        shelf, hub, this = self._shelf, self._hub, getcurrent()
+        idle, hub, this = self._idle, self._hub, getcurrent()
         function, self._first = self._first, _nothing
         while True:
             try:
                 function()
             except BaseException:
                 hub.handle_error(function, *sys.exc_info())
-            if len(shelf) >= RUNNERS_KEPT_MAX:
+            if len(idle) >= IDLE_GREENLETS_MAX:
                 return
             # An idle greenlet must not keep a connection or a request's context variables alive.
             this.gr_context = None
             del function
-            shelf.append(this)
+            idle.append(this)
             function = _switch(hub)
 
 

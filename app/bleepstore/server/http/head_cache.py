@@ -25,14 +25,14 @@ ADMIT_ONE_IN = 8
 WINDOW = 4_096  # the hit rate is evaluated again after this many misses
 
 
-class Remembered(NamedTuple):
+class CachedHead(NamedTuple):
     """A parsed request head. `routed` holds its route and parsed signature, or is None if the route is unknown."""
 
     head: RequestHead
     routed: Routed | None
 
 
-class RememberedHeads:
+class HeadCache:
     """One worker's cache of request heads. A head is cached the second time that it arrives.
 
     There are two generations. A hit in the old generation moves the head to the young one. When the young generation is
@@ -41,15 +41,15 @@ class RememberedHeads:
     """
 
     def __init__(self) -> None:
-        self._young: dict[bytes, Remembered] = {}
-        self._old: dict[bytes, Remembered] = {}
+        self._young: dict[bytes, CachedHead] = {}
+        self._old: dict[bytes, CachedHead] = {}
         self._young_bytes = 0
         # A two-way hash table of recently seen hashes, indexed by their low bits. Untouched pages use no memory.
         self._seen = memoryview(mmap(-1, SEEN_MAX * 8, MAP_PRIVATE | MAP_ANONYMOUS)).cast("q")
         self._hits = self._misses = 0  # in this window; a miss counts only for a head that was seen before
         self._is_useful = True
 
-    def find(self, block: bytes) -> Remembered | None:
+    def find(self, block: bytes) -> CachedHead | None:
         """Return the cached head, or None. `block` is the raw request head without its final empty line."""
         found = self._young.get(block)
         if found is None:
@@ -77,7 +77,7 @@ class RememberedHeads:
             return
         proved = prove(routed, head.fields)
         if proved is not None:
-            self._keep(block, Remembered(head, proved))
+            self._keep(block, CachedHead(head, proved))
 
     def _admits(self) -> bool:
         self._misses += 1
@@ -86,7 +86,7 @@ class RememberedHeads:
             self._hits = self._misses = 0
         return self._is_useful or self._misses % ADMIT_ONE_IN == 0
 
-    def _keep(self, block: bytes, cached: Remembered) -> None:
+    def _keep(self, block: bytes, cached: CachedHead) -> None:
         self._young[block] = cached
         self._young_bytes += len(block) + PARSED_BYTES
         if self._young_bytes >= GENERATION_MAX_BYTES:

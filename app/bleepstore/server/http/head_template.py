@@ -12,8 +12,8 @@ from collections.abc import Callable
 from bleepstore.auth.parsed_signature import INVOCATION_ID
 from bleepstore.auth.signature_parser import SIGNATURE_CHARS
 from bleepstore.s3.request import Headers
-from bleepstore.s3.routing.routed import Routed, RoutedAlike
-from bleepstore.server.http.head_cache import Remembered
+from bleepstore.s3.routing.routed import Routed, TemplateRouter
+from bleepstore.server.http.head_cache import CachedHead
 from bleepstore.server.http.parser import RequestHead
 
 LINE_MAX_CHARS = 2_048
@@ -23,7 +23,7 @@ _PLAIN_TARGET = re.compile(r"[A-Za-z0-9\-._~/]++(?:\?[!-\"$-~]*+)?").fullmatch
 _PLAIN_ID = re.compile(r"[A-Za-z0-9\-._~/]++").fullmatch
 
 
-class Sample:
+class HeadTemplate:
     """The head of one signed GET or HEAD request, used as a template for parsing similar requests."""
 
     __slots__ = (
@@ -31,7 +31,7 @@ class Sample:
         "_slices", "_values",
     )  # fmt: skip
 
-    def __init__(self, section: str, head: RequestHead, router: RoutedAlike) -> None:
+    def __init__(self, section: str, head: RequestHead, router: TemplateRouter) -> None:
         """`section` is the raw header section of `head`. It must include x-amz-date and Authorization.
 
         Raises: ValueError if a line has unusual whitespace or a header is repeated.
@@ -62,7 +62,7 @@ class Sample:
         self._slices.append(slice(end, None))
         self._constants = [section[each] for each in self._slices]
 
-    def read(self, block: bytes) -> Remembered | None:
+    def read(self, block: bytes) -> CachedHead | None:
         """Return the parsed head with its route, or None if it does not match the template and needs a full parse.
 
         `block` is the raw request head without its final empty line.
@@ -98,10 +98,10 @@ class Sample:
             return None
         like = self._head
         head = RequestHead(like.method, target, 1, like.names, fields=like.fields.with_values(values))
-        return Remembered(head, routed)
+        return CachedHead(head, routed)
 
 
-class Samples:
+class TemplateMatcher:
     """Holds one connection's `HeadTemplate`, and replaces it when requests stop matching.
 
     The template is replaced after the 1st, 2nd, 4th, 8th … mismatch, so a connection that several clients share does
@@ -111,15 +111,15 @@ class Samples:
     __slots__ = ("_mismatches", "_template")
 
     def __init__(self) -> None:
-        self._template: Sample | None = None
+        self._template: HeadTemplate | None = None
         self._mismatches = 0
 
-    def read(self, block: bytes) -> Remembered | None:
+    def read(self, block: bytes) -> CachedHead | None:
         """Return the parsed head with its route, or None if it needs a full parse."""
         return None if self._template is None else self._template.read(block)
 
     def learn(
-        self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], RoutedAlike | None]
+        self, block: bytes, head: RequestHead, routed: Routed, alike: Callable[[Routed, Headers], TemplateRouter | None]
     ) -> None:
         """Record a request that needed a full parse, and possibly make it the template. `alike` is `FastPath.alike`."""
         if head.minor_version == 0 or "authorization" not in head.fields:
@@ -131,6 +131,6 @@ class Samples:
         if router is None:
             return
         try:
-            self._template = Sample(block.decode("latin-1").partition("\r\n")[2], head, router)
+            self._template = HeadTemplate(block.decode("latin-1").partition("\r\n")[2], head, router)
         except ValueError:
             return

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from bleepstore.server.http.min_rate import Pace
+from bleepstore.server.http.min_rate import MinTransferRate
 
 if TYPE_CHECKING:
     from bleepstore.config import Config
@@ -42,9 +42,9 @@ class WireLimits:
     fresh_grace_ms: int = 1_000  # how long a stopping worker waits for the first request of a new connection
     evictable_after_ms: int = 1_000  # a full worker may close connections that have been idle for this long
 
-    def send_pace(self) -> Pace:
+    def send_pace(self) -> MinTransferRate:
         """Return a new minimum-rate check for sending one response."""
-        return Pace(self.send_stall_ms, self.send_stall_ms, self.send_rate_min_bytes_per_s)
+        return MinTransferRate(self.send_stall_ms, self.send_stall_ms, self.send_rate_min_bytes_per_s)
 
 
 def wire_limits(config: Config) -> WireLimits:

@@ -7,7 +7,7 @@ class TooSlow(Exception):
     """The client stalled or fell below the minimum transfer rate."""
 
 
-class Pace:
+class MinTransferRate:
     """Enforces a minimum transfer rate on one client in one direction. Only time spent waiting for the client counts.
 
     The rate is checked separately for each window, so a fast start does not make up for a slow finish. The first window

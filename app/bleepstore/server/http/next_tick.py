@@ -14,7 +14,7 @@ from typing import Any
 from gevent.hub import Waiter
 
 
-class Turns:
+class NextTick:
     """The calls that are waiting for the next iteration of a worker's event loop. `hub` is the gevent hub."""
 
     def __init__(self, hub: Any) -> None:

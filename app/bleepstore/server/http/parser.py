@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 
 from bleepstore.domain.errors import BadRequest, InvalidURI, MethodNotAllowed, S3NotImplemented
-from bleepstore.s3.request import Headers, Names
+from bleepstore.s3.request import HeaderNames, Headers
 from bleepstore.server.http.header_parser import bare_line_end, parse_section, section_too_large
 from bleepstore.server.http.limits import WireLimits
 
@@ -85,7 +85,7 @@ class HeadReader:
                 like.expects_continue, like.keeps_alive, like.fields,
             )  # fmt: skip
         names, values = parse_section(section, self._limits) if section else ((), ())
-        known = _known_names(names) if len(names) <= _KNOWN_NAMES_MAX else Names.of(names)
+        known = _known_names(names) if len(names) <= _KNOWN_NAMES_MAX else HeaderNames.of(names)
         head = RequestHead(method, target, minor_version, names)
         head.fields = Headers.of(known, values)
         _read_framing(head, known)
@@ -95,7 +95,7 @@ class HeadReader:
 
 # Unauthenticated clients can fill this cache, so long lists of names are not cached.
 _KNOWN_NAMES_MAX = 24
-_known_names = lru_cache(maxsize=256)(Names.of)
+_known_names = lru_cache(maxsize=256)(HeaderNames.of)
 
 
 def parse_head(block: bytes, limits: WireLimits) -> RequestHead:
@@ -145,7 +145,7 @@ def parse_request_line(line: str, limits: WireLimits) -> tuple[str, str, int]:
     return method, target, int(version[-1])
 
 
-def refused_request(received: bytes) -> tuple[str, str]:
+def method_and_path(received: bytes) -> tuple[str, str]:
     """Extract (method, path) from a rejected request as far as possible, for use in the error response."""
     words = received.lstrip(b"\r\n").partition(b"\r\n")[0].decode("latin-1").split(" ")
     if len(words) < 2 or not _METHOD.fullmatch(words[0]):
@@ -165,7 +165,7 @@ def _check_form(method: str, target: str) -> None:
         raise InvalidURI
 
 
-def _read_framing(head: RequestHead, names: Names) -> None:
+def _read_framing(head: RequestHead, names: HeaderNames) -> None:
     """Set the framing fields of `head` from its headers. Raises: BadRequest, S3NotImplemented."""
     fields = head.fields
     if names.are_unique and not names.may_frame:

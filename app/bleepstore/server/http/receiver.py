@@ -18,7 +18,7 @@ from typing import Any
 
 from gevent import socket
 
-from bleepstore.server.http.min_rate import Pace
+from bleepstore.server.http.min_rate import MinTransferRate
 
 RECEIVE_MAX_BYTES = 1 << 20  # the limit for one recv of a body; larger reads only cost memory
 # Large enough to receive a request head and an inline-sized body in one call.
@@ -131,7 +131,7 @@ class Receiver:
             left -= len(pieces[-1])
         return pieces[0] if len(pieces) == 1 else b"".join(pieces)
 
-    def receive_paced(self, max_bytes: int, pace: Pace) -> bytes:
+    def receive_paced(self, max_bytes: int, pace: MinTransferRate) -> bytes:
         """Like `receive`, but wait as long as the client meets the minimum rate. Raises: TooSlow, Disconnected."""
         while True:
             began = monotonic()
@@ -144,7 +144,7 @@ class Receiver:
                 pace.note(monotonic() - began, len(received))
             return received
 
-    def fill_paced(self, pace: Pace) -> bool:
+    def fill_paced(self, pace: MinTransferRate) -> bool:
         """Like `fill`, but wait as long as the client meets the minimum rate. Raises: TooSlow, Disconnected."""
         received = self.receive_paced(HEAD_RECEIVE_BYTES, pace)
         self._data, self._at = self._data[self._at :] + received, 0
@@ -152,7 +152,7 @@ class Receiver:
 
     # -- for threads, not for TLS --------------------------------------------------------------------------------
 
-    def wait_paced(self, pace: Pace, least_bytes: int) -> float:
+    def wait_paced(self, pace: MinTransferRate, least_bytes: int) -> float:
         """Wait on the hub until about `least_bytes` have arrived, or the input has ended. Raises: TooSlow.
 
         Return the seconds waited since the last report to `pace`. The caller reports them together with the bytes that

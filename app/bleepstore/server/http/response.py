@@ -15,12 +15,12 @@ from types import TracebackType
 from typing import Any
 
 from bleepstore.domain.types import FileSpan
-from bleepstore.s3.outcome import Repeat
+from bleepstore.s3.outcome import CachedResponse
 from bleepstore.s3.response import SentBody
-from bleepstore.server.http.body import NoBody, Wire
+from bleepstore.server.http.body import BodyReader, NoBody
 from bleepstore.server.http.error_responses import SERVER_NAME
 from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.min_rate import Pace
+from bleepstore.server.http.min_rate import MinTransferRate
 from bleepstore.server.http.parser import RequestHead
 from bleepstore.server.http.transport import Transport
 
@@ -61,12 +61,12 @@ class Response:
         "keeps_alive",
     )
 
-    def __init__(self, transport: Transport, head: RequestHead, wire: Wire | NoBody, limits: WireLimits) -> None:
+    def __init__(self, transport: Transport, head: RequestHead, wire: BodyReader | NoBody, limits: WireLimits) -> None:
         self._transport = transport
         self._request = head
         self._wire = wire
         self._limits = limits
-        self._pace: Pace | None = None
+        self._pace: MinTransferRate | None = None
         self._status = ""
         self._headers: Sequence[tuple[str, str]] = ()
         self._declared: int | None = None  # the application's Content-Length
@@ -281,7 +281,7 @@ class Response:
         if sent < len(data):
             self._transport.send(data[sent:] if sent else data, self._paced(), more=more)
 
-    def _paced(self) -> Pace:
+    def _paced(self) -> MinTransferRate:
         if self._pace is None:
             self._pace = self._limits.send_pace()
         return self._pace
@@ -317,7 +317,7 @@ class _DateCache:
 http_date = _DateCache()
 
 
-def render_cached(cached: Repeat) -> bytes:
+def render_cached(cached: CachedResponse) -> bytes:
     """Serialise a cached response for an HTTP/1.1 keep-alive connection."""
     before, after, _, _ = cached.described
     return b"".join((_opening_bytes(int(time())), before, cached.outcome.request_id.encode(), after, cached.body))

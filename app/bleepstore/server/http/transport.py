@@ -11,8 +11,8 @@ from typing import Any
 from gevent import socket
 
 from bleepstore import runtime
-from bleepstore.server.http.min_rate import Pace
-from bleepstore.server.http.next_tick import Turns
+from bleepstore.server.http.min_rate import MinTransferRate
+from bleepstore.server.http.next_tick import NextTick
 from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, TLS_RECORD_BYTES, Disconnected, Receiver
 
 SENDFILE_SLICE_BYTES = 1 << 20
@@ -31,7 +31,7 @@ class Transport(Receiver):
 
     __slots__ = ("_next_tick", "_slice_left", "_unyielded")
 
-    def __init__(self, sock: Any, next_tick: Turns, *, is_secure: bool) -> None:
+    def __init__(self, sock: Any, next_tick: NextTick, *, is_secure: bool) -> None:
         super().__init__(sock, is_secure=is_secure)
         self._next_tick = next_tick
         self._unyielded = 0
@@ -53,7 +53,7 @@ class Transport(Receiver):
         except OSError as error:
             raise Disconnected from error
 
-    def send(self, data: bytes | memoryview, pace: Pace, *, more: bool = False) -> None:
+    def send(self, data: bytes | memoryview, pace: MinTransferRate, *, more: bool = False) -> None:
         """Send all of `data`. With `more`, the kernel may hold it back to share a segment with the data that follows.
 
         Raises: TooSlow, Disconnected.
@@ -67,7 +67,7 @@ class Transport(Receiver):
             self._yield_if_due(sent)
             view = view[sent:]
 
-    def send_file_some(self, fd: int, offset: int, count: int, pace: Pace) -> int:
+    def send_file_some(self, fd: int, offset: int, count: int, pace: MinTransferRate) -> int:
         """Send some of the bytes [offset, offset + count) of a file with sendfile. Not for TLS.
 
         Return how many were sent, or 0 if the file ends before `offset`.
@@ -114,7 +114,7 @@ class Transport(Receiver):
         except OSError as error:
             raise Disconnected from error
 
-    def _wait_writable(self, pace: Pace) -> None:
+    def _wait_writable(self, pace: MinTransferRate) -> None:
         """Wait until the socket has room again. That counts as progress, because earlier data must have been sent."""
         while True:
             began = monotonic()

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Any, Protocol
 import gevent
 from gevent.event import Event
 
-from bleepstore.server.http.greenlet_pool import Runners
-from bleepstore.server.http.head_cache import RememberedHeads
+from bleepstore.server.http.greenlet_pool import GreenletPool
+from bleepstore.server.http.head_cache import HeadCache
 from bleepstore.server.http.limits import WireLimits
-from bleepstore.server.http.next_tick import Turns
+from bleepstore.server.http.next_tick import NextTick
 
 if TYPE_CHECKING:
-    from bleepstore.s3.fast_path import ShortWay
+    from bleepstore.s3.fast_path import FastPath
 
 Application = Callable[[dict[str, Any], Callable[..., Any]], Iterable[bytes]]
 
@@ -49,7 +49,7 @@ class Service:
         application: Application,
         limits: WireLimits,
         tls: ssl.SSLContext | None = None,
-        short_way: ShortWay | None = None,
+        short_way: FastPath | None = None,
         note_connections: Callable[[int], None] | None = None,
         note_rejected: Callable[[str], None] | None = None,
     ) -> None:
@@ -62,9 +62,9 @@ class Service:
         self.is_stopping = False
         self.requests_served = 0
         self.loop = gevent.get_hub().loop
-        self.greenlets = Runners(gevent.get_hub())
-        self.head_cache = RememberedHeads()
-        self.next_tick = Turns(gevent.get_hub())
+        self.greenlets = GreenletPool(gevent.get_hub())
+        self.head_cache = HeadCache()
+        self.next_tick = NextTick(gevent.get_hub())
         self._connections: set[ManagedConnection] = set()
         self.is_empty = Event()
         self.is_empty.set()

@@ -28,7 +28,7 @@ from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.local import files
 from bleepstore.storage.local.cached_open import open_cached
 from bleepstore.storage.local.directories import LocalDirectories
-from bleepstore.storage.local.files import answering
+from bleepstore.storage.local.files import as_s3_errors
 from bleepstore.storage.local.temp_dir import remove_dead
 from bleepstore.storage.local.writer import LocalWriter
 
@@ -93,7 +93,7 @@ class LocalStorage(ObjectStorage):
         Raises: ServiceUnavailable if the directory is missing and cannot be created.
         """
         try:
-            with answering():
+            with as_s3_errors():
                 self._place.open()
         except (SlowDown, ServiceUnavailable) as error:
             if not self._place.is_open:
@@ -104,7 +104,7 @@ class LocalStorage(ObjectStorage):
         self._probed_at = None
 
     def is_current(self) -> bool:
-        with answering():
+        with as_s3_errors():
             return self._place.is_current()
 
     def check(self) -> Health:
@@ -133,7 +133,7 @@ class LocalStorage(ObjectStorage):
         return Health(ok=True)
 
     def read_mark(self) -> bytes | None:
-        with answering():
+        with as_s3_errors():
             try:
                 with open(self._place.mark, "rb") as file:
                     return file.read(MARK_MAX_BYTES)
@@ -167,7 +167,7 @@ class LocalStorage(ObjectStorage):
         fd = open_cached(self._path(ref))
         if fd is None:
             return None
-        with answering():
+        with as_s3_errors():
             return _span(fd, ref, start, length)
 
     def delete(self, ref: BlobRef) -> None:

@@ -16,7 +16,7 @@ from contextlib import contextmanager, suppress
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.base import MARK_NAME, PlaceGone
 from bleepstore.storage.local import files
-from bleepstore.storage.local.temp_dir import HeldDirectory, OwnDirectory
+from bleepstore.storage.local.temp_dir import LockedDirectory, ProcessTempDir
 from bleepstore.util import file_modes
 
 _TRIES_MAX = 10
@@ -34,7 +34,7 @@ class LocalDirectories:
         self.tmp = os.path.join(self.root, "tmp")
         self.mark = os.path.join(self.root, MARK_NAME)
         self._sync_directory = sync_directory
-        self._temp_dir = OwnDirectory(self.tmp)
+        self._temp_dir = ProcessTempDir(self.tmp)
         self._file_mode: int | None = None  # mode of new files under `tmp`
         self._opened: tuple[int, int] | None = None  # device and inode of `blobs`
         self._had_mark = False  # if True and the ownership marker is missing, the storage location has been replaced
@@ -72,7 +72,7 @@ class LocalDirectories:
             for directory in (self.root, self.tmp):
                 self._make(directory)
         # Use a separate temporary directory, because another thread may call `open` or `close` meanwhile.
-        own = HeldDirectory(self.tmp)
+        own = LockedDirectory(self.tmp)
         try:
             files.replace(self.mark, mark, os.path.join(own.path, temporary_name))
         finally:
@@ -110,7 +110,7 @@ class LocalDirectories:
     @contextmanager
     def as_s3_errors(self) -> Iterator[None]:
         """Convert OSError to an S3 error, or to PlaceGone if the storage directory has disappeared."""
-        with files.answering():
+        with files.as_s3_errors():
             try:
                 yield
             except OSError as error:

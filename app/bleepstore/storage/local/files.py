@@ -23,7 +23,7 @@ _ALLOCATE_UNSUPPORTED = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL}
 
 
 @contextmanager
-def answering() -> Iterator[None]:
+def as_s3_errors() -> Iterator[None]:
     """Convert OSError to an S3 error. The message omits the path, because clients see it."""
     try:
         yield
@@ -77,7 +77,7 @@ def create(path: str, mode: int | None = None) -> int:
     directory = os.path.dirname(path)
     mode = file_modes.file_mode(directory) if mode is None else mode
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, mode)
-    file_modes.give(fd, directory)
+    file_modes.inherit_owner(fd, directory)
     return fd
 
 

@@ -29,7 +29,7 @@ _FILE = re.compile(r"[0-9a-f]{32}", re.ASCII)
 _NO_LOCKS = frozenset({errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS})
 
 
-class OwnDirectory:
+class ProcessTempDir:
     """This process's directory for temporary files. Thread-safe.
 
     The directory is created on first use, which is after the fork. `parent` is never created.
@@ -38,7 +38,7 @@ class OwnDirectory:
     def __init__(self, parent: str) -> None:
         self._parent = parent
         self._lock = threading.Lock()
-        self._directory: HeldDirectory | None = None
+        self._directory: LockedDirectory | None = None
 
     def path(self) -> str:
         """Return the directory's path, creating the directory on first use. Raises: OSError, ServiceUnavailable."""
@@ -53,7 +53,7 @@ class OwnDirectory:
         with self._lock:
             current = self._directory
             if current is None or current.path == lost:
-                created = HeldDirectory(self._parent)
+                created = LockedDirectory(self._parent)
                 self._directory = created
                 if current is not None:
                     current.close()
@@ -67,7 +67,7 @@ class OwnDirectory:
                 current.close()
 
 
-class HeldDirectory:
+class LockedDirectory:
     """A new temporary directory that stays locked until `close`.
 
     The lock's descriptor is closed on exec, so programs that this process starts do not inherit the lock.
@@ -157,4 +157,4 @@ def _remove(directory: str) -> int:
     return len(left)
 
 
-__all__ = ["HeldDirectory", "OwnDirectory", "remove_dead"]
+__all__ = ["LockedDirectory", "ProcessTempDir", "remove_dead"]

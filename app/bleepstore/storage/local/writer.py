@@ -83,7 +83,7 @@ class LocalWriter(RoomWriter):
 
     def commit(self) -> BlobRef:
         fd = self._open_fd()
-        with files.answering():
+        with files.as_s3_errors():
             self._write_rest(fd)
             if self._allocated_bytes > self._size_bytes:
                 os.ftruncate(fd, self._size_bytes)
@@ -114,7 +114,7 @@ class LocalWriter(RoomWriter):
         buffer, fd = self._buffer, self._open_fd()
         if buffer is None or not count:
             return
-        with files.answering():
+        with files.as_s3_errors():
             if self._size_bytes + count > self._allocated_bytes:
                 self._storage.require_space(0)
             self._write_all(fd, buffer[:count])

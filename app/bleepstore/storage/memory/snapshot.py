@@ -27,7 +27,7 @@ from typing import BinaryIO, Final
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import MARK_MAX_BYTES, MARK_NAME, PlaceGone
-from bleepstore.storage.local.files import answering, create, exists, files, sync_directory, unlink
+from bleepstore.storage.local.files import as_s3_errors, create, exists, files, sync_directory, unlink
 from bleepstore.util import file_modes
 
 MAGIC: Final = b"bleepstore memory 1\n"
@@ -56,7 +56,7 @@ class Snapshot:
 
         Raises: SlowDown, ServiceUnavailable.
         """
-        with answering():
+        with as_s3_errors():
             file_modes.make_directories(self._directory)
             self._opened = self._identity()
             self._tidy_up()
@@ -66,7 +66,7 @@ class Snapshot:
 
     def is_current(self) -> bool:
         """Return whether the directory is still the one that was opened. Raises: ServiceUnavailable."""
-        with answering():
+        with as_s3_errors():
             return self._opened in (None, self._identity())
 
     def require(self) -> None:
@@ -76,7 +76,7 @@ class Snapshot:
 
     def exists(self) -> bool:
         """Raises: ServiceUnavailable."""
-        with answering():
+        with as_s3_errors():
             return exists(self._path)
 
     def write(self, blobs: Iterable[Blob]) -> None:
@@ -92,14 +92,14 @@ class Snapshot:
         """
         if not self.exists():
             return
-        with answering(), _damage_as_s3_error(self._path), open(self._path, "rb") as file:
+        with as_s3_errors(), _damage_as_s3_error(self._path), open(self._path, "rb") as file:
             if file.read(len(MAGIC)) != MAGIC:
                 raise ValueError
             yield from _blobs(file)
 
     def read_mark(self) -> bytes | None:
         """Return the ownership marker, or None if it or the snapshot is missing. Raises: ServiceUnavailable."""
-        with answering():
+        with as_s3_errors():
             if not exists(self._path) or not exists(self._mark_path):
                 return None
             with open(self._mark_path, "rb") as file:
@@ -112,7 +112,7 @@ class Snapshot:
     def _replace(self, path: str, write: Callable[[BinaryIO], object]) -> None:
         self.require()
         temporary = f"{path}.{secrets.token_hex(8)}.tmp"
-        with answering():
+        with as_s3_errors():
             if self._opened is None:
                 file_modes.make_directories(self._directory)
             try:

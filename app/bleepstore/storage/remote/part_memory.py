@@ -46,7 +46,7 @@ class PartMemory:
         self._monotonic = monotonic
         self._changed = threading.Condition()
         self._used_bytes = 0
-        self._resting: dict[int, IdleWriter] = {}  # keyed by `id`, longest idle first
+        self._idle: dict[int, IdleWriter] = {}  # keyed by `id`, longest idle first
         self._free: list[memoryview] = []
 
     @property
@@ -67,16 +67,16 @@ class PartMemory:
                 left_s = deadline_s - self._monotonic()
                 if left_s <= 0:
                     raise SlowDown("The storage service accepts data too slowly. Please reduce your request rate.")
-                if not self._resting and self._used_bytes + size_bytes > self._limit_bytes:
+                if not self._idle and self._used_bytes + size_bytes > self._limit_bytes:
                     self._changed.wait(left_s)
 
     def take_at_once(self, size_bytes: int) -> memoryview | None:
         """Return a buffer without waiting, or None if no memory is free and no idle writer can release any."""
         while not self._claim(size_bytes):
             with self._changed:
-                if not self._resting:
+                if not self._idle:
                     return None
-                victim = self._resting.pop(next(iter(self._resting)))
+                victim = self._idle.pop(next(iter(self._idle)))
             try:
                 victim.spill()
             except OSError:
@@ -100,12 +100,12 @@ class PartMemory:
     def mark_idle(self, writer: IdleWriter) -> None:
         """Record that a writer holds memory while it waits for its client."""
         with self._changed:
-            self._resting[id(writer)] = writer
+            self._idle[id(writer)] = writer
             self._changed.notify_all()
 
     def mark_active(self, writer: IdleWriter) -> None:
         with self._changed:
-            self._resting.pop(id(writer), None)
+            self._idle.pop(id(writer), None)
 
     def _claim(self, size_bytes: int) -> bool:
         with self._changed:

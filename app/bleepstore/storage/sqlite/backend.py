@@ -26,7 +26,7 @@ from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import BlobInfo, BlobMissing, ObjectStorage
 from bleepstore.storage.local import files as local_files
 from bleepstore.storage.local.backend import new_reference
-from bleepstore.storage.local.temp_dir import OwnDirectory, remove_dead
+from bleepstore.storage.local.temp_dir import ProcessTempDir, remove_dead
 from bleepstore.storage.remote.probe import Probe
 from bleepstore.storage.sqlite import marker
 from bleepstore.storage.sqlite.database import (
@@ -34,8 +34,8 @@ from bleepstore.storage.sqlite.database import (
     CHUNKS_MAX,
     PAGES_PER_CHUNK,
     Database,
+    as_s3_errors,
     chunk_id,
-    failing,
     rows,
 )  # fmt: skip
 from bleepstore.storage.sqlite.writer import SqliteWriter
@@ -49,7 +49,7 @@ READERS_MAX_S: Final = 900  # how long an open body stays readable after its blo
 SCAN_PAGE: Final = 1_000
 REAPED_CHUNKS_MAX: Final = 64  # chunks deleted in one transaction
 REAPED_BLOBS_MAX: Final = 100  # blobs removed in one call of `_reap`
-SAFE_FOR_SEVERAL: Final = 3_051_003  # older SQLite may corrupt a log that several processes write
+SAFE_FOR_MULTIPLE_WRITERS: Final = 3_051_003  # older SQLite may corrupt a log that several processes write
 
 
 class SqliteStorage(ObjectStorage):
@@ -72,13 +72,13 @@ class SqliteStorage(ObjectStorage):
         now_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        self.shared = apsw.SQLITE_VERSION_NUMBER >= SAFE_FOR_SEVERAL
+        self.shared = apsw.SQLITE_VERSION_NUMBER >= SAFE_FOR_MULTIPLE_WRITERS
         self.garbage_grace_s = garbage_grace_s
         self._readers_max_ms = int(readers_max_s * 1_000)
         self._now_ms = now_ms
         self._database = Database(path)
         self._owners = f"{self._database.path}.writers"
-        self._own = OwnDirectory(self._owners)
+        self._own = ProcessTempDir(self._owners)
         self._space = local_files.Space(os.path.dirname(self._database.path), reserve_bytes, monotonic)
         self._probe = Probe(self._try_write, str)
 
@@ -176,7 +176,7 @@ class SqliteStorage(ObjectStorage):
     def clean_up(self) -> int:
         with self._database.reading() as connection:
             owners = [row[0] for row in rows(connection, "SELECT DISTINCT owner FROM blobs WHERE owner IS NOT NULL")]
-        with failing():
+        with as_s3_errors():
             remove_dead(self._owners)
             dead = [owner for owner in owners if not os.path.isdir(os.path.join(self._owners, owner))]
         left = [row for owner in dead for row in self._unfinished(owner) if self._abandon(row)]
@@ -190,7 +190,7 @@ class SqliteStorage(ObjectStorage):
 
     def require_space(self, size_bytes: int) -> None:
         """Check that `size_bytes` can be written without using up the reserve. Raises: SlowDown."""
-        with failing():
+        with as_s3_errors():
             self._space.require(size_bytes)
 
     def begin(self, ref: BlobRef, chunk: memoryview) -> int:

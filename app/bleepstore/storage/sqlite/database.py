@@ -22,9 +22,9 @@ import apsw
 
 from bleepstore.domain.errors import InternalError, ServiceUnavailable, SlowDown
 from bleepstore.storage.base import PlaceGone
-from bleepstore.storage.local.files import answering, exists
-from bleepstore.storage.sqlite.open_files import OpenedNames
-from bleepstore.storage.sqlite.wal_check import OwnLog
+from bleepstore.storage.local.files import as_s3_errors as file_errors_as_s3, exists
+from bleepstore.storage.sqlite.open_files import OpenFiles
+from bleepstore.storage.sqlite.wal_check import WalGuard
 from bleepstore.util import file_modes
 
 CHUNK_BYTES: Final = 1 << 20
@@ -73,9 +73,9 @@ class Database:
         self._writer: apsw.Connection | None = None
         self._mutex = threading.Lock()
         self._lock_fd = -1
-        self._log = OwnLog(self._path)
+        self._log = WalGuard(self._path)
         self._log_pages = 0  # pages in the log after the last commit
-        self._files: OpenedNames | None = None  # set while the database is open
+        self._files: OpenFiles | None = None  # set while the database is open
         self.had_marker = False  # once an ownership marker was seen, a missing file is never recreated
 
     @property
@@ -91,7 +91,7 @@ class Database:
 
         Raises: ServiceUnavailable if it is not a usable storage database.
         """
-        with self._mutex, failing():
+        with self._mutex, as_s3_errors():
             if self._writer is not None:
                 return
             if self.had_marker and not exists(self._path):
@@ -102,7 +102,7 @@ class Database:
                 fcntl.flock(lock_fd, fcntl.LOCK_EX)
                 self._log.begin()
                 writer = self._connect_writer()
-                files = OpenedNames(self._path)
+                files = OpenFiles(self._path)
                 self.had_marker = _has_table(writer, "identity")
                 fcntl.flock(lock_fd, fcntl.LOCK_UN)
             except BaseException:
@@ -137,7 +137,7 @@ class Database:
         timer.daemon = True
         timer.start()
         try:
-            with failing():
+            with as_s3_errors():
                 writer.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
         except BaseException:
             # `close` would start another checkpoint, which could not be interrupted.
@@ -152,7 +152,7 @@ class Database:
 
         Raises: ServiceUnavailable, SlowDown.
         """
-        with failing():
+        with as_s3_errors():
             if not exists(self._path):
                 return False
         with self.reading_current_file() as connection:
@@ -171,7 +171,7 @@ class Database:
         # Without a log, the file is complete by itself. `immutable` then keeps SQLite from creating an empty log.
         is_whole = not os.path.exists(f"{os.path.realpath(self._path)}-wal")
         uri = f"file:{quote(self._path)}?mode=ro{'&immutable=1' if is_whole else ''}"
-        with failing():
+        with as_s3_errors():
             self._log.require()
             connection = apsw.Connection(uri, flags=apsw.SQLITE_OPEN_READONLY | apsw.SQLITE_OPEN_URI)
             with closing(connection):
@@ -189,7 +189,7 @@ class Database:
             with self.reading_current_file() as connection:
                 yield connection
             return
-        with failing():
+        with as_s3_errors():
             try:
                 connection = self._readers.pop()
             except IndexError:
@@ -210,7 +210,7 @@ class Database:
         A transaction that is not `durable` becomes durable with the next one that is. Until then a power cut can lose
         it, but only together with all later ones.
         """
-        with self._mutex, failing():
+        with self._mutex, as_s3_errors():
             writer = self._writer
             if writer is None:
                 raise ServiceUnavailable("The storage is closed.")
@@ -315,12 +315,12 @@ def _close(connection: apsw.Connection) -> None:
 
 
 @contextmanager
-def failing() -> Iterator[None]:
+def as_s3_errors() -> Iterator[None]:
     """Convert SQLite and operating system errors into S3 errors.
 
     The messages contain no paths, because clients see them.
     """
-    with answering():
+    with file_errors_as_s3():
         try:
             yield
         except apsw.FullError as error:

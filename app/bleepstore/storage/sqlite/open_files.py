@@ -9,7 +9,7 @@ from collections.abc import Callable
 from bleepstore.util.sqlite_files import FileWatch, identity, log_files
 
 
-class OpenedNames(FileWatch):
+class OpenFiles(FileWatch):
     """Watches SQLite's three files. Create it after opening the database."""
 
     def __init__(self, path: str, monotonic: Callable[[], float] = time.monotonic) -> None:

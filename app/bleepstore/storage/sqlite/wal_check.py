@@ -30,7 +30,7 @@ _STATE_MAX_BYTES = 100
 Position = tuple[str, int]  # the history id and the checkpoint counter
 
 
-class OwnLog:
+class WalGuard:
     """Checks and checkpoints the log of one database. Hold the write lock when calling `begin` or `checkpoint`."""
 
     def __init__(self, path: str) -> None:

@@ -15,7 +15,7 @@ import pytest
 
 from bleepstore.core.archives import download as archives
 from bleepstore.core.archives.download import Tar, Zip
-from bleepstore.domain.archives import Member
+from bleepstore.domain.archives import ArchiveMember
 
 GIB = 1 << 30
 AT_S = 1_700_000_000
@@ -24,7 +24,11 @@ AT_S = 1_700_000_000
 def test_a_zip_of_files_above_4_gib(tmp_path: Path) -> None:
     """The large ones are holes in the file. Only what stands around their bytes is written."""
     writer, path = Zip(), tmp_path / "large.zip"
-    members = [Member("known", 5 * GIB, AT_S), Member("later", 4 * GIB, AT_S), Member("grüße", 3, AT_S)]
+    members = [
+        ArchiveMember("known", 5 * GIB, AT_S),
+        ArchiveMember("later", 4 * GIB, AT_S),
+        ArchiveMember("grüße", 3, AT_S),
+    ]
     with open(path, "wb") as file:
         for member, crc in zip(members, (7, None, zlib.crc32(b"end")), strict=True):
             file.write(writer.begin(member, crc))
@@ -47,7 +51,7 @@ def test_a_zip_of_more_files_than_16_bits_count(monkeypatch: pytest.MonkeyPatch,
     monkeypatch.setattr(archives.tempfile, "tempdir", str(tmp_path))
     writer, packed = Zip(), io.BytesIO()
     for number in range(70_000):
-        member = Member(f"{number}", 1, AT_S)
+        member = ArchiveMember(f"{number}", 1, AT_S)
         packed.write(writer.begin(member, zlib.crc32(b"x")) + b"x" + writer.end(member, zlib.crc32(b"x")))
     packed.writelines(writer.finish())
     with zipfile.ZipFile(packed) as archive:
@@ -57,7 +61,7 @@ def test_a_zip_of_more_files_than_16_bits_count(monkeypatch: pytest.MonkeyPatch,
 
 @pytest.mark.skipif(shutil.which("unzip") is None, reason="needs unzip")
 def test_unzip_understands_a_crc_behind_the_bytes(tmp_path: Path) -> None:
-    writer, member, path = Zip(), Member("dir/late", 4, AT_S), tmp_path / "late.zip"
+    writer, member, path = Zip(), ArchiveMember("dir/late", 4, AT_S), tmp_path / "late.zip"
     crc = zlib.crc32(b"late")
     path.write_bytes(writer.begin(member, None) + b"late" + writer.end(member, crc) + b"".join(writer.finish()))
     assert "No errors detected" in subprocess.check_output(["unzip", "-t", path], text=True)
@@ -66,7 +70,7 @@ def test_unzip_understands_a_crc_behind_the_bytes(tmp_path: Path) -> None:
 @pytest.mark.parametrize("size_bytes", [0, 1, 8 * GIB - 1, 8 * GIB, 50_000 * GIB])
 @pytest.mark.parametrize("name", ["a", "n" * 100, "n" * 101, "grüße", "a/" * 500 + "b"])
 def test_headers_of_a_tar(name: str, size_bytes: int) -> None:
-    header = Tar().begin(Member(name, size_bytes, AT_S), None)
+    header = Tar().begin(ArchiveMember(name, size_bytes, AT_S), None)
     with tarfile.open(fileobj=io.BytesIO(header), mode="r|") as archive:
         found = archive.next()
     assert found is not None

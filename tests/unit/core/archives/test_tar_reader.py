@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 import pytest
 
-from bleepstore.core.archives.extract import TURN_BYTES, _Groups
+from bleepstore.core.archives.extract import YIELD_AFTER_BYTES, _Groups
 from bleepstore.core.archives.tar_reader import (
     COMPRESSED_MAX_BYTES,
     EXTENDED_HEADERS_MAX,
@@ -96,11 +96,11 @@ LONG = {
 @pytest.mark.parametrize("read", [_Groups.headers, _Groups.contents])
 @pytest.mark.parametrize("kind", LONG)
 def test_no_turn_holds_a_thread_for_long(kind: str, read: Callable[[_Groups], object]) -> None:
-    """R-35. Fails if `pass_over` reads to the end, or if a turn does not count headers or skip in steps."""
+    """R-35. Fails if `skip` reads to the end, or if a turn does not count headers or skip in steps."""
     reader = TarReader(LONG[kind], 100 * MIB)
     groups, before_bytes = _Groups(reader, lambda: None), 0
     while read(groups) is not None:
-        assert reader.read_bytes - before_bytes <= TURN_BYTES + 2 * MIB
+        assert reader.read_bytes - before_bytes <= YIELD_AFTER_BYTES + 2 * MIB
         before_bytes = reader.read_bytes
     assert reader.read_bytes == before_bytes > 24 * MIB
 
@@ -120,4 +120,4 @@ def test_a_large_file_is_given_up_when_the_client_has_left() -> None:
 
     with pytest.raises(IncompleteBody):
         read_all()
-    assert groups.reader.read_bytes <= TURN_BYTES + MIB
+    assert groups.reader.read_bytes <= YIELD_AFTER_BYTES + MIB

@@ -13,14 +13,14 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.cli.backup.repo_folder import FolderTarget
+from bleepstore.cli.backup.repo_folder import DirectoryRepository
 from bleepstore.core.backup import format as backup_format
 from bleepstore.core.backup.create import Backup
 from bleepstore.core.backup.format import Manifest
 from bleepstore.core.backup.prune import Pruned, prune
-from bleepstore.core.backup.repo_lock import LAPSE_S, STALE_S, Presence
-from bleepstore.core.backup.repository import BackupError, TargetError
-from bleepstore.core.backup.restore import Reader, Restore, find
+from bleepstore.core.backup.repo_lock import LAPSE_S, STALE_S, RepositoryLock
+from bleepstore.core.backup.repository import BackupError, RepositoryError
+from bleepstore.core.backup.restore import Restore, SnapshotReader, find
 from bleepstore.core.gc import pins
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.maintenance.fsck import fsck
@@ -30,7 +30,7 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.local.backend import LocalStorage
-from bleepstore.storage.multi import Places
+from bleepstore.storage.multi import MultiBackend
 from bleepstore.storage.sqlite.backend import SqliteStorage
 from tests.support.components import require_root
 from tests.unit.core.world import World
@@ -51,7 +51,7 @@ def sqlite(place: Path) -> ObjectStorage:
 
 
 def several(place: Path) -> ObjectStorage:
-    return Places(local(place), {"cold": local(place / "cold"), "a-b": sqlite(place)})
+    return MultiBackend(local(place), {"cold": local(place / "cold"), "a-b": sqlite(place)})
 
 
 def engine(place: Path) -> SqliteStore:
@@ -76,24 +76,24 @@ class Site:
         self.world.storage.close()
         self.metadata.close()
 
-    def target(self) -> FolderTarget:
-        return FolderTarget(str(self.place), makes=True)
+    def target(self) -> DirectoryRepository:
+        return DirectoryRepository(str(self.place), makes=True)
 
-    def begin(self, target: FolderTarget | None = None) -> Backup:
+    def begin(self, target: DirectoryRepository | None = None) -> Backup:
         self.scratches += 1
         scratch = self.root / f"scratch{self.scratches}"
         scratch.mkdir()
         return Backup(self.store, target or self.target(), str(scratch), nothing)
 
-    def back_up(self, target: FolderTarget | None = None, *, keep: int = 0, **options: bool) -> Manifest:
+    def back_up(self, target: DirectoryRepository | None = None, *, keep: int = 0, **options: bool) -> Manifest:
         run = self.begin(target)
         try:
             manifest = run.run(**options)
             if keep:
-                assert not prune(target or self.target(), run.presence, keep, run.tick).must_wait
+                assert not prune(target or self.target(), run.repository_lock, keep, run.tick).must_wait
             return manifest
         finally:
-            run.presence.leave()
+            run.repository_lock.leave()
 
     def sweep(self) -> int:
         self.world.later(1)
@@ -104,7 +104,7 @@ class Site:
         target = self.target()
         self.scratches += 1
         trial = self.root / f"trial{self.scratches}"
-        Reader(target, find(target, snapshot), nothing).check(engine(trial))
+        SnapshotReader(target, find(target, snapshot), nothing).check(engine(trial))
 
     def restore(self, name: str, snapshot: str | None = None, **options: bool) -> World:
         """The restored store, opened and found whole."""
@@ -142,7 +142,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
     made.close()
 
 
-class Interrupting(FolderTarget):
+class Interrupting(DirectoryRepository):
     """Calls something once, before any object's bytes are stored."""
 
     def __init__(self, site: Site, action: Callable[[], object]) -> None:
@@ -226,10 +226,10 @@ def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: Site) -> No
 def test_without_the_hold_another_round_is_made(site: Site, monkeypatch: pytest.MonkeyPatch, why: str) -> None:
     """R-30. A backup that outlasts its hold, and a sweep that asks nobody: the snapshot is of a later moment, and whole."""
     if why == "mutant":
-        monkeypatch.setattr("bleepstore.core.gc.garbage.is_held", lambda *_: False)
-        monkeypatch.setattr("bleepstore.core.gc.pins.Hold.has_lasted", lambda _: False)
+        monkeypatch.setattr("bleepstore.core.gc.garbage.is_pinned", lambda *_: False)
+        monkeypatch.setattr("bleepstore.core.gc.pins.GcPin.has_lasted", lambda _: False)
     else:
-        monkeypatch.setattr("bleepstore.core.backup.create.HOLD_FIRST_S", 0.0)
+        monkeypatch.setattr("bleepstore.core.backup.create.FIRST_PIN_MAX_S", 0.0)
     for number in range(30):
         site.world.put(f"k{number}", os.urandom(100))
 
@@ -245,7 +245,7 @@ def test_without_the_hold_another_round_is_made(site: Site, monkeypatch: pytest.
 
 def test_the_check_for_deleted_blobs_is_what_keeps_a_backup_whole(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """R-30. The mutant that takes any outcome for a copy makes a backup that is found damaged."""
-    monkeypatch.setattr("bleepstore.core.gc.garbage.is_held", lambda *_: False)
+    monkeypatch.setattr("bleepstore.core.gc.garbage.is_pinned", lambda *_: False)
     monkeypatch.setattr("bleepstore.core.backup.create.Backup._save", _careless)
     for number in range(30):
         site.world.put(f"k{number}", os.urandom(100))
@@ -262,10 +262,10 @@ def test_the_check_for_deleted_blobs_is_what_keeps_a_backup_whole(site: Site, mo
 
 def _careless(backup: Backup, blob: object) -> int:
     from bleepstore.core.backup import blob_copy
-    from bleepstore.core.backup.snapshot import needed
+    from bleepstore.core.backup.snapshot import required_blob
 
     try:
-        return blob_copy.save(backup._store.storage, needed(blob), backup._target)
+        return blob_copy.save(backup._store.storage, required_blob(blob), backup._repository)
     except blob_copy.Damaged:
         return 0
 
@@ -273,26 +273,26 @@ def _careless(backup: Backup, blob: object) -> int:
 def test_a_killed_backup_holds_garbage_back_for_two_minutes(site: Site) -> None:
     site.world.put("k", b"bytes")
     site.world.delete("k")
-    assert not pins.hold(site.metadata, "killed", site.world.now_ms())
+    assert not pins.set_pin(site.metadata, "killed", site.world.now_ms())
     assert site.sweep() == 0
-    site.world.later(pins.HOLD_MS / 1_000)
+    site.world.later(pins.PIN_TTL_MS / 1_000)
     assert site.sweep() == 1
 
 
 def test_a_hold_by_a_clock_that_was_ahead_holds_nothing(site: Site) -> None:
-    pins.hold(site.metadata, "ahead", site.world.now_ms() + 86_400_000)
-    assert not pins.is_held(site.metadata, site.world.now_ms())
+    pins.set_pin(site.metadata, "ahead", site.world.now_ms() + 86_400_000)
+    assert not pins.is_pinned(site.metadata, site.world.now_ms())
 
 
 def test_holds_of_two_backups_are_kept_apart(site: Site) -> None:
     now_ms = site.world.now_ms()
     for name in ("one", "two"):
-        pins.hold(site.metadata, name, now_ms)
+        pins.set_pin(site.metadata, name, now_ms)
     pins.release(site.metadata, "one", now_ms)
-    assert pins.is_held(site.metadata, now_ms)
-    assert pins.hold(site.metadata, "two", now_ms + 1)
+    assert pins.is_pinned(site.metadata, now_ms)
+    assert pins.set_pin(site.metadata, "two", now_ms + 1)
     pins.release(site.metadata, "two", now_ms)
-    assert not pins.is_held(site.metadata, now_ms)
+    assert not pins.is_pinned(site.metadata, now_ms)
 
 
 def test_an_unreadable_object_is_named_and_older_backups_stay(site: Site) -> None:
@@ -304,7 +304,7 @@ def test_an_unreadable_object_is_named_and_older_backups_stay(site: Site) -> Non
     run = site.begin()
     with pytest.raises(BackupError, match="1 objects of the store cannot be read"):
         run.run()
-    run.presence.leave()
+    run.repository_lock.leave()
     assert re.fullmatch(rf"bucket/rotten: its MD5 is .* \(blob {blob}\)", run.report.problems[0])
     site.check()
     assert find(site.target(), None) == first
@@ -381,8 +381,8 @@ def test_metadata_alone_and_whole_backups_are_counted_apart(site: Site) -> None:
     site.back_up(has_objects=False)
     second = site.begin()
     alone = second.run(has_objects=False)
-    prune(site.target(), second.presence, 1, second.tick, has_objects=False)
-    second.presence.leave()
+    prune(site.target(), second.repository_lock, 1, second.tick, has_objects=False)
+    second.repository_lock.leave()
     assert backup_format.complete(backup_format.snapshot_files(site.target())) == [first.id, alone.id]
     next(site.root.glob(f"objects/blobs/*/*/{blob}")).unlink()
     site.world.put("other", b"other")
@@ -397,16 +397,16 @@ def test_old_snapshots_stay_while_another_backup_is_at_work(site: Site) -> None:
     site.world.put("k", b"bytes")
     site.back_up()
     site.back_up()
-    other, run = Presence(site.target(), "0a-b"), site.begin()
+    other, run = RepositoryLock(site.target(), "0a-b"), site.begin()
     other.enter(list)
-    assert prune(site.target(), run.presence, 1, run.tick) == Pruned(must_wait=True)
-    run.presence.leave()
+    assert prune(site.target(), run.repository_lock, 1, run.tick) == Pruned(must_wait=True)
+    run.repository_lock.leave()
     assert len(backup_format.complete(backup_format.snapshot_files(site.target()))) == 2
 
 
 def test_a_backup_waits_for_a_deletion_and_not_for_a_dead_one(site: Site) -> None:
     """Whoever died while it deleted is passed over once its file is old."""
-    deleting = Presence(site.target(), "0a-b")
+    deleting = RepositoryLock(site.target(), "0a-b")
     assert deleting.may_delete()
     waits: list[float] = []
 
@@ -416,27 +416,27 @@ def test_a_backup_waits_for_a_deletion_and_not_for_a_dead_one(site: Site) -> Non
         for name in ("0a-b", "0a-b.deletes"):
             os.utime(site.place / "running" / name, (old_s, old_s))
 
-    Presence(site.target(), "0c-d", sleep=end).enter(list)
+    RepositoryLock(site.target(), "0c-d", sleep=end).enter(list)
     assert len(waits) == 1
 
 
 def test_a_backup_that_stood_still_for_too_long_gives_up(site: Site) -> None:
     clock = [0.0]
-    presence = Presence(site.target(), "0a-b", monotonic=lambda: 0.0, wall_s=lambda: clock[0])
-    presence.enter(list)
+    repository_lock = RepositoryLock(site.target(), "0a-b", monotonic=lambda: 0.0, wall_s=lambda: clock[0])
+    repository_lock.enter(list)
     clock[0] = LAPSE_S[0] + 1
     with pytest.raises(BackupError, match="suspended"):
-        presence.renew()
+        repository_lock.renew()
 
 
 def test_two_backups_at_once_are_both_whole(site: Site) -> None:
-    """Their names end alike, and their ids must not. Seen to fail when `Presence.enter` keeps the name."""
+    """Their names end alike, and their ids must not. Seen to fail when `RepositoryLock.enter` keeps the name."""
     for number in range(100):
         site.world.put(f"k{number}", os.urandom(10_000))
     made: list[Manifest] = []
     backups = [site.begin(), site.begin()]
     for number, run in enumerate(backups):
-        run.presence = Presence(site.target(), f"{number}-aaaa")
+        run.repository_lock = RepositoryLock(site.target(), f"{number}-aaaa")
     runs = [threading.Thread(target=lambda run=run: made.append(run.run())) for run in backups]
     for run in runs:
         run.start()
@@ -513,7 +513,7 @@ def test_a_full_target_ends_the_backup_and_harms_no_other(site: Site, monkeypatc
     run = site.begin()
     with monkeypatch.context() as patch:
         patch.setattr("bleepstore.cli.backup.repo_folder.os.write", write)
-        with pytest.raises(TargetError, match="backups: .*: No space left on device"):
+        with pytest.raises(RepositoryError, match="backups: .*: No space left on device"):
             run.run()
     assert find(site.target(), None) == first
     site.check()
@@ -531,7 +531,7 @@ def test_wherever_a_backup_ends_there_is_a_whole_snapshot_or_none(site: Site) ->
         run = site.begin(target)
         try:
             run.run()
-        except TargetError:
+        except RepositoryError:
             pass
         found.append(len(backup_format.complete(backup_format.snapshot_files(site.target()))))
         if found[-1]:
@@ -542,7 +542,7 @@ def test_wherever_a_backup_ends_there_is_a_whole_snapshot_or_none(site: Site) ->
     ]  # the place's owner, this run, five blobs, a piece of metadata, two lists, the manifest
 
 
-class Failing(FolderTarget):
+class Failing(DirectoryRepository):
     """Takes so many files and no more."""
 
     def __init__(self, site: Site, count: int) -> None:
@@ -551,7 +551,7 @@ class Failing(FolderTarget):
 
     def put(self, name: str, pieces: Iterable[bytes], size_bytes: int) -> None:
         if next(self._left) < 0:
-            raise TargetError("the target is full")
+            raise RepositoryError("the target is full")
         super().put(name, pieces, size_bytes)
 
 
@@ -568,10 +568,10 @@ def test_a_target_that_is_gone_is_not_made_anew(site: Site) -> None:
 
 
 def test_a_folder_is_made_but_none_above_it(tmp_path: Path) -> None:
-    with pytest.raises(TargetError, match="Is its disk mounted"):
-        FolderTarget(str(tmp_path / "not mounted" / "backups"), makes=True)
-    with pytest.raises(TargetError, match="does not exist"):
-        FolderTarget(str(tmp_path / "backups"), makes=False)
+    with pytest.raises(RepositoryError, match="Is its disk mounted"):
+        DirectoryRepository(str(tmp_path / "not mounted" / "backups"), makes=True)
+    with pytest.raises(RepositoryError, match="does not exist"):
+        DirectoryRepository(str(tmp_path / "backups"), makes=False)
 
 
 @pytest.mark.full
@@ -592,16 +592,16 @@ def test_an_interrupted_restore_goes_on(site: Site, monkeypatch: pytest.MonkeyPa
     for number in range(40):
         site.world.put(f"k{number}", os.urandom(1_000))
     manifest = site.back_up()
-    read = FolderTarget.get
+    read = DirectoryRepository.get
     numbers = itertools.count(1)
 
-    def get(self: FolderTarget, name: str) -> Iterator[bytes]:
+    def get(self: DirectoryRepository, name: str) -> Iterator[bytes]:
         if name.startswith("objects/") and next(numbers) == 20:
-            raise TargetError("the connection is cut")
+            raise RepositoryError("the connection is cut")
         return read(self, name)
 
     with monkeypatch.context() as patch:
-        patch.setattr(FolderTarget, "get", get)
+        patch.setattr(DirectoryRepository, "get", get)
         with pytest.raises(BackupError):
             site.restore("restored")
     assert not (site.root / "restored" / "metadata.db").exists()
@@ -668,6 +668,6 @@ def test_a_backup_of_a_later_format_is_refused(site: Site) -> None:
 
 
 def test_a_metadata_engine_in_memory_is_refused_with_a_reason(tmp_path: Path) -> None:
-    target = FolderTarget(str(tmp_path / "backups"), makes=True)
+    target = DirectoryRepository(str(tmp_path / "backups"), makes=True)
     with pytest.raises(ServiceUnavailable, match="memory cannot be copied"):
         Backup(World().store, target, str(tmp_path), nothing).run()

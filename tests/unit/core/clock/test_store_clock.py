@@ -177,7 +177,7 @@ def test_a_time_to_come_that_nobody_knows_of_is_left_alone(world: World) -> None
     world.jump(-DAY_S)
     world.later(1)
     world.later(HOUR_S)
-    moment = StoreClock(world.store).look()
+    moment = StoreClock(world.store).read()
     assert moment.was_ahead()
     assert moment.is_past(START_MS + (DAY_S + 30) * 1_000, MINUTE_S)
     assert not moment.is_past(START_MS + 30 * DAY_S * 1_000, MINUTE_S)
@@ -199,19 +199,19 @@ def test_no_grace_means_none(world: World) -> None:
 def test_a_lease_that_a_wrong_clock_wrote_ends_in_time(world: World) -> None:
     lease = world.metadata.lease
     world.jump(30 * DAY_S)
-    assert lease(LEASE, "one", StoreClock(world.store).look().steady_ms, LEASE_TTL_MS)
+    assert lease(LEASE, "one", StoreClock(world.store).read().steady_ms, LEASE_TTL_MS)
     world.jump(-30 * DAY_S)
     world.later(LEASE_TTL_MS / 1_000 - 1)
-    assert not lease(LEASE, "two", StoreClock(world.store).look().steady_ms, LEASE_TTL_MS)
+    assert not lease(LEASE, "two", StoreClock(world.store).read().steady_ms, LEASE_TTL_MS)
     world.later(1)
-    assert lease(LEASE, "two", StoreClock(world.store).look().steady_ms, LEASE_TTL_MS)
+    assert lease(LEASE, "two", StoreClock(world.store).read().steady_ms, LEASE_TTL_MS)
 
 
 # -- it is this clock that saves them ---------------------------------------------------------------------------------
 
 
 def trusts_the_wall_clock(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(StoreClock, "look", lambda self: Moment(now := self._local.wall_ms(), now, (Span(0, 0, True),)))
+    patch.setattr(StoreClock, "read", lambda self: Moment(now := self._local.wall_ms(), now, (Span(0, 0, True),)))
 
 
 def counts_what_nobody_watched(patch: pytest.MonkeyPatch) -> None:
@@ -301,13 +301,13 @@ def test_what_was_noted_is_read_again_and_nonsense_is_not() -> None:
 
 def test_processes_of_one_machine_agree_without_writing_each_time(world: World) -> None:
     one, two = StoreClock(world.store), StoreClock(world.store)
-    one.look()
+    one.read()
     noted = world.metadata.note(NOTE)
     world.unwatched(30)
-    assert one.look() == two.look()
+    assert one.read() == two.read()
     assert world.metadata.note(NOTE) == noted
     world.unwatched(40)
-    assert two.look() == one.look()
+    assert two.read() == one.read()
     assert world.metadata.note(NOTE) != noted
 
 
@@ -334,7 +334,7 @@ def test_an_engine_without_notes_is_watched_by_each_process(world: World) -> Non
             return getattr(world.metadata, name)
 
     clock = StoreClock(dataclasses.replace(world.store, metadata=Plain()))  # type: ignore[arg-type]
-    assert clock.look().steady_ms == START_MS
+    assert clock.read().steady_ms == START_MS
     world.unwatched(30)
     world.jump(DAY_S)
-    assert clock.look().steady_ms == START_MS + 30_000
+    assert clock.read().steady_ms == START_MS + 30_000

@@ -19,7 +19,7 @@ from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.objects import write as objects
-from bleepstore.core.objects.write import Doomed, NewObject
+from bleepstore.core.objects.write import DeleteTarget, NewObject
 from bleepstore.core.store import Limits, Store
 from bleepstore.domain.config.lifecycle import Configuration, Rule
 from bleepstore.domain.errors import ObjectLocked
@@ -65,7 +65,7 @@ class Site:
             for machine in self.running:
                 step_s = LOOK_EVERY_S // len(self.running) if len(self.running) > 1 else HOUR_S
                 self.true_s = min(self.true_s + step_s, end_s)
-                machine.clock.look()
+                machine.clock.read()
 
     def expire_after(self, days: int) -> None:
         rules = Configuration((Rule("expire", True, expiration_days=days),))
@@ -85,7 +85,7 @@ class Machine:
             site.metadata, site.storage, local.stamp_ms, Limits(garbage_grace_s=1_800), local_clock=local
         )
         self.clock = StoreClock(self.store, boot=boot)
-        self.clock.look()
+        self.clock.read()
 
     def put(self, key: str, lock: Lock | None = None, default: Retention | None = None) -> Version:
         new = NewObject(BUCKET, key, OWNER, lock=lock, object_lock=LockConfiguration(default))
@@ -99,7 +99,7 @@ class Machine:
 
     def run_rules(self) -> None:
         runner = LifecycleRunner(self.store, "test")
-        while runner.run(self.clock.look()):
+        while runner.run(self.clock.read()):
             pass
 
     def sweep(self) -> int:
@@ -139,7 +139,7 @@ def test_a_server_that_is_ahead_leaves_the_rules_to_another(site: Site) -> None:
     site.expire_after(1)
     site.later(2 * DAY_S)
     wrong = site.boot(3_650 * DAY_S)
-    assert not LifecycleRunner(wrong.store, "wrong")._take_lease(wrong.clock.look())
+    assert not LifecycleRunner(wrong.store, "wrong")._take_lease(wrong.clock.read())
     wrong.run_rules()
     right.run_rules()
     site.later(HOUR_S)
@@ -205,7 +205,7 @@ def test_a_server_that_is_ahead_ends_no_lock(site: Site, has_looked: bool) -> No
     site.later(4 * MINUTE_S if has_looked else 0)
     with pytest.raises(ObjectLocked):
         machine.delete("k", version.version_id)
-    (outcome,) = objects.delete_objects(machine.store, BUCKET, OWNER, [Doomed("k", version.version_id)])
+    (outcome,) = objects.delete_objects(machine.store, BUCKET, OWNER, [DeleteTarget("k", version.version_id)])
     assert isinstance(outcome, ObjectLocked)
     with pytest.raises(ObjectLocked):
         object_lock.put_retention(machine.store, version, None, None, bypasses_governance=False)
@@ -237,7 +237,7 @@ def test_skew_shortens_no_grace(site: Site, wrong_s: int, deleter: int) -> None:
     """Fails if the wall clocks count as time between two machines, and without LAG_MAX_MS in `State.wall_ms`."""
     site.boot()
     site.later(HOUR_S + 50)
-    site.running[0].clock.look()
+    site.running[0].clock.read()
     site.true_s += 50
     site.boot(wrong_s)
     site.running[deleter].put("k")
@@ -265,7 +265,7 @@ def test_a_restart_with_a_wrong_clock_shortens_no_grace(site: Site) -> None:
 
 
 def lag_s(site: Site, machine: Machine) -> float:
-    return (site.true_ms() - machine.clock.look().date_ms) / 1_000
+    return (site.true_ms() - machine.clock.read().date_ms) / 1_000
 
 
 def test_a_server_that_was_stopped_for_a_month_catches_up_at_once(site: Site) -> None:
@@ -277,7 +277,7 @@ def test_a_server_that_was_stopped_for_a_month_catches_up_at_once(site: Site) ->
 def test_several_that_were_stopped_count_the_month_once(site: Site) -> None:
     one, two = site.boot(), site.boot()
     site.true_s += 30 * DAY_S
-    assert [one.clock.peek().date_ms, one.clock.look().date_ms, two.clock.peek().date_ms] == [site.true_ms()] * 3
+    assert [one.clock.peek().date_ms, one.clock.read().date_ms, two.clock.peek().date_ms] == [site.true_ms()] * 3
 
 
 def test_a_machine_that_was_off_for_minutes_catches_up_by_itself(site: Site) -> None:
@@ -324,7 +324,7 @@ def test_the_clock_of_an_earlier_release_goes_on(site: Site) -> None:
     """Its leases and condemned blobs bear its steady time. Its own note stays, for the servers that still use it."""
     former = json.dumps([5_000, ["boot", 7, START_MS], [[5_000, START_MS, True]]])
     assert site.metadata.put_note(FORMER_NOTE, former, None)
-    moment = site.boot(20 * DAY_S).clock.look()
+    moment = site.boot(20 * DAY_S).clock.read()
     assert (moment.steady_ms, moment.date_ms) == (5_000, START_MS)
     assert site.metadata.note(FORMER_NOTE) == former
 
@@ -350,5 +350,5 @@ def test_beside_a_right_clock_no_wrong_one_makes_time_pass(site: Site, seed: int
         for machine in site.running:
             assert machine.store.date_ms() <= site.true_ms()
             assert machine.store.now_ms() >= site.true_ms() - 2 * LAG_MAX_MS
-            moment = machine.clock.look()
+            moment = machine.clock.read()
             assert max(moment.date_ms, moment.steady_ms) <= site.true_ms()

@@ -9,7 +9,7 @@ import pytest
 from bleepstore.core.encryption import key_checks
 from bleepstore.core.encryption.data_keys import Keys
 from bleepstore.core.encryption.key_checks import NOTE, WrongMasterKey, check
-from bleepstore.domain.encryption import SSE_KMS, SSE_S3, Encryption, Wish
+from bleepstore.domain.encryption import SSE_KMS, SSE_S3, Encryption, EncryptionSpec
 from bleepstore.keys.ring import KeyRing
 from bleepstore.metadata.base import MetadataStore
 from tests.contract.metadata.scene import Scene
@@ -29,7 +29,7 @@ def put(scene: Scene, described: Encryption | None) -> None:
 
 
 def written_with(key: bytes) -> Encryption:
-    return Keys(KeyRing({"main": key})).make(Wish(SSE_S3)).encryption
+    return Keys(KeyRing({"main": key})).make(EncryptionSpec(SSE_S3)).encryption
 
 
 def test_a_name_belongs_to_its_first_key_even_without_objects(scene: Scene) -> None:
@@ -68,7 +68,7 @@ def test_two_keys_of_one_name_are_reported_and_both_can_be_given(
     scene: Scene, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Fails if the ring tries only the key that an object names."""
-    made = [Keys(KeyRing({"main": key})).make(Wish(SSE_S3)) for key in (ONE, TWO)]
+    made = [Keys(KeyRing({"main": key})).make(EncryptionSpec(SSE_S3)) for key in (ONE, TWO)]
     for each in made:
         put(scene, each.encryption)
     check(scene.store, KeyRing({"main": TWO}))
@@ -86,7 +86,7 @@ def test_a_key_of_a_service_may_have_the_same_name(scene: Scene) -> None:
 
 def test_imported_check_values_replace_those_of_the_same_name(scene: Scene) -> None:
     check(scene.store, KeyRing({"main": TWO, "own": THREE}))
-    key_checks.take_over(scene.store, f'{{"main": "{written_with(ONE).wrapped_key}"}}')
+    key_checks.import_check_values(scene.store, f'{{"main": "{written_with(ONE).wrapped_key}"}}')
     with pytest.raises(WrongMasterKey, match="named main, own is"):
         check(scene.store, KeyRing({"main": TWO, "own": ONE}))
     check(scene.store, KeyRing({"main": ONE, "own": THREE}))

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from bleepstore.core.clock.store_clock import StoreClock
-from bleepstore.core.gc.delete_guard import LOG_AGAIN_S, Permission
+from bleepstore.core.gc.delete_guard import LOG_AGAIN_S, DeleteGuard
 from bleepstore.core.gc.garbage import GarbageCollector
-from bleepstore.core.gc.orphans import OrphanHunt
+from bleepstore.core.gc.orphans import OrphanScanner
 from bleepstore.core.gc.sweep import LEASE, LEASE_TTL_MS, Sweeper
 from bleepstore.core.gc.sweep_steps import SweepReport
 from bleepstore.domain.errors import ServiceUnavailable
@@ -97,7 +97,7 @@ def test_nothing_is_condemned_or_deleted_where_it_is_refused_and_the_rest_goes_o
 
 
 def asks_nobody_about_garbage(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(GarbageCollector, "_is_closed", lambda self, name: False)
+    patch.setattr(GarbageCollector, "_is_blocked", lambda self, name: False)
 
 
 def condemns_before_it_asks(patch: pytest.MonkeyPatch) -> None:
@@ -105,13 +105,13 @@ def condemns_before_it_asks(patch: pytest.MonkeyPatch) -> None:
 
 
 def asks_nobody_about_orphans(patch: pytest.MonkeyPatch) -> None:
-    init = OrphanHunt.__init__
+    init = OrphanScanner.__init__
 
-    def trusting(self: OrphanHunt, *args: object) -> None:
+    def trusting(self: OrphanScanner, *args: object) -> None:
         init(self, *args)  # type: ignore[arg-type]
-        self._guard = Permission(dataclasses.replace(self._store, custody=Doubts()))
+        self._guard = DeleteGuard(dataclasses.replace(self._store, custody=Doubts()))
 
-    patch.setattr(OrphanHunt, "__init__", trusting)
+    patch.setattr(OrphanScanner, "__init__", trusting)
 
 
 def asks_nobody_about_uploads(patch: pytest.MonkeyPatch) -> None:
@@ -276,7 +276,7 @@ def test_no_orphan_is_deleted_while_the_metadata_are_damaged(metadata: MetadataS
 
 
 def test_it_is_the_check_of_the_metadata_that_saves_them(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Permission, "may_hunt", lambda self: True)
+    monkeypatch.setattr(DeleteGuard, "may_scan_orphans", lambda self: True)
     with pytest.raises((AssertionError, pytest.fail.Exception)):
         orphans_stay_in_damaged_metadata(MemoryStore())
 
@@ -296,7 +296,7 @@ def test_the_lease_is_kept_while_the_metadata_are_checked(monkeypatch: pytest.Mo
             renewals.clear()
             # The first may have read the clock before it moved. The second has ended when the third begins.
             wait_until(lambda: len(renewals) >= 3, "the lease to be renewed")
-        is_lost.append(world.metadata.lease(LEASE, "two", StoreClock(world.store).look().steady_ms, LEASE_TTL_MS))
+        is_lost.append(world.metadata.lease(LEASE, "two", StoreClock(world.store).read().steady_ms, LEASE_TTL_MS))
         return []
 
     monkeypatch.setattr(world.metadata, "recheck", check_for_two_minutes)

@@ -17,7 +17,7 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.metadata.kv import garbage_check, layout
 from bleepstore.metadata.kv.keyspace import Transaction
-from bleepstore.metadata.kv.rows import Hold, dump_hold
+from bleepstore.metadata.kv.rows import RefCount, dump_ref_count
 from tests.guard import no_safety_net
 from tests.unit.core.world import BUCKET, OWNER, World
 
@@ -49,7 +49,7 @@ def check(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, caplo
 def miscount(world: World, content: bytes, count: int, bucket: str = BUCKET) -> None:
     assert isinstance(world.metadata, MemoryStore)
     tx = Transaction(world.metadata._keyspace, layout.bucket_scope(world.metadata.bucket(bucket).id))
-    tx.put(layout.HOLD + content, dump_hold(Hold(count)))
+    tx.put(layout.REF_COUNT + content, dump_ref_count(RefCount(count)))
     tx.commit()
 
 

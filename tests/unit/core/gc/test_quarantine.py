@@ -12,7 +12,7 @@ from bleepstore.core.clock import store_clock
 from bleepstore.core.gc import quarantine
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.maintenance.fsck import fsck
-from bleepstore.core.maintenance.lost_and_found import BUCKET as LOST_AND_FOUND, salvage
+from bleepstore.core.maintenance.lost_and_found import BUCKET as LOST_AND_FOUND, adopt_orphans
 from bleepstore.core.store import Limits, Store
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Content
@@ -76,12 +76,12 @@ def test_a_clock_that_jumps_does_not_end_a_quarantine(town: Town, loses_clock: b
     """Fails if `Census.conclude` trusts times from before the clock began."""
     blobs = orphans(town, 1)
     sweep(town.store)
-    census = quarantine.Census(town.store, MAIN, store_clock.StoreClock(town.store).look())
+    census = quarantine.Census(town.store, MAIN, store_clock.StoreClock(town.store).read())
     census.add(1, blobs)
     if loses_clock:
         town.metadata.put_note(store_clock.NOTE, "", town.metadata.note(store_clock.NOTE))
     town.jump(30 * DAY_S)
-    assert census.conclude(store_clock.StoreClock(town.store).look())[2] == []
+    assert census.conclude(store_clock.StoreClock(town.store).read())[2] == []
 
 
 def test_an_orphan_whose_row_returns_is_safe_again(town: Town) -> None:
@@ -145,7 +145,7 @@ def test_an_explicit_grace_by_itself_means_no_quarantine(given: dict[str, str], 
     ("blobs", "most"), [(1, 1), (2, 1), (8, 4), (20, 10), (1_000, 10), (20_000, 200), (50_000, 500), (10**9, 500)]
 )
 def test_the_threshold_is_the_documented_one(blobs: int, most: int) -> None:
-    assert quarantine.explicable(blobs) == most
+    assert quarantine.suspension_threshold(blobs) == most
 
 
 def test_what_kills_leave_now_and_then_suspends_nothing(town: Town) -> None:
@@ -197,7 +197,7 @@ def test_fsck_shows_the_quarantine_and_brings_its_blobs_back(town: Town) -> None
     assert [each.kind for each in findings] == ["suspended", "orphan", "orphan", "orphan"]
     assert all("fsck --adopt" in each.detail for each in findings)
     town.later(2 * WEEK_S)
-    assert salvage(town.store, OWNER).salvaged == 3
+    assert adopt_orphans(town.store, OWNER).salvaged == 3
     assert fsck(town.store).findings == []
     assert sweep(town.store).orphans_deleted == 0
     rows = town.metadata.scan_versions(0, 10)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.core.gc.garbage import SLICE_ROWS_MAX
+from bleepstore.core.gc.garbage import BATCH_ROWS_MAX
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.gc.sweep_steps import SweepReport
 from bleepstore.core.store import Store
@@ -127,7 +127,7 @@ def test_many_parts_go_in_slices(world: World) -> None:
     Sweeper(world.store, "test").run_once(lambda report: slices.append(report.blobs_deleted))
     assert slices[-1] == 250
     steps = [after - before for before, after in pairwise(slices)]
-    assert max(steps) <= 2 * SLICE_ROWS_MAX
+    assert max(steps) <= 2 * BATCH_ROWS_MAX
     assert world.blobs() == set()
 
 

@@ -16,7 +16,7 @@ from bleepstore.domain.errors import InternalError, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Content, Health
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.storage.memory.backend import MemoryStorage
-from bleepstore.storage.multi import Places
+from bleepstore.storage.multi import MultiBackend
 from tests.contract.storage_contract import put
 from tests.unit.core.gc.test_sweep_loop import Loop
 from tests.unit.core.world import World, md5
@@ -52,11 +52,11 @@ class Service(MemoryStorage):
 class Town(World):
     def __init__(self, metadata: MetadataStore) -> None:
         self.main, self.cold = MemoryStorage(now_ms=self.now_ms), Service(now_ms=self.now_ms)
-        super().__init__(metadata, Places(self.main, {"cold": self.cold}))
+        super().__init__(metadata, MultiBackend(self.main, {"cold": self.cold}))
         self.store = self.store_over(self.main, cold=self.cold)
 
     def store_over(self, main: MemoryStorage, **named: MemoryStorage) -> Store:
-        storage = Places(main, named) if named else main
+        storage = MultiBackend(main, named) if named else main
         storage.open()
         placement = Placement(storage, [Rule(name) for name in named]) if named else None
         return dataclasses.replace(self.store, storage=storage, placement=placement)
@@ -182,4 +182,4 @@ def test_fsck_names_what_is_on_a_back_end_that_is_away_or_not_configured(town: T
     assert errors == {("unreadable", "bucket/c version null"), ("unreadable", "back end cold")}
     report = fsck(town.store_over(town.main))
     assert [(each.kind, each.where) for each in report.findings] == [("unreadable", "bucket/c version null")]
-    assert "back end cold, which has the bytes, is not configured" in report.findings[0].detail
+    assert "backend cold, which has the bytes, is not configured" in report.findings[0].detail

@@ -14,7 +14,7 @@ from bleepstore.core.placement import Placement, Rule as PlacementRule
 from bleepstore.domain.config.lifecycle import Filter, Rule
 from bleepstore.domain.types import Versioning
 from bleepstore.storage.memory.backend import MemoryStorage
-from bleepstore.storage.multi import Places
+from bleepstore.storage.multi import MultiBackend
 from tests.unit.core.lifecycle.test_worker import DAY_S, expire, keys, remove, rows, rules, run, world  # noqa: F401
 from tests.unit.core.world import BUCKET, World
 
@@ -92,7 +92,7 @@ def test_what_was_refused_and_is_still_due_goes_in_the_next_round(
 def test_an_object_that_changed_since_its_verdict_is_not_moved(body: bytes | None) -> None:
     """Fails if `_is_as_judged` is always true."""
     cold = MemoryStorage()
-    places = Places(MemoryStorage(), {"cold": cold})
+    places = MultiBackend(MemoryStorage(), {"cold": cold})
     world = World(storage=places)
     store = replace(world.store, placement=Placement(places, [PlacementRule("cold", (), "", False, "GLACIER")]))
     world.put_inline("k", b"inline") if body is None else world.put("k", body)

@@ -11,7 +11,7 @@ import pytest
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.objects.versions import put_tags
-from bleepstore.domain.config.lifecycle import DAY_MS, Configuration, Filter, Rule, chosen
+from bleepstore.domain.config.lifecycle import DAY_MS, Configuration, Filter, Rule, due_verdict
 from bleepstore.domain.types import Removal, Upload, Version, Versioning
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
@@ -46,7 +46,7 @@ def expire(days: int = 1, prefix: str = "", **more: object) -> Rule:
 def run(world: World, runner: LifecycleRunner | None = None) -> LifecycleRunner:
     """Carry out what is due, to the end."""
     runner = runner or LifecycleRunner(world.store, "test", monotonic=lambda: world.seconds)
-    while runner.run(runner._clock.look()):
+    while runner.run(runner._clock.read()):
         pass
     return runner
 
@@ -127,7 +127,7 @@ def test_rules_that_are_taken_back_stop_at_once(world: World) -> None:
         world.put_inline(f"{number:03}", b"x")
     world.later(2 * DAY_S)
     runner = LifecycleRunner(world.store, "test", monotonic=lambda: world.seconds)
-    assert runner.run(runner._clock.look())
+    assert runner.run(runner._clock.read())
     left = len(keys(world))
     assert 100 <= left < 250
     lifecycle.delete_configuration(world.store, world.metadata.bucket(BUCKET))
@@ -232,9 +232,11 @@ def test_all_that_is_due_goes_and_nothing_else(world: World, versioning: Version
     runner = LifecycleRunner(world.store, "test", monotonic=lambda: world.seconds)
 
     def due() -> dict[int, Version]:
-        judged = lifecycle.judged_bucket(world.metadata, BUCKET, given, DAY_MS)
+        judged = lifecycle.evaluate_bucket(world.metadata, BUCKET, given, DAY_MS)
         return {
-            each.version.sequence: each.version for each in judged if chosen(each.verdicts, "STANDARD", world.clock_ms)
+            each.version.sequence: each.version
+            for each in judged
+            if due_verdict(each.verdicts, "STANDARD", world.clock_ms)
         }
 
     for _ in range(60):

@@ -23,7 +23,7 @@ from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
 from bleepstore.storage.base import ObjectStorage, name_in
 from bleepstore.storage.memory.backend import MemoryStorage, MemoryWriter
-from bleepstore.storage.multi import Places
+from bleepstore.storage.multi import MultiBackend
 from tests.contract.storage_contract import put, read_all
 from tests.support.faulty import Countdown, Crash, faulty
 from tests.unit.core.world import ALL_PARTS, BUCKET, OWNER, World, md5
@@ -37,7 +37,7 @@ class Town(World):
     def __init__(self, metadata: MetadataStore) -> None:
         self.main, self.cold = MemoryStorage(now_ms=self.now_ms), MemoryStorage(now_ms=self.now_ms)
         self.pauses: list[float] = []
-        super().__init__(metadata, Places(self.main, {"cold": self.cold}))
+        super().__init__(metadata, MultiBackend(self.main, {"cold": self.cold}))
         self.use(self.storage)
         self.metadata.create_bucket(NewBucket(OTHER, OWNER, "us-east-1", self.clock_ms), self.op())
 
@@ -222,7 +222,7 @@ def test_a_row_that_goes_meanwhile_is_no_loss_and_leaves_nothing(town: Town) -> 
     busy = Overwriting(now_ms=town.now_ms)
     busy._blobs = town.main._blobs
     town.main = busy
-    town.storage = Places(busy, {"cold": town.cold})
+    town.storage = MultiBackend(busy, {"cold": town.cold})
     report = town.move(store=town.use(town.storage))
     assert (report.gone, report.wrong) == (1, 0)
     assert town.places() == {"cold"}  # the newer one by the next pass
@@ -234,7 +234,7 @@ def test_a_row_that_goes_meanwhile_is_no_loss_and_leaves_nothing(town: Town) -> 
 def test_a_back_end_that_is_away_for_a_moment_is_waited_for(town: Town) -> None:
     contents = fill(town)
     away = faulty(town.cold, Countdown(2, error=ServiceUnavailable), ["create"])
-    assert town.move(store=town.use(Places(town.main, {"cold": away}))).moved == 4
+    assert town.move(store=town.use(MultiBackend(town.main, {"cold": away}))).moved == 4
     assert town.pauses == [PAUSES_S[0]]
     town.use(town.storage)
     check(town, contents)
@@ -255,7 +255,7 @@ def test_a_back_end_that_is_away_ends_the_run_and_the_next_one_goes_on(town: Tow
     away = Away(now_ms=town.now_ms)
     away._blobs = town.cold._blobs
     with pytest.raises(ServiceUnavailable):
-        town.move(store=town.use(Places(town.main, {"cold": away})))
+        town.move(store=town.use(MultiBackend(town.main, {"cold": away})))
     assert set(town.pauses) == set(PAUSES_S)
     check(town, contents)
     town.use(town.storage)
@@ -269,7 +269,7 @@ def test_a_back_end_that_is_away_ends_the_run_and_the_next_one_goes_on(town: Tow
 def test_a_bucket_stays_where_it_is_when_the_target_takes_no_blobs(town: Town) -> None:
     away = faulty(town.cold, Countdown(1, error=ServiceUnavailable), ["create"])
     with pytest.raises(ServiceUnavailable):
-        town.move(store=town.use(Places(town.main, {"cold": away})))
+        town.move(store=town.use(MultiBackend(town.main, {"cold": away})))
     assert town.store.storage_for(BUCKET) is town.main
 
 
@@ -367,7 +367,7 @@ def test_a_command_that_stood_still_for_days_copies_once_more(town: Town, monkey
     monkeypatch.setattr("bleepstore.core.maintenance.move_copy.time", SimpleNamespace(monotonic=lambda: clock[0]))
     stopped = Stopped(now_ms=town.now_ms)
     stopped._blobs = town.cold._blobs
-    assert town.move(store=town.use(Places(town.main, {"cold": stopped}))).moved == 1
+    assert town.move(store=town.use(MultiBackend(town.main, {"cold": stopped}))).moved == 1
     a_day_passes(town)
     check(town, {"k": b"precious"})
 

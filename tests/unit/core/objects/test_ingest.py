@@ -11,7 +11,7 @@ import pytest
 
 from bleepstore import runtime
 from bleepstore.core.helper_threads import HELPERS_MAX, Helper, Helpers
-from bleepstore.core.objects.ingest import TURN_BYTES, Intake, take_in
+from bleepstore.core.objects.ingest import YIELD_AFTER_BYTES, ReceivedBody, receive_body
 from bleepstore.domain.digests import checksum_of
 from bleepstore.domain.errors import BadDigest, EntityTooLarge, IncompleteBody, SlowDown
 from bleepstore.domain.payload import BytesPayload, Expected
@@ -25,7 +25,7 @@ from tests.unit.core.world import World
 from tests.unit.test_runtime import in_gevent
 
 MIB = 1 << 20
-DATA = random.Random(8).randbytes(TURN_BYTES + 3 * MIB + 7)
+DATA = random.Random(8).randbytes(YIELD_AFTER_BYTES + 3 * MIB + 7)
 
 
 class Arriving:
@@ -79,9 +79,9 @@ def world(request: pytest.FixtureRequest, tmp_path: Path) -> World:
     return World(storage=LocalStorage(str(tmp_path / "objects"), reserve_bytes=0))
 
 
-def take(world: World, payload: Arriving | BytesPayload, **limits: int) -> Intake:
+def take(world: World, payload: Arriving | BytesPayload, **limits: int) -> ReceivedBody:
     limits = {"max_bytes": 1 << 40, "inline_max_bytes": 1_000} | limits
-    return take_in(world.store, world.store.storage, payload, algorithm=None, **limits)
+    return receive_body(world.store, world.store.storage, payload, algorithm=None, **limits)
 
 
 def arriving(data: bytes, pieces: list[int], *, declares: bool = True, **said: str) -> Arriving:
@@ -154,7 +154,9 @@ def test_a_writer_that_fails_leaves_nothing(world: World, fail_at: int, tmp_path
     storage.create = create_faulty  # type: ignore[method-assign,assignment]
     store = World(storage=storage).store
     with pytest.raises(SlowDown):
-        take_in(store, store.storage, BytesPayload(DATA[:5_000]), max_bytes=MIB, inline_max_bytes=0, algorithm=None)
+        receive_body(
+            store, store.storage, BytesPayload(DATA[:5_000]), max_bytes=MIB, inline_max_bytes=0, algorithm=None
+        )
     assert countdown.has_failed
     assert blobs(world) == []
     assert [each for each in tmp_path.glob("objects/tmp/*/*") if each.name != "lock"] == []
@@ -163,7 +165,7 @@ def test_a_writer_that_fails_leaves_nothing(world: World, fail_at: int, tmp_path
 def test_whoever_gave_up_before_a_thread_was_free_is_not_read_for() -> None:
     """Its socket is closed by then, and the descriptor another client's."""
     printed = in_gevent("""
-from bleepstore.core.objects.ingest import take_in
+from bleepstore.core.objects.ingest import receive_body
 from tests.unit.core.objects.test_ingest import MIB, World, arriving, blobs
 world = World()
 payload = arriving(bytes(MIB), [MIB])

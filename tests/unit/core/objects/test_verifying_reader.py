@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from bleepstore.core.objects import read as content
-from bleepstore.core.objects.verifying_reader import Verified, read_whole
+from bleepstore.core.objects.verifying_reader import VerifyingReader, read_whole
 from bleepstore.domain import digests
 from bleepstore.domain.errors import InternalError
 from bleepstore.domain.types import BlobRef, Body, Checksum
@@ -89,7 +89,7 @@ def test_a_composite_checksum_says_nothing_of_the_bytes_and_the_etag_does() -> N
 
 def test_without_anything_to_compare_with_the_body_is_passed_on() -> None:
     body = read_whole(Upstream(DATA), REF, len(DATA), f"{md5(DATA)}-2", None)
-    assert not isinstance(body, Verified)
+    assert not isinstance(body, VerifyingReader)
     assert b"".join(content.chunks(body)) == DATA
 
 

@@ -15,14 +15,14 @@ import pytest
 from bleepstore import runtime
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.ownership.check import PlaceForeign, PlaceMissing
-from bleepstore.core.ownership.delete_gate import Trusting
-from bleepstore.core.ownership.monitor import BEATS_MIN, Custodian
+from bleepstore.core.ownership.delete_gate import OpenDeleteGate
+from bleepstore.core.ownership.monitor import HEARTBEATS_MIN, OwnershipMonitor
 from bleepstore.core.store import Limits, Store
 from bleepstore.domain.errors import BucketAlreadyOwnedByYou, S3Error
 from bleepstore.domain.types import BlobRef, Content, NewBucket, NewVersion
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.engines.memory import MemoryStore
-from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
+from bleepstore.metadata.sqlite.rewrite_checksums import renew_checksums_on_request
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.base import MAIN, PlaceUnavailable
 from bleepstore.storage.local.backend import LocalStorage
@@ -38,7 +38,7 @@ class Server:
         self.metadata, self.folder, self.name = metadata, folder, name
         self.storage = LocalStorage(str(folder))
         self.now_s = 0.0
-        self.custodian = Custodian(
+        self.custodian = OwnershipMonitor(
             metadata, lambda: home, seen_as=f"server {next(numbers)}", adopt=adopt, monotonic=lambda: self.now_s
         )
         self.custodian.add(name, self.storage, str(folder))
@@ -64,7 +64,7 @@ class Server:
     def later(self, beats: int = 1) -> None:
         for _ in range(beats):
             self.now_s += 3_600
-            self.custodian.beat()
+            self.custodian.heartbeat()
 
     def refusal(self) -> str | None:
         self.now_s += 60  # no earlier answer holds
@@ -285,7 +285,7 @@ def test_metadata_from_before_the_first_mark_delete_nothing(databases, blobs: Pa
     with contextlib.closing(sqlite3.connect(tmp_path / "before.db")) as before:
         before.execute("DELETE FROM notes")
         before.commit()
-    reseal_as_told(str(tmp_path / "before.db"))
+    renew_checksums_on_request(str(tmp_path / "before.db"))
     server = Server(databases("a.db"), blobs)
     server.start()
     server.put()
@@ -306,11 +306,11 @@ def test_two_copies_of_one_database_find_each_other_before_either_deletes(
     databases.close("a.db")
     shutil.copy(tmp_path / "a.db", tmp_path / "copy.db")
     first.metadata = databases("a.db")
-    first.custodian._metadata = first.custodian._ledger._metadata = first.metadata  # the same process goes on
+    first.custodian._metadata = first.custodian._markers._metadata = first.metadata  # the same process goes on
     second = Server(databases("copy.db"), blobs, home="two")
     assert second.start() is None
     assert "may still be running" in str(second.refusal())
-    for _ in range(BEATS_MIN):
+    for _ in range(HEARTBEATS_MIN):
         first.later()
         assert first.refusal() is not None
         second.later()
@@ -336,7 +336,7 @@ def test_a_server_that_moved_to_another_machine_sweeps_after_some_beats(database
     moved = Server(databases("a.db"), blobs, home="two")
     moved.start()
     assert "may still be running" in str(moved.refusal())
-    moved.later(BEATS_MIN)
+    moved.later(HEARTBEATS_MIN)
     assert moved.refusal() is None
 
 
@@ -390,7 +390,7 @@ def test_the_custodian_is_what_saves_the_blob(databases, blobs: Path, tmp_path: 
     """The mutant trusts every place: there the sweep takes the blob for an orphan."""
     server, blob = scene(databases, blobs, tmp_path)
     server.start()
-    custody = Trusting() if is_trusting else server.custodian
+    custody = OpenDeleteGate() if is_trusting else server.custodian
     now_ms = runtime.now_ms()
     store = Store(server.metadata, server.storage, lambda: now_ms, Limits(), custody=custody)
     store = dataclasses.replace(store, monotonic=lambda: now_ms / 1_000)

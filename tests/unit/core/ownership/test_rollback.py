@@ -14,8 +14,8 @@ import pytest
 from bleepstore.core import peers
 from bleepstore.core.clock.ticks import SESSIONS_MAX
 from bleepstore.core.ownership.check import PlaceForeign, PlaceMissing
-from bleepstore.core.ownership.marker_store import BEATS_MIN
-from bleepstore.core.ownership.monitor import WENT_BACK, Custodian
+from bleepstore.core.ownership.marker_store import HEARTBEATS_MIN
+from bleepstore.core.ownership.monitor import WENT_BACK, OwnershipMonitor
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import Content, NewBucket, NewVersion
 from bleepstore.metadata.base import STORE_NOTE, MetadataStore
@@ -82,7 +82,7 @@ def started(database: Database, blobs: Path, **options: str) -> Server:
 def test_a_start_notices_a_restored_dump_until_the_operator_decides(database: Database, blobs: Path) -> None:
     """Fails if marks carry no count."""
     server = started(database, blobs)
-    server.later(BEATS_MIN + 1)
+    server.later(HEARTBEATS_MIN + 1)
     database.dump("night")
     server.put()
     server.later()
@@ -134,7 +134,7 @@ def test_a_new_worker_notices_a_restore_by_the_mark(database: Database, blobs: P
     database.restore("night")
     worker = Server(database.connect(), blobs)
     assert worker.refusal() is not None
-    worker.later(BEATS_MIN)
+    worker.later(HEARTBEATS_MIN)
     assert WENT_BACK in str(worker.refusal())
 
 
@@ -162,7 +162,7 @@ def test_servers_that_come_and_go_raise_no_alarm(database: Database, blobs: Path
         last.put()
         last.later()
     first.custodian.tick()
-    first.later(BEATS_MIN)
+    first.later(HEARTBEATS_MIN)
     assert (first.custodian.is_outdated, first.refusal(), last.refusal()) == (False, None, None)
 
 
@@ -231,9 +231,11 @@ def test_sequences_of_a_lost_bucket_are_not_used_in_its_successor(database: Data
 # -- a disk each -------------------------------------------------------------------------------------------------------
 
 
-def beside(running: Server | None, database: Database, folder: Path, location: Path, adopt: str = "") -> Custodian:
+def beside(
+    running: Server | None, database: Database, folder: Path, location: Path, adopt: str = ""
+) -> OwnershipMonitor:
     """Return the custodian of a starting server. Whenever it waits, the running server does its background work."""
-    custodian = Custodian(database.connect(), adopt=adopt, sleep=lambda _: running and running.custodian.tick())
+    custodian = OwnershipMonitor(database.connect(), adopt=adopt, sleep=lambda _: running and running.custodian.tick())
     custodian.add(MAIN, LocalStorage(str(folder)), str(location))
     return custodian
 
@@ -278,10 +280,10 @@ def test_a_lost_folder_is_replaced_with_the_token_while_other_servers_wait_for_i
 def test_servers_start_one_after_the_other(database: Database, blobs: Path) -> None:
     """Fails without the lease: then each of two first starts takes its own disk."""
     waits = []
-    second = Custodian(database.connect(), now_ms=lambda: 0, sleep=waits.append)
+    second = OwnershipMonitor(database.connect(), now_ms=lambda: 0, sleep=waits.append)
     with peers.Peers(database.connect(), lambda: 0, waits.append):
         assert waits == []
         second.start()
-        assert sum(waits) == peers.TURN_MAX_S
+        assert sum(waits) == peers.LEASE_WAIT_MAX_S
     second.start()
-    assert sum(waits) == peers.TURN_MAX_S
+    assert sum(waits) == peers.LEASE_WAIT_MAX_S

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from bleepstore.core.clock.ticks import Ticks
-from bleepstore.core.ownership.marker_store import Ledger
+from bleepstore.core.ownership.marker_store import MarkerStore
 from bleepstore.domain.errors import SlowDown
 from bleepstore.metadata.base import RACES_MAX, MetadataStore
 from bleepstore.metadata.engines.memory import MemoryKeyspace
@@ -114,7 +114,7 @@ class Raced(MemoryKeyspace):
 @pytest.mark.parametrize(
     ("note", "change"),
     [
-        ("run", lambda store: Ledger(store, str, "", int).begin()),
+        ("run", lambda store: MarkerStore(store, str, "", int).begin()),
         ("ticks", lambda store: Ticks(store).count("session")),
     ],
 )

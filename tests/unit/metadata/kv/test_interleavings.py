@@ -30,7 +30,7 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.base import BlobCondemned, MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.engines.memory import MemoryKeyspace
 from bleepstore.metadata.kv.keyspace import Batch, Entry
-from bleepstore.metadata.kv.quotas import PATIENCE_MS
+from bleepstore.metadata.kv.quotas import CLAIM_TIMEOUT_MS
 from bleepstore.metadata.kv.store import KeyValueStore
 from tests.contract.metadata.annotations import annotate, put
 from tests.contract.metadata.quotas import KEPT, write, written
@@ -343,7 +343,7 @@ def test_two_buckets_do_not_share_the_last_byte_of_a_user(has_claims: bool, is_p
         scene, store = case.scene, case.scene.store
         if not is_patient:
             now_ms = case.other._clock_ms()
-            case.other._clock_ms = lambda: now_ms + 100 * PATIENCE_MS
+            case.other._clock_ms = lambda: now_ms + 100 * CLAIM_TIMEOUT_MS
         one, two, full = (scene.bucket() for _ in range(3))
         store.limit_user(KEPT, Limits(1_000))
         write(scene, full, "k", 999, KEPT)

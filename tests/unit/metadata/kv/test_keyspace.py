@@ -35,7 +35,7 @@ def test_escaped_texts_keep_order_and_prefixes(one: str, two: str) -> None:
 @given(TEXTS, TEXTS)
 def test_behind_a_prefix_lies_everything_that_does_not_begin_with_it(prefix: str, key: str) -> None:
     start = b"c" + layout.text(prefix)
-    within = start <= b"c" + layout.ended(key) < layout.behind(start)
+    within = start <= b"c" + layout.ended(key) < layout.prefix_end(start)
     assert within == key.startswith(prefix)
 
 

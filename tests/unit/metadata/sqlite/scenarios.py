@@ -13,7 +13,7 @@ from bleepstore.metadata.sql.generations import Slots
 from bleepstore.metadata.sql.objects import PUBLISH_BLOB, PUBLISH_INLINE
 from bleepstore.metadata.sql.params import of_version
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
-from bleepstore.metadata.sqlite.checkpoint_thread import Beside
+from bleepstore.metadata.sqlite.checkpoint_thread import CheckpointThread
 from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.space import Bounds, DiskSpace
 from bleepstore.metadata.sqlite.store import SqliteStore
@@ -60,7 +60,7 @@ def running_writer(
     space = DiskSpace(path, 0)
     write_lock = FairWriteLock(path)
     connect = partial(open_writer, path, synchronous, vfs)
-    background = Beside(connect) if in_background else None
+    background = CheckpointThread(connect) if in_background else None
     keeper = WalKeeper(path, bounds or space.bounds, lambda older_than_s: 0, background=background)
     slots = Slots(path)
     writer = Writer(connect, write_lock, space, keeper, slots, wait_max_s=wait_max_s, is_lazy=synchronous == "normal")

@@ -9,9 +9,9 @@ from pathlib import Path
 import apsw
 import pytest
 
-from bleepstore.metadata.sqlite.state import Record, State
+from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.metadata.sqlite.store import SqliteStore
-from bleepstore.metadata.sqlite.wal_check import ForeignLog, note_complete
+from bleepstore.metadata.sqlite.wal_check import ForeignLog, record_content
 from tests.support.waiting import PATIENCE_S
 from tests.unit.metadata.sqlite.scenarios import made_store, new_version
 
@@ -175,9 +175,9 @@ def test_a_backup_in_place_of_the_database_is_checked(victim: SqliteStore, backu
 
 
 def is_due(store: SqliteStore) -> bool:
-    state = State(store.path)
+    state = StateFile(store.path)
     try:
-        return state.read(Record.CHECK) is not None
+        return state.read(StateRecord.CHECK) is not None
     finally:
         state.close()
 
@@ -186,9 +186,9 @@ def checkpoint(store: SqliteStore) -> None:
     """As the writer does it when one is due."""
     connection = apsw.Connection(store.path)
     connection.set_busy_timeout(int(PATIENCE_S * 1_000))  # the store's upkeep may be reading for a moment
-    state = State(store.path)
+    state = StateFile(store.path)
     connection.execute("SELECT * FROM plan").fetchall()
     assert connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE) == (0, 0)
-    note_complete(state, connection)
+    record_content(state, connection)
     connection.close()
     state.close()

@@ -12,14 +12,14 @@ import pytest
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.metadata.sqlite import open_files, wal_check
-from bleepstore.metadata.sqlite.open_files import OURS, SQLITES
-from bleepstore.metadata.sqlite.state import State
+from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES, SQLITE_SUFFIXES
+from bleepstore.metadata.sqlite.state import StateFile
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite.scenarios import made_store, new_version
 
 pytestmark = pytest.mark.usefixtures("still_writer_clock")
 
-FILES = (*SQLITES, *OURS)
+FILES = (*SQLITE_SUFFIXES, *OWN_SUFFIXES)
 
 
 @pytest.fixture
@@ -172,7 +172,7 @@ def test_two_changes_within_one_tick_of_the_clock_are_seen(store: SqliteStore) -
 def test_looking_at_the_file_leaves_no_descriptors_behind(store: SqliteStore) -> None:
     """SQLite keeps a descriptor open where closing it would drop its locks, and must use it again."""
     open_before = len(os.listdir("/proc/self/fd"))
-    state = State(store.path)
+    state = StateFile(store.path)
     for number in range(20):
         os.utime(store.path, ns=(number, number))
         publish(store, f"k{number}")

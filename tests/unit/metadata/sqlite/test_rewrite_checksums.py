@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.metadata.sqlite.rewrite_checksums import reseal_as_told
+from bleepstore.metadata.sqlite.rewrite_checksums import renew_checksums_on_request
 from bleepstore.metadata.sqlite.store import SqliteStore
 from tests import ROOT
 from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store, new_version
@@ -73,7 +73,7 @@ def test_a_copy_without_a_history_is_accepted_when_the_operator_says_so(killed: 
         other.backup(copy)
     with pytest.raises(ServiceUnavailable, match="--renew-checksums"):
         objects_in(elsewhere)
-    reseal_as_told(str(elsewhere))
+    renew_checksums_on_request(str(elsewhere))
     assert objects_in(elsewhere) == 200
 
 

@@ -80,7 +80,7 @@ def test_after_a_long_one_others_like_it_are_left_to_a_thread_for_a_while(reader
 
 def test_one_that_reads_many_pages_of_the_file_is_left_to_a_thread(readers: Readers, path: str) -> None:
     """It takes few steps, but a disk may take ten milliseconds for each page."""
-    params = {"bucket_id": 1, "end": listing.BEHIND_ALL}
+    params = {"bucket_id": 1, "end": listing.AFTER_ALL_KEYS}
     assert ShortScans(readers).rows(ROWS, params) is None
     with readers.long() as connection:
         connection.execute(ROWS, params).fetchall()

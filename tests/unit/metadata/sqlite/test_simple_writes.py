@@ -33,12 +33,12 @@ TABLES = ("versions", "inline_data", "garbage", "changes", "plan", "bucket_usage
 
 
 class LongPublish(PublishRequest):
-    def on(self, lane: object) -> None:
+    def execute_simple(self, simple_writer: object) -> None:
         return None
 
 
 class LongRemove(RemoveRequest):
-    def on(self, lane: object) -> None:
+    def execute_simple(self, simple_writer: object) -> None:
         return None
 
 

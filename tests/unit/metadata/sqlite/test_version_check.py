@@ -8,13 +8,13 @@ import pytest
 from bleepstore.config import load_config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.metadata.sqlite.store import SqliteStore
-from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_several
+from bleepstore.metadata.sqlite.version_check import check_library, is_safe_for_multiple_writers
 
 
 @pytest.mark.parametrize("version", ["3.40.1", "3.51.2", "3.50.99"])
 def test_several_workers_are_refused_on_a_library_that_may_corrupt_the_wal(version: str) -> None:
     """R-12."""
-    assert not is_safe_for_several(version)
+    assert not is_safe_for_multiple_writers(version)
     with pytest.raises(ConfigError, match=rf"2 workers need SQLite 3\.51\.3 or newer, and this is {version}"):
         check_library(version, 2)
     check_library(version, 1)
@@ -22,7 +22,7 @@ def test_several_workers_are_refused_on_a_library_that_may_corrupt_the_wal(versi
 
 @pytest.mark.parametrize("version", ["3.51.3", "3.52.0", "4.0", "3.51.3.1"])
 def test_a_newer_library_serves_any_number_of_workers(version: str) -> None:
-    assert is_safe_for_several(version)
+    assert is_safe_for_multiple_writers(version)
     check_library(version, 8)
 
 
@@ -32,7 +32,7 @@ def test_a_library_without_the_statements_that_are_needed_is_refused() -> None:
 
 
 def test_the_library_that_is_installed_is_safe() -> None:
-    assert is_safe_for_several(apsw.sqlite_lib_version())
+    assert is_safe_for_multiple_writers(apsw.sqlite_lib_version())
 
 
 def test_the_configured_engine_asks_about_the_library_that_is_loaded(monkeypatch: pytest.MonkeyPatch) -> None:

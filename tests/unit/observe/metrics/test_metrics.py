@@ -19,7 +19,7 @@ MASTER = """
 import os, signal, sys
 from bleepstore.config import load_config
 from bleepstore.observe.metrics import registry as metrics, worker_files as slots
-from bleepstore.s3.outcome import Handled
+from bleepstore.s3.outcome import HandledOutcome
 config = load_config({}, {})
 recorder = metrics.for_config(config)
 metrics.setup(config)

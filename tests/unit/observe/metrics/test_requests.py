@@ -10,7 +10,7 @@ import pytest
 from bleepstore.observe.metrics.bucket_labels import OTHER_BUCKETS, BucketLabels
 from bleepstore.observe.metrics.families import FAMILIES
 from bleepstore.observe.metrics.registry import Metrics
-from bleepstore.s3.outcome import Ending, Handled
+from bleepstore.s3.outcome import HandledOutcome, RequestTracker
 from tests import ROOT
 
 
@@ -21,9 +21,9 @@ def _metrics(labels_max: int = 100) -> Metrics:
     return metrics
 
 
-def _handled(operation: str = "GetObject", **said: object) -> Handled:
+def _handled(operation: str = "GetObject", **said: object) -> HandledOutcome:
     known: dict[str, object] = {"bucket": "b", "key": "k", "status": 200, "has_bucket": True}
-    return Handled("", str(said.pop("method", "GET")), operation, **(known | said))  # type: ignore[arg-type]
+    return HandledOutcome("", str(said.pop("method", "GET")), operation, **(known | said))  # type: ignore[arg-type]
 
 
 def _values(metrics: Metrics, family: str) -> dict[str, float]:
@@ -72,7 +72,7 @@ def test_an_answer_in_pieces_is_counted_with_the_first_and_measured_with_the_las
 def test_answers_from_memory_are_counted_quickly_or_slowly_to_the_same_end() -> None:
     metrics = _metrics()
     requests = metrics.requests
-    quick = requests.repeat_place(_handled(), 1_024)
+    quick = requests.cached_offset(_handled(), 1_024)
     requests.values[quick] += 1.0 + 0.0001 / 256
     requests.again(quick, 0.3, 1_024)
     labels = 'operation="GetObject"'
@@ -86,7 +86,7 @@ def test_answers_of_more_sizes_than_are_kept_apart_are_counted_all_the_same() ->
     metrics = _metrics()
     requests = metrics.requests
     for size in range(2_000):
-        place = requests.repeat_place(_handled(), size)
+        place = requests.cached_offset(_handled(), size)
         if place > 0:
             requests.values[place] += 1.0
         else:
@@ -118,7 +118,7 @@ def test_ten_thousand_buckets_have_as_many_labels_as_were_allowed() -> None:
     found = _values(metrics, "bleepstore_s3_requests_total")
     assert len(found) == 101
     assert found[f'bucket="{OTHER_BUCKETS}",code="200",operation="GetObject"'] == 9_900
-    assert len(metrics.requests._places) == 101
+    assert len(metrics.requests._offsets) == 101
 
 
 def test_what_strangers_choose_is_no_label() -> None:
@@ -135,7 +135,7 @@ def test_what_strangers_choose_is_no_label() -> None:
     }
     assert _values(metrics, "bleepstore_s3_requests_total") == {'bucket="",code="405",operation="Unknown"': 1_000}
     assert _values(metrics, "bleepstore_s3_errors_total") == {'s3_code="Other"': 1_000}
-    assert len(metrics.requests._places) == 1
+    assert len(metrics.requests._offsets) == 1
 
 
 def test_the_first_buckets_are_the_same_in_every_worker(tmp_path: Path) -> None:
@@ -153,7 +153,7 @@ def test_without_labels_every_bucket_is_another() -> None:
 def test_an_answer_that_could_not_begin_is_counted_as_the_error_that_the_server_sends() -> None:
     metrics = _metrics()
     ended: list[int] = []
-    ending = Ending(_handled(), metrics.requests, lambda outcome, seconds: ended.append(outcome.status))
+    ending = RequestTracker(_handled(), metrics.requests, lambda outcome, seconds: ended.append(outcome.status))
     assert _values(metrics, "bleepstore_s3_requests_in_flight") == {"": 1}
     ending(0)
     assert ended == [500]
@@ -163,7 +163,7 @@ def test_an_answer_that_could_not_begin_is_counted_as_the_error_that_the_server_
 
 def test_an_answer_is_counted_when_it_begins_and_once() -> None:
     metrics = _metrics()
-    ending = Ending(_handled(), metrics.requests, lambda outcome, seconds: None)
+    ending = RequestTracker(_handled(), metrics.requests, lambda outcome, seconds: None)
     ending.begin(5)
     assert sum(_values(metrics, "bleepstore_s3_operations_total").values()) == 1
     ending.begin(None)

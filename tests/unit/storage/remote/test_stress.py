@@ -83,7 +83,7 @@ def test_what_is_acknowledged_is_right_and_nothing_is_kept(flights_max: int, blo
         thread.join()
     assert wrong == []
     assert memory.used_bytes == 0
-    assert memory._resting == {}
+    assert memory._idle == {}
     assert open_files() - open_before == set()
     assert len(acknowledged) > WRITERS * blobs / 2
     service.is_flaky = False
