@@ -4,7 +4,7 @@ openapi: 3.1.0
 info:
   title: MinIO's admin API in BleepStore
   summary: What `mc admin`, `mc quota` and minio-py's MinioAdmin ask.
-  version: 0.4.0
+  version: 0.5.0
   license: {name: MIT, identifier: MIT}
   description: |
     Sign requests with AWS Signature Version 4 for the service `s3` and an empty region.

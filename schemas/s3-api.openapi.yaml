@@ -4,7 +4,7 @@ openapi: 3.1.0
 info:
   title: BleepStore S3-Compatible API
   summary: An S3-compatible object store.
-  version: 0.4.0
+  version: 0.5.0
   license: {name: MIT, identifier: MIT}
   description: |
     The S3 interface of BleepStore. specs/ says in words what each operation does.

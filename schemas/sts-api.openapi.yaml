@@ -1,6 +1,6 @@
 # AWS's STS API, as far as this server has it. `python -m tests.iam.schema` writes this file; tests/iam/test_schema.py holds it.
 openapi: 3.1.0
-info: {title: BleepStore STS API, version: 0.4.0, description: 'Temporary credentials. specs/sts.md says what differs from AWS. All
+info: {title: BleepStore STS API, version: 0.5.0, description: 'Temporary credentials. specs/sts.md says what differs from AWS. All
     actions have one path and method, so the key of a path names the action in a query; it may also stand in the form. Lists are NAME.member.1,
     NAME.member.2 and so on. x-iam-action is the permission that an action needs.'}
 servers:

@@ -1,4 +1,4 @@
-"""Load tests and benchmarks. Some sign requests with the server's own code, which is in `app/` of the checkout."""
+"""Load tests and benchmarks. Some of them sign requests with the server's own code, which they import from `app/`."""
 
 import sys
 from pathlib import Path

@@ -13,7 +13,7 @@ import gevent
 from locust import events
 from locust.env import Environment
 
-# Locust adds this folder to the import path, but not its parent, which holds the package `loadtests`.
+# Locust adds this directory to the import path, but not its parent, which holds the package `loadtests`.
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from loadtests.scenarios.backup import Backup
@@ -42,6 +42,6 @@ events.init_command_line_parser.add_listener(add_options)
 
 @events.init.add_listener
 def _begin(environment: Environment, **_: Any) -> None:
-    # Timers count from the time that the loop knows. It is older than the imports, which would shorten --run-time.
+    # Timers start from the event loop's cached time, which predates the imports. That would shorten --run-time.
     gevent.get_hub().loop.update_now()
     Lifecycle(environment)

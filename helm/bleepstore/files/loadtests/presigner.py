@@ -1,4 +1,4 @@
-"""Fast presigning for many requests: the parts that all signatures of a client share are computed once an hour.
+"""Fast presigning for many requests: the parts that all of a client's signatures share are computed once an hour.
 
 `bleepstore.auth.signing.presign` computes everything for every URL, which takes seven times as long.
 """

@@ -1,4 +1,4 @@
-"""A backup program that stores packs of medium size, as restic does."""
+"""A scenario that imitates a backup program such as restic, which stores its data in medium-sized packs."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Backup(S3User):
             self.delete("pack", self._packs.pop(0))
 
     def _store_pack(self) -> None:
-        """Store a new pack, after a HEAD to see whether it exists. Packs are named by a digest of their content."""
+        """Check with HEAD that a new pack does not exist, then store it. Its name is a digest, as in restic."""
         self._made += 1
         digest = hashlib.sha256(f"{self.folder}{self._made}".encode()).hexdigest()
         key = f"{self.folder}data/{digest[:2]}/{digest}"

@@ -1,4 +1,4 @@
-"""One exchange with the server, and the base class of all scenarios' users."""
+"""The HTTP client of the scenarios, and the base class of their Locust users."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ Pairs = Sequence[tuple[str, str]]
 
 
 class Answer(NamedTuple):
-    """An answer. `status` is 0 if none came; `error` says why."""
+    """An HTTP response. If none arrived, `status` is 0 and `error` has the reason."""
 
     status: int
     headers: Mapping[str, Any]
@@ -42,12 +42,12 @@ class Answer(NamedTuple):
         return f"{self.status} {code[1].decode()}" if code else str(self.error or self.status)
 
     def texts(self, tag: str) -> list[str]:
-        """Return the text of each XML element of this name, in order. Does not unescape it: use simple keys and ids."""
+        """Return the text of each XML element with this name. Entities are not decoded, so use simple keys."""
         return re.findall(f"<{tag}>([^<]*)</{tag}>", self.content.decode())
 
 
 def exchange(http: HTTPClient, method: str, target: str, headers: Mapping[str, str], body: bytes) -> Answer:
-    """Send one request and return its answer. A broken connection gives an answer with status 0."""
+    """Send one request and return its response. If the connection breaks, the response has status 0."""
     try:
         response = http.request(method, target, body, headers)
         return Answer(response.get_code(), response.info(), response.read())
@@ -63,7 +63,7 @@ def _anything(_: Answer) -> bool:
 
 
 class S3User(FastHttpUser):
-    """Sends one request after the other, and reports each under a name that similar requests share.
+    """A Locust user that sends one request at a time. Similar requests share a name in the statistics.
 
     Requests use the connection pool of `FastHttpUser` but not its session. The session parses URLs, keeps cookies and
     follows redirects, which takes a third of a small request's processor time.
@@ -94,9 +94,10 @@ class S3User(FastHttpUser):
         expect: int = 200,
         check: Check = _anything,
     ) -> Answer:
-        """Send a presigned request and report it. Without a key it is for the bucket. A `target` is already signed.
+        """Send a presigned request for `key`, or for the bucket if there is no key, and report it to Locust.
 
-        `check` returns False for a wrong answer. Raises: RescheduleTask after a failure, which ends the task.
+        If `target` is given, it must already be signed and is sent as it is. `check` returns False for a wrong
+        response. Raises: RescheduleTask after a failure, which ends the task.
         """
         if not target:
             path = f"/{self.ground.settings.bucket}/{key}" if key else f"/{self.ground.settings.bucket}"
@@ -126,7 +127,7 @@ class S3User(FastHttpUser):
         )  # fmt: skip
 
     def together(self, calls: Sequence[Callable[[], object]]) -> None:
-        """Make all calls at once, each over its own connection. Raises: RescheduleTask if one of them fails."""
+        """Run the calls concurrently, each over its own connection. Raises: RescheduleTask if one fails."""
 
         def made(call: Callable[[], object]) -> bool:
             try:
@@ -140,9 +141,9 @@ class S3User(FastHttpUser):
             if not all(group.map(made, calls)):
                 raise RescheduleTask
         finally:
-            group.kill()  # if the user itself is stopped
+            group.kill()  # in case Locust stops this user meanwhile
 
-    # Requests of most scenarios. They compare the whole content: it is known, and that costs less than a digest.
+    # Requests that most scenarios use. A GET compares the whole body, which is cheaper than computing a digest.
 
     def put(self, what: str, key: str, size: int) -> None:
         body = self.ground.body(key, size)

@@ -1,4 +1,4 @@
-"""What the users of one process share: settings, the presigner, keys and their known content."""
+"""State that the Locust users of one process share: settings, the presigner, and the keys and content of objects."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from loadtests.scenarios.options import Settings
 PREFIX = "locust-load-test/"
 FOLDER_KEYS = 100
 OFFSETS = 64 << 10
-SHORT_BYTES = 1 << 10  # there is always content for objects of this length, whatever sizes are set
+SHORT_BYTES = 1 << 10  # `body` can always return this many bytes, even if the configured sizes are smaller
 
 
 class Ground:
-    """What the users of one run share. Each process creates its own; only `run` differs between them."""
+    """The state that the users of one run share. Each process has its own, which differs only in `run`."""
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
@@ -34,19 +34,19 @@ class Ground:
         self._noise = hashlib.shake_128(str(settings.seed).encode()).digest(OFFSETS + longest)
 
     def seeded_key(self, number: int) -> str:
-        """Return the key of a seeded object. Keys have the order of their numbers."""
+        """Return the key of an object that is written during setup. These keys sort by number."""
         return f"{self.seeded}{number // FOLDER_KEYS:06d}/{number:08d}"
 
     def body(self, name: str, size: int) -> bytes:
-        """Return the content of a key, or of a part of one. It is always the same, so reads can be compared with it."""
+        """Return the content of an object or a part. It is deterministic, so that reads can be checked."""
         begin = zlib.crc32(name.encode()) % OFFSETS
         return self._noise[begin : begin + size]
 
 
 class Epochs:
-    """Gives every number once in random order, then all of them again in another order.
+    """Returns the numbers below `count` in random order, and reshuffles them after each pass (an epoch).
 
-    All users of a process share it, as the workers of a data loader do.
+    All users of a process share one instance, like the workers of a data loader.
     """
 
     def __init__(self, count: int, seed: int) -> None:
@@ -56,7 +56,7 @@ class Epochs:
         self._began_s: float | None = None
 
     def next(self) -> tuple[int, float | None]:
-        """Return the next number. With the first of an epoch, also return how many seconds the previous epoch took."""
+        """Return the next number, and the previous epoch's duration in seconds if a new epoch starts."""
         taken_s = None
         if not self._left:
             now_s = time.perf_counter()

@@ -1,4 +1,4 @@
-"""What happens at each of Locust's events, from reading the options to the end of the process."""
+"""Handlers for Locust's events, from reading the options to the end of the process."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ logger = logging.getLogger(__name__)
 
 
 class Lifecycle:
-    """The lifecycle of one process. If there are several, only the master sets up and cleans up."""
+    """Sets up and cleans up one Locust process. In a distributed run, only the master prepares the bucket."""
 
     def __init__(self, environment: Environment) -> None:
         assert environment.parsed_options is not None
@@ -32,7 +32,7 @@ class Lifecycle:
         environment.events.quit.add_listener(self._end)
         if self._options.headless and not self._is_worker:
             try:
-                self._set_up()  # now and not at test_start, because the clock of --run-time starts before that
+                self._set_up()  # not at test_start, because the clock of --run-time is already running then
             except (SetupFailed, ValueError) as error:
                 sys.exit(f"the test cannot start: {error}")
 
@@ -45,7 +45,7 @@ class Lifecycle:
         self._environment.user_classes[:] = tagged
 
     def _begin(self, **_: Any) -> None:
-        """Set up when a test starts. Users start next even if this fails; their failed requests are then reported."""
+        """Set up when a test starts. If this fails, Locust still starts the users and reports their errors."""
         try:
             S3User.ground = Ground(self._settings())
             if not self._is_worker:

@@ -1,4 +1,4 @@
-"""Presigned URLs as applications hand them out: for uploads, for downloads under another name, and with an expiry."""
+"""A scenario with presigned URLs as applications use them: uploads, downloads under another name, and expiry."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ EXPIRED_S = 3_600
 class Presigned(S3User):
     """A browser that opens links.
 
-    All scenarios presign their requests. This one also uses what a link can set, and links that must be refused.
+    All scenarios presign their requests. This one also sets headers through links, and tries links that the server must
+    reject.
     """
 
     def __init__(self, environment: Any) -> None:
@@ -37,13 +38,13 @@ class Presigned(S3User):
 
     @task(2)
     def upload(self) -> None:
-        """Upload by a link that requires a content type."""
+        """Upload through a link that requires a content type."""
         body = self.ground.body(self._picture, self._size)
         self.ask("PUT", f"by link {size_text(self._size)}", self._picture, headers={"content-type": TYPE}, body=body)
 
     @task(6)
     def download(self) -> None:
-        """Download by a link that sets the name and type under which the file is saved."""
+        """Download through a link that sets the file name and content type of the response."""
         key = self.random_seeded()
         body = self.ground.body(key, self._size)
         disposition = 'attachment; filename="picture 1.jpg"'

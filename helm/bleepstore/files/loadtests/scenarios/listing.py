@@ -1,4 +1,4 @@
-"""Listings of many keys while other keys are written and deleted."""
+"""A scenario that lists many keys while other keys are written and deleted."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ WALK_PAGES_MAX = 10
 
 @scenario("list-heavy")
 class ListHeavy(SmallObjects):
-    """A file browser or a synchronisation: pages, folders and walks. All returned keys are checked."""
+    """A file browser or sync tool: lists single pages, folders and runs of pages, and checks the results."""
 
     @task(50)
     def page(self) -> None:
@@ -52,7 +52,7 @@ class ListHeavy(SmallObjects):
         self.delete_own()
 
     def _list(self, name: str, first: int, query: Pairs) -> Answer:
-        """List a page, and check that it has the seeded keys from number `first` on."""
+        """List a page, and check that it has the expected keys, starting with object number `first`."""
         numbers = range(first, min(first + PAGE_KEYS, self.ground.settings.keys))
         expected = [self.ground.seeded_key(number) for number in numbers]
         query = [("list-type", "2"), ("prefix", self.ground.seeded), *query]
@@ -60,5 +60,5 @@ class ListHeavy(SmallObjects):
 
 
 def _prefixes(answer: Answer) -> list[str]:
-    """Return the common prefixes. The first <Prefix> of an answer is the requested one."""
+    """Return the common prefixes. The first <Prefix> in the response is skipped: it echoes the request."""
     return answer.texts("Prefix")[1:]

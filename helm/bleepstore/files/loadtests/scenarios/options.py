@@ -1,4 +1,4 @@
-"""The options of a run, besides Locust's own: as flags, as LOCUST_… variables, or in the web UI."""
+"""The options that the scenarios add to Locust. They can be set by flags, by LOCUST_… variables, or in the web UI."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ _UNITS = {"B": 0, "KiB": 10, "MiB": 20, "GiB": 30}
 
 @dataclass(frozen=True)
 class Settings:
-    """The settings of a run. `endpoint` is scheme://host[:port]. `keeps`: leave all objects at the end.
+    """The settings of a run. `endpoint` is scheme://host[:port].
 
-    `prepares`: create the bucket and the seeded objects.
+    If `prepares` is true, the run creates the bucket and its initial objects. If `keeps` is true, it leaves all objects
+    in place at the end.
     """
 
     endpoint: str
@@ -42,7 +43,7 @@ def add_options(parser: Any) -> None:
         name = "LOCUST_" + flag.removeprefix("--").replace("-", "_").upper()
         parser.add_argument(flag, env_var=name, default=default, help=f"{help} ({name})", **more)
 
-    add("--bucket", "locust", "created if it does not exist")
+    add("--bucket", "locust", "bucket to use; created if it does not exist")
     add("--access-key", environ.get("BLEEPSTORE_AUTH_ACCESS_KEY", "bleepstore"), "or BLEEPSTORE_AUTH_ACCESS_KEY")
     secret_key = environ.get("BLEEPSTORE_AUTH_SECRET_KEY", "bleepstore-secret")
     add("--secret-key", secret_key, "or BLEEPSTORE_AUTH_SECRET_KEY", include_in_web_ui=False)

@@ -1,4 +1,4 @@
-"""Large objects uploaded in parts, as an upload manager does, and as machine learning writes its checkpoints."""
+"""Scenarios that upload large objects in parts: an upload manager, and a training job that writes checkpoints."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ CHECKPOINTS_KEPT = 2
 
 
 class LargeObjects(S3User):
-    """Uploads objects in parts. The content of a part follows from the key of the upload and the part's number."""
+    """A user that uploads objects in parts. A part's content is derived from the key and the part number."""
 
     abstract = True
 
@@ -63,7 +63,7 @@ class LargeObjects(S3User):
         self.complete(key, upload, self.put_parts(key, upload))
 
     def get_range(self, key: str, first_name: str) -> None:
-        """Read a piece of a random part. `first_name` is the key under which the object was uploaded."""
+        """Read a range in a random part. `first_name` is the key under which the object was uploaded."""
         sizes = self.part_sizes()
         number = self.dice.randrange(len(sizes))
         length = min(RANGE_BYTES, sizes[number])
@@ -78,7 +78,7 @@ class LargeObjects(S3User):
 
 @scenario("multipart")
 class Multipart(LargeObjects):
-    """An upload manager: uploads parts, lists them, completes the upload, reads a piece. Some uploads are aborted."""
+    """An upload manager: uploads parts, lists them, completes the upload and reads a range. It aborts some uploads."""
 
     def __init__(self, environment: Any) -> None:
         super().__init__(environment)
@@ -107,9 +107,10 @@ class Multipart(LargeObjects):
 
 @scenario("checkpoint")
 class Checkpoint(LargeObjects):
-    """Training that saves checkpoints. It uploads all shards at once under a temporary name and then renames them.
+    """A training job that saves checkpoints.
 
-    Then it overwrites a marker and deletes the oldest checkpoint.
+    It uploads all shards concurrently under temporary names and renames them. Then it overwrites a marker object and
+    deletes the oldest checkpoint.
     """
 
     wait_time = between(0.2, 1.0)  # the time for training between two checkpoints
@@ -133,7 +134,7 @@ class Checkpoint(LargeObjects):
         self.get_range(self._shard(f"step-{self._step}", 0), self._shard("incomplete", 0))
 
     def _rename(self, shard: int) -> None:
-        """Rename a shard by copying it and deleting the source, because S3 has no operation for that."""
+        """Rename a shard by copying it and deleting the source, which works on any S3 server."""
         source, target = self._shard("incomplete", shard), self._shard(f"step-{self._step}", shard)
         name = f"copy {size_text(self.ground.settings.large_bytes)}"
         headers = {"x-amz-copy-source": f"/{self.ground.settings.bucket}/{source}"}

@@ -1,4 +1,4 @@
-"""Create the bucket and the seeded objects before users start, and remove them when Locust ends."""
+"""Create the bucket and its initial ("seeded") objects before users start, and remove them when Locust ends."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ logger = logging.getLogger(__name__)
 
 
 class SetupFailed(Exception):
-    """The server refused a request. The message says which one, and the answer."""
+    """The server rejected a setup or cleanup request. The message names the request and the error."""
 
 
 class Setup:
-    """Prepares and cleans up for the settings of one run.
+    """Prepares the bucket for a run, and cleans up afterwards.
 
-    Changes only objects below `PREFIX`, and removes the bucket only if it has created it.
+    It changes only objects below `PREFIX`, and removes the bucket only if it created the bucket itself.
     """
 
     def __init__(self, ground: Ground) -> None:
@@ -70,7 +70,7 @@ class Setup:
         raise SetupFailed(f"bucket {self._bucket}: objects appear while it is being emptied")
 
     def _write(self, key: str) -> SetupFailed | None:
-        """Write one object. Return the error instead of raising it, because gevent prints what a greenlet raises."""
+        """Write one object. Return an error instead of raising it, because gevent would print its traceback."""
         try:
             self._send("PUT", key, body=self._ground.body(key, self._ground.settings.object_bytes))
         except SetupFailed as failure:

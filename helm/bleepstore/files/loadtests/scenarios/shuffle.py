@@ -1,4 +1,4 @@
-"""Training on many small samples: each epoch reads every sample once, in a different order."""
+"""A scenario that trains on many small samples: each epoch reads every sample once, in a new random order."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from loadtests.scenarios.client import S3User, scenario
 
 @scenario("ml-shuffle")
 class MLShuffle(S3User):
-    """A worker of a data loader. All workers of a process share the epochs. The time of each epoch is reported too."""
+    """A data loader's worker. The workers of a process share each epoch, whose duration is also reported."""
 
     @task
     def read(self) -> None:

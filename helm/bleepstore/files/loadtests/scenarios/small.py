@@ -1,4 +1,4 @@
-"""Small objects: reads, writes and deletes in several mixtures."""
+"""Scenarios that read, write and delete small objects in different proportions."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ OWN_KEYS_MAX = 10_000  # per user; after that it overwrites its own objects
 
 
 class SmallObjects(S3User):
-    """Reads seeded objects; writes and deletes its own."""
+    """A user that reads the shared initial objects, and writes and deletes objects of its own."""
 
     abstract = True
 
@@ -72,7 +72,7 @@ class Mixed(SmallObjects):
 
 @scenario("read-heavy")
 class ReadHeavy(SmallObjects):
-    """A cache or the files of a web site: nine in ten requests are reads."""
+    """A cache or a static website: nine in ten requests are GETs."""
 
     @task(90)
     def read(self) -> None:
