@@ -1,4 +1,4 @@
-"""The S3 operations, with one blueprint for each resource. `BLUEPRINTS` holds all rules of the server."""
+"""Views for the S3 operations, with one blueprint per resource. `BLUEPRINTS` contains the S3 routing rules."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Read the ACL of PutBucketAcl and PutObjectAcl, which comes in headers or in the body, never in both."""
+"""Reads the ACL of a PutBucketAcl or PutObjectAcl request, from either the headers or the body."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from bleepstore.s3.request import S3Request
 
 
 def requested_acl(request: S3Request, owner_id: str) -> Acl:
-    """Return the ACL that a `PUT ?acl` sets on a bucket or an object of `owner_id`.
+    """Return the ACL that a `PUT ?acl` request sets on a bucket or object owned by `owner_id`.
 
-    Raises: UnexpectedContent (headers and a body), MissingSecurityHeader (neither), MalformedACLError, InvalidRequest
-    (canned and explicit grants together), InvalidArgument, UnresolvableGrantByEmailAddress.
+    Raises: UnexpectedContent (both ACL headers and a body), MissingSecurityHeader (neither), MalformedACLError,
+    InvalidRequest (both canned and explicit grants), InvalidArgument, UnresolvableGrantByEmailAddress.
     """
     in_headers = acl_from_headers(request.headers, owner_id, request.bucket.owner_id, request.store.directory)
     body = read_all(request.payload, xml.CONFIGURATION_MAX_BYTES)

@@ -24,7 +24,7 @@ from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.parsing.encryption import PREFIX, key_of, written_headers
 from bleepstore.s3.parsing.headers import WRITE_OFFSET
 from bleepstore.s3.request import S3Request, S3Response
-from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
+from bleepstore.s3.views.writing import checksum_headers, new_object, new_object_encryption_headers, version_id_header
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -35,14 +35,22 @@ else:
     appends = LazyModule("bleepstore.core.objects.appends")
 
 _OFFSET_DIGITS_MAX = 18
-# What describes a new object. An append cannot change it.
-_DESCRIBING = ("x-amz-acl", "x-amz-grant-", "x-amz-meta-", "x-amz-object-lock-", "x-amz-tagging", "x-amz-website-")
+# Prefixes of the headers that set the properties of a new object. An append cannot change these properties.
+_PROPERTY_HEADERS = (
+    "x-amz-acl",
+    "x-amz-grant-",
+    "x-amz-meta-",
+    "x-amz-object-lock-",
+    "x-amz-tagging",
+    "x-amz-website-",
+)
 
 
 def append_object(request: S3Request) -> S3Response:
-    """Append the body to the object if the offset is the object's size. Offset 0 also creates an object.
+    """Append the body to the object. The offset must equal the object's size, or be 0 to create a missing object.
 
-    Raises: InvalidWriteOffset, InvalidArgument, InvalidRequest, AccessDenied, and what `appends.append_object` raises.
+    Raises: InvalidWriteOffset, InvalidArgument, InvalidRequest, AccessDenied, and the errors of
+    `appends.append_object`.
     """
     offset = _offset(request)
     condition = write_condition(request)
@@ -51,15 +59,15 @@ def append_object(request: S3Request) -> S3Response:
         if offset:
             raise InvalidWriteOffset
         return _create(request, condition)
-    # The outcome tells the object's size.
+    # Success or failure reveals the object's size, so the caller must be allowed to know it.
     if not may_compare(request, request.key):
         raise AccessDenied
     if offset != version.size_bytes:
         raise InvalidWriteOffset
     if condition is not None and not condition.holds_for(version):
         raise PreconditionFailed
-    _refuse_changes(request, version)
-    _permit(request, version)
+    _reject_changes(request, version)
+    _authorise_append(request, version)
     stored = appends.append_object(
         request.store,
         request.bucket,
@@ -88,30 +96,29 @@ def _create(request: S3Request, condition: Condition | None) -> S3Response:
     except PreconditionFailed:
         if condition is not None and condition.if_none_match_any:
             raise
-        raise InvalidWriteOffset from None  # somebody else has created the object meanwhile
+        raise InvalidWriteOffset from None  # another request created the object in the meantime
     request.object_bytes = stored.size_bytes
     headers = [
         ("ETag", f'"{stored.etag}"'),
         ("x-amz-object-size", str(stored.size_bytes)),
         *checksum_headers(stored.checksum),
         *version_id_header(stored.published),
-        *sealed_headers(request, new),
+        *new_object_encryption_headers(request, new),
     ]
     return S3Response(200, headers)
 
 
-def _permit(request: S3Request, version: Version) -> None:
-    """Check that the caller could write this object anew. What stays as it is needs no permission of its own.
+def _authorise_append(request: S3Request, version: Version) -> None:
+    """Check that the caller would be allowed to write this object with PutObject. Raises: AccessDenied.
 
-    Raises: AccessDenied.
+    Properties that the append leaves unchanged need no separate permission.
     """
     if policies_apply(request):
         stored_headers.require(request, version, _require_put)
     public_access.refuse_public_object(request.bucket, version)
     if version.encryption is not None:
-        encryption.choose_encryption(
-            request.store, request.bucket, EncryptionSpec(version.encryption.kind)
-        )  # the bucket may block it
+        # Called only as a check: the bucket may block this type of encryption.
+        encryption.choose_encryption(request.store, request.bucket, EncryptionSpec(version.encryption.kind))
 
 
 def _require_put(request: S3Request) -> None:
@@ -123,12 +130,15 @@ def _offset(request: S3Request) -> int:
     text = request.headers.get(WRITE_OFFSET) or ""
     if text.isascii() and text.isdigit() and len(text) <= _OFFSET_DIGITS_MAX:
         return int(text)
-    raise InvalidArgument("The write offset is not a number of bytes.", ArgumentName=WRITE_OFFSET, ArgumentValue=text)
+    raise InvalidArgument("The write offset must be a whole number.", ArgumentName=WRITE_OFFSET, ArgumentValue=text)
 
 
-def _refuse_changes(request: S3Request, version: Version) -> None:
-    """Refuse headers that describe another object than the present one. Raises: InvalidRequest."""
-    describing = request.headers.beginning_with(_DESCRIBING)
+def _reject_changes(request: S3Request, version: Version) -> None:
+    """Reject headers that would change the existing object's properties.
+
+    Raises: InvalidRequest, EncryptionTypeMismatch.
+    """
+    describing = request.headers.beginning_with(_PROPERTY_HEADERS)
     if describing:
         raise InvalidRequest(f"An append cannot change the object, but the request has the header {describing[0]}.")
     kind = request.headers.get(PREFIX)

@@ -1,4 +1,4 @@
-"""PutObject of a tar that the server unpacks: each file in it becomes an object. Source: specs/archives.md."""
+"""PutObject with server-side tar extraction: each file in the archive becomes an object. See specs/archives.md."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bleepstore.s3.access.kms import require_kms_for_new
 from bleepstore.s3.parsing.body import require_client
 from bleepstore.s3.parsing.headers import DEFAULT_CONTENT_TYPE, UNPACK
 from bleepstore.s3.request import Headers, S3Request, S3Response
-from bleepstore.s3.views.writing import new_object, sealed_headers
+from bleepstore.s3.views.writing import new_object, new_object_encryption_headers
 
 if TYPE_CHECKING:
     from mimetypes import MimeTypes
@@ -27,8 +27,8 @@ _MINIO: Final = "x-amz-meta-minio-snowball-"
 PREFIX, IGNORE_FOLDERS, IGNORE_ERRORS = f"{_MINIO}prefix", f"{_MINIO}ignore-dirs", f"{_MINIO}ignore-errors"
 STORED, LEFT_OUT = "x-bleepstore-objects-stored", "x-bleepstore-files-left-out"
 
-# Headers that describe the archive, and not the objects in it.
-_OF_ARCHIVE: Final = frozenset({UNPACK, PREFIX, IGNORE_FOLDERS, IGNORE_ERRORS, "content-type", "content-encoding"})
+# Headers that apply to the archive itself and are not passed on to the extracted objects.
+_ARCHIVE_HEADERS: Final = frozenset({UNPACK, PREFIX, IGNORE_FOLDERS, IGNORE_ERRORS, "content-type", "content-encoding"})
 
 
 def unpack(request: S3Request) -> S3Response:
@@ -36,12 +36,12 @@ def unpack(request: S3Request) -> S3Response:
 
     condition = _condition(request)
     ignores_errors = _is_true(request, IGNORE_ERRORS)
-    common = replace(request, headers=Headers(item for item in request.headers if item[0] not in _OF_ARCHIVE))
-    places = _Places(common, _prefix(request), ignores_folders=_is_true(request, IGNORE_FOLDERS))
-    archive = Archive(request.store, places.like, request.payload, partial(require_client, request.payload))
+    common = replace(request, headers=Headers(item for item in request.headers if item[0] not in _ARCHIVE_HEADERS))
+    mapper = _ObjectMapper(common, _prefix(request), ignores_folders=_is_true(request, IGNORE_FOLDERS))
+    archive = Archive(request.store, mapper.template, request.payload, partial(require_client, request.payload))
     try:
-        archive.check(places.place, ignores_errors=ignores_errors)
-        unpacked = archive.unpack(places.place, condition, ignores_errors=ignores_errors)
+        archive.check(mapper.object_for, ignores_errors=ignores_errors)
+        unpacked = archive.unpack(mapper.object_for, condition, ignores_errors=ignores_errors)
     finally:
         archive.close()
     request.object_bytes = unpacked.size_bytes
@@ -49,26 +49,27 @@ def unpack(request: S3Request) -> S3Response:
         ("ETag", f'"{unpacked.etag}"'),
         (STORED, str(unpacked.objects)),
         (LEFT_OUT, str(unpacked.left_out)),
-        *sealed_headers(request, places.like),
+        *new_object_encryption_headers(request, mapper.template),
     ]
     return S3Response(200, headers)
 
 
-class _Places:
-    """Decides which object each file becomes. `like` is what all of them have in common."""
+class _ObjectMapper:
+    """Maps each file in an archive to a new object. `template` has the properties that all the objects share."""
 
     def __init__(self, request: S3Request, prefix: str, *, ignores_folders: bool) -> None:
         self._request = request
         self._prefix = prefix
         self._ignores_folders = ignores_folders
-        self.like = new_object(request)
-        # Where no policy is asked, who may write the archive's own key may write all keys.
-        self._differ = policies_apply(request)
+        self.template = new_object(request)
+        # Only a policy can treat keys differently. Without one, a caller who may write the archive's key may write any
+        # key.
+        self._authorises_each_key = policies_apply(request)
 
-    def place(self, file: TarEntry) -> NewObject | None:
-        """Return the object for a file, or None for a folder that is ignored.
+    def object_for(self, file: TarEntry) -> NewObject | None:
+        """Return the object to create for an archive entry, or None for a directory that is skipped.
 
-        Raises: AccessDenied, and what `_check_file` and `check_key` raise.
+        Raises: AccessDenied, and the errors of `_check_file` and `check_key`.
         """
         if file.is_folder and self._ignores_folders:
             return None
@@ -76,26 +77,26 @@ class _Places:
         if file.is_folder:
             name = name.rstrip("/")
             if name in ("", "."):
-                return None  # the folder that was packed
+                return None  # the archive's root directory
             name += "/"
         key = self._prefix + name
         try:
             _check_file(file, name)
             check_key(key)
-            if self._differ:
+            if self._authorises_each_key:
                 authorise(replace(self._request, target=self._request.target._replace(key=key)))
-                require_kms_for_new(self._request, self.like.data_key and self.like.data_key.encryption, key)
+                require_kms_for_new(self._request, self.template.data_key and self.template.data_key.encryption, key)
         except S3Error as error:
             error.fields.setdefault("Key", shown(key))
             raise
-        attributes = self.like.attributes
+        attributes = self.template.attributes
         headers = tuple(item for item in attributes.headers if item[0] != "Content-Type")
         headers = (("Content-Type", _content_type(name)), *headers)
-        return self.like._replace(key=key, attributes=attributes._replace(headers=headers))
+        return self.template._replace(key=key, attributes=attributes._replace(headers=headers))
 
 
 def _check_file(file: TarEntry, name: str) -> None:
-    """Refuse a file that cannot become an object, and say how to pack it instead. Raises: InvalidRequest, InvalidURI."""
+    """Reject an entry that cannot become an object, with advice on repacking. Raises: InvalidRequest, InvalidURI."""
     if not (file.is_folder or file.is_regular or file.same_as is not None):
         raise InvalidRequest(
             f"{shown(name)} in the archive is a symbolic link, a device or a sparse file, which cannot become an object. "
@@ -113,15 +114,15 @@ def _check_file(file: TarEntry, name: str) -> None:
 
 
 def _condition(request: S3Request) -> Condition | None:
-    """Return the condition on every object: only `If-None-Match: *` makes sense for many."""
+    """Return the write condition for every extracted object. Only `If-None-Match: *` is supported."""
     condition = conditions.write_condition(request.headers.get)
     if condition is not None and condition != Condition(if_none_match_any=True):
-        raise S3NotImplemented("An archive that is unpacked can only have the condition If-None-Match: *.")
+        raise S3NotImplemented("Only the condition If-None-Match: * is supported when extracting an archive.")
     return condition
 
 
 def _prefix(request: S3Request) -> str:
-    """Return what all keys begin with: the header's folder if it is there, else the folder of the archive's own key."""
+    """Return the key prefix for extracted objects: the prefix header, or by default the folder of the archive's key."""
     value = request.headers.get(PREFIX)
     if value is None:
         return request.key[: request.key.rfind("/") + 1]
@@ -143,7 +144,7 @@ def _content_type(name: str) -> str:
 
 @cache
 def _types() -> MimeTypes:
-    """Return the types that Python knows, without those of the machine's files: every server says the same."""
+    """Return Python's built-in MIME types. The host's mime.types files are ignored, so that all servers agree."""
     from mimetypes import MimeTypes
 
     return MimeTypes()

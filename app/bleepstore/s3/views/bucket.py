@@ -36,7 +36,7 @@ def create_bucket(request: S3Request) -> S3Response:
     authorise(request)
     if configuration.tags:
         require_for_new_bucket(request, "s3:TagResource")
-    wish = BucketSpec(
+    spec = BucketSpec(
         name=name,
         owner_id=owner_id,
         location=configuration.location,
@@ -46,7 +46,7 @@ def create_bucket(request: S3Request) -> S3Response:
         has_object_lock=(headers.get("x-amz-bucket-object-lock-enabled") or "").lower() == "true",
         is_account_regional=namespace == "account-regional",
     )
-    buckets.create_bucket(request.store, wish)
+    buckets.create_bucket(request.store, spec)
     return S3Response(200, [("Location", f"/{name}")])
 
 
@@ -58,7 +58,8 @@ def delete_bucket(request: S3Request) -> S3Response:
 
 @bp.head("/<bucket>", action="s3:ListBucket")
 def head_bucket(request: S3Request) -> S3Response:
-    region = request.store.region or request.bucket.region  # the region to sign for, as error answers name it
+    # Report the region that clients must sign for, as error responses do.
+    region = request.store.region or request.bucket.region
     return S3Response(200, [("x-amz-bucket-region", region), ("Content-Type", "application/xml")])
 
 

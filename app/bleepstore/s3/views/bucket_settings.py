@@ -1,4 +1,4 @@
-"""Small settings of buckets: attribute-based access control, transfer acceleration, request payment."""
+"""Single-value bucket settings: attribute-based access control, transfer acceleration and request payment."""
 
 from __future__ import annotations
 

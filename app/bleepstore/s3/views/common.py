@@ -20,10 +20,10 @@ _INTEGER_MAX = 2_147_483_647
 
 
 def require_object(request: S3Request) -> Version:
-    """Return the version that the request is about, never a delete marker. Only for rules that look up a version.
+    """Return the requested version, which is never a delete marker. The view's routing rule must look up a version.
 
     Raises: NoSuchKey, with the id of the current delete marker if there is one; NoSuchVersion; MethodNotAllowed if the
-    request names a delete marker by its id. Source: specs/versioning.md.
+    requested version id is a delete marker. Source: specs/versioning.md.
     """
     version, named = request.version, request.version_id
     if version is None:
@@ -42,14 +42,14 @@ def require_object(request: S3Request) -> Version:
 
 
 def version_header(request: S3Request, version: Version) -> list[tuple[str, str]]:
-    """Return `x-amz-version-id` for reads and changes of an existing version; nothing if its bucket is unversioned."""
+    """Return the `x-amz-version-id` header for an existing version, or no header if the bucket is unversioned."""
     if request.bucket.versioning is Versioning.UNVERSIONED:
         return []
     return [(VERSION_ID, version.version_id)]
 
 
 def expiration_header(request: S3Request, size_bytes: int, tags: Tags, modified_ms: int) -> list[tuple[str, str]]:
-    """Return `x-amz-expiration` for a current object if a lifecycle rule of its bucket deletes it some day."""
+    """Return the `x-amz-expiration` header for a current object, or no header if no lifecycle rule will expire it."""
     if lifecycle.DOCUMENT not in request.bucket.documents:
         return []
     verdict = lifecycle.expiration(request.store, request.bucket, request.key, size_bytes, tags, modified_ms)
@@ -59,7 +59,7 @@ def expiration_header(request: S3Request, size_bytes: int, tags: Tags, modified_
 
 
 def abort_headers(request: S3Request, upload: Upload) -> dict[str, str]:
-    """Return the headers that say when a lifecycle rule aborts an upload, and which one."""
+    """Return the headers that report when a lifecycle rule will abort the upload, and the id of that rule."""
     verdict = lifecycle.upload_expiration(request.store, request.bucket, upload)
     if verdict is None:
         return {}
@@ -67,9 +67,9 @@ def abort_headers(request: S3Request, upload: Upload) -> dict[str, str]:
 
 
 def limit_parameter(query: Query, name: str, maximum: int, *, minimum: int = 0, largest: int = _INTEGER_MAX) -> int:
-    """Return the page size that a parameter asks for, at most `maximum`, which is also the default.
+    """Return the page size from query parameter `name`, capped at `maximum`, which is also the default.
 
-    Raises: InvalidArgument for anything but a number from `minimum` to `largest`.
+    Raises: InvalidArgument unless the value is an integer from `minimum` to `largest`.
     """
     text = query.get(name)
     if not text:
@@ -101,11 +101,14 @@ def encode_token(kind: str, after: str) -> str:
 
 
 def decode_token(kind: str, token: str) -> str:
-    """Return the `after` of a token. An empty token gives "", the beginning of the listing. Raises: InvalidArgument."""
+    """Return the position (`after`) encoded in a continuation token. Raises: InvalidArgument.
+
+    An empty token returns "", which is the start of the listing.
+    """
     if not token:
         return ""
     try:
-        # Without `validate`, invalid characters would be skipped, and different tokens would mean the same.
+        # Without `validate`, invalid characters would be skipped, and different tokens would decode to one value.
         text = base64.b64decode(token + "=" * (-len(token) % 4), b"-_", validate=True).decode()
     except ValueError:
         text = ""

@@ -1,4 +1,4 @@
-"""CopyObject, and the handling of a copy's source, which UploadPartCopy shares."""
+"""CopyObject, and the copy-source helpers that UploadPartCopy also uses."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bleepstore.s3.parsing.headers import checksum_algorithm
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import expiration_header
-from bleepstore.s3.views.writing import new_object, sealed_headers, version_id_header
+from bleepstore.s3.views.writing import new_object, new_object_encryption_headers, version_id_header
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ else:
 bp = S3Blueprint("copy")
 
 _DIRECTIVES = ("COPY", "REPLACE")
-_CHANGING = ("x-amz-storage-class", "x-amz-website-redirect-location", PREFIX)
+_CHANGING_HEADERS = ("x-amz-storage-class", "x-amz-website-redirect-location", PREFIX)
 
 
 @bp.put("/<bucket>/<key:key>", action="s3:PutObject", copies=True)
@@ -44,7 +44,7 @@ def copy_object(request: S3Request) -> S3Response:
     source_key = key_of(request, source, SOURCE_CUSTOMER)
     new = new_object(request, source_key)
     replaces = replaces_attributes or replaces_tags
-    if _is_same_object(request, found, source) and not (replaces or _changes(request, source)):
+    if _is_same_object(request, found, source) and not (replaces or _changes_object(request, source)):
         raise InvalidRequest(
             "This copy request is illegal because it is trying to copy an object to itself without changing the "
             "object's metadata, storage class, website redirect location or encryption attributes."
@@ -57,16 +57,16 @@ def copy_object(request: S3Request) -> S3Response:
     stored = copies.copy_object(request.store, new, source, condition, algorithm, source_key)
     request.object_bytes = stored.size_bytes
     document = xml.copy_object_result(stored.etag, stored.published.modified_ms, stored.checksum)
-    answer = [("Content-Type", "application/xml"), *version_id_header(stored.published)]
-    answer += sealed_headers(request, new)
-    answer += expiration_header(request, stored.size_bytes, new.tags, stored.published.modified_ms)
-    return S3Response(200, [*answer, *source_version_header(found, source)], document)
+    response_headers = [("Content-Type", "application/xml"), *version_id_header(stored.published)]
+    response_headers += new_object_encryption_headers(request, new)
+    response_headers += expiration_header(request, stored.size_bytes, new.tags, stored.published.modified_ms)
+    return S3Response(200, [*response_headers, *source_version_header(found, source)], document)
 
 
 def source_of(request: S3Request) -> Lookup:
-    """Look up the object that x-amz-copy-source names, and check that the caller may read it.
+    """Look up the object named by x-amz-copy-source, and check that the caller may read it.
 
-    Raises: InvalidArgument, and what `look_up_source` raises.
+    Raises: InvalidArgument, and the errors of `look_up_source`.
     """
     return access_logs.look_up_source(request, *copy_source.read(request.headers))
 
@@ -99,15 +99,16 @@ def _directive(request: S3Request, name: str) -> str:
 
 
 def _is_same_object(request: S3Request, found: Lookup, source: Version) -> bool:
-    """Return whether an object is copied onto itself. Copying an older version over its key is a restore instead."""
+    """Return whether an object is copied onto itself. Copying an older version to the same key does not count."""
     return (found.bucket.id, source.key) == (request.bucket.id, request.key) and source.is_current
 
 
-def _changes(request: S3Request, source: Version) -> bool:
-    """Return whether a copy sets a storage class, a redirect or encryption.
+def _changes_object(request: S3Request, source: Version) -> bool:
+    """Return whether the copy sets a storage class, a website redirect or encryption.
 
-    As at AWS, the bucket's default encryption counts even if the object has it already. The server's counts only if not.
+    As at AWS, the bucket's default encryption always counts as a change. The server's default encryption counts only if
+    the source is not already encrypted with SSE-S3.
     """
-    if request.headers.beginning_with(_CHANGING) or encryption.DOCUMENT in request.bucket.documents:
+    if request.headers.beginning_with(_CHANGING_HEADERS) or encryption.DOCUMENT in request.bucket.documents:
         return True
     return request.store.keys.by_default and (source.encryption is None or source.encryption.kind != encryption.SSE_S3)

@@ -30,7 +30,7 @@ else:
 
 bp = S3Blueprint("delete_objects")
 
-_OF_ITEM = ("s3:versionid", "s3:if-match")  # condition keys that have their own value for each item
+_ITEM_CONDITION_KEYS = ("s3:versionid", "s3:if-match")  # Policy condition keys whose values differ from item to item.
 
 
 @bp.post("/<bucket>", subresource="delete", action="s3:DeleteObject", needs=Needs.BUCKET)
@@ -39,19 +39,19 @@ def delete_objects(request: S3Request) -> S3Response:
     if expected.content_md5 is None and expected.checksum_algorithm is None:
         raise InvalidRequest("Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
     document = xml.read_delete(read_all(request.payload, xml.DELETE_MAX_BYTES))
-    permitted = _Permitted(request)
+    permissions = _ItemPermissions(request)
 
-    refused = [_refusal(item, permitted) for item in paced(document.items)]
-    doomed = [
-        DeleteTarget(item.key, item.version_id, _condition(item), permitted.bypass(item))
-        for item, refusal in zip(document.items, refused, strict=True)
-        if refusal is None
+    errors = [_item_error(item, permissions) for item in paced(document.items)]
+    targets = [
+        DeleteTarget(item.key, item.version_id, _condition(item), permissions.may_bypass(item))
+        for item, error in zip(document.items, errors, strict=True)
+        if error is None
     ]
     owner_id = request.principal.id or request.bucket.owner_id
-    removed = iter(objects.delete_objects(request.store, request.bucket.name, owner_id, doomed))
+    removed = iter(objects.delete_objects(request.store, request.bucket.name, owner_id, targets))
     outcomes = [
-        _outcome(item, next(removed) if refusal is None else refusal)
-        for item, refusal in zip(document.items, refused, strict=True)
+        _outcome(item, next(removed) if error is None else error)
+        for item, error in zip(document.items, errors, strict=True)
     ]
     if documents.ACCESS_LOG in request.bucket.documents:
         access_logs.log_deletions(request, outcomes)
@@ -67,27 +67,29 @@ def _outcome(item: xml.DeleteItem, removed: Removed | S3Error) -> xml.Deleted | 
     return xml.Deleted(item.key, item.version_id, removed.is_delete_marker, marker_id)
 
 
-class _Permitted:
-    """Checks each item's permission, because a policy may treat each one differently."""
+class _ItemPermissions:
+    """Checks permissions for each item of a DeleteObjects request, because a policy may treat keys differently."""
 
     def __init__(self, request: S3Request) -> None:
         self._request = request
-        self._current = may_on_keys(request, "s3:DeleteObject", _OF_ITEM)
-        self._version = may_on_keys(request, "s3:DeleteObjectVersion", _OF_ITEM)
+        self._current = may_on_keys(request, "s3:DeleteObject", _ITEM_CONDITION_KEYS)
+        self._version = may_on_keys(request, "s3:DeleteObjectVersion", _ITEM_CONDITION_KEYS)
 
         self._bypass = (
-            may_on_keys(request, "s3:BypassGovernanceRetention", _OF_ITEM) if asks_to_bypass(request) else None
+            may_on_keys(request, "s3:BypassGovernanceRetention", _ITEM_CONDITION_KEYS)
+            if asks_to_bypass(request)
+            else None
         )
 
-    def bypass(self, item: xml.DeleteItem) -> bool:
-        """Return whether the deletion of this version overrides governance mode."""
+    def may_bypass(self, item: xml.DeleteItem) -> bool:
+        """Return whether the caller asked, and is allowed, to bypass governance retention for this item."""
         if self._bypass is None or item.version_id is None:
             return False
-        return self._bypass(item.key, self._about(item))
+        return self._bypass(item.key, self._condition_values(item))
 
-    def delete(self, item: xml.DeleteItem) -> bool:
+    def may_delete(self, item: xml.DeleteItem) -> bool:
         may = self._current if item.version_id is None else self._version
-        if not may(item.key, self._about(item)):
+        if not may(item.key, self._condition_values(item)):
             return False
         condition = _condition(item)
         if condition is None or not condition.compares:
@@ -96,30 +98,30 @@ class _Permitted:
             return may_compare_version(self._request, item.key, item.version_id)
         return may_compare(self._request, item.key)
 
-    def _about(self, item: xml.DeleteItem) -> Values:
-        """Return the values of condition keys for one item."""
-        of_item = {"s3:versionid": item.version_id, "s3:if-match": item.etag}
-        about = ContextOverride(
-            PolicyContext(self._request), {name: None if text is None else (text,) for name, text in of_item.items()}
+    def _condition_values(self, item: xml.DeleteItem) -> Values:
+        """Return a function that looks up policy condition keys for one item."""
+        item_values = {"s3:versionid": item.version_id, "s3:if-match": item.etag}
+        context = ContextOverride(
+            PolicyContext(self._request), {name: None if text is None else (text,) for name, text in item_values.items()}
         )
-        return lambda name: about.policy_value(name, None)
+        return lambda name: context.policy_value(name, None)
 
 
-def _refusal(item: xml.DeleteItem, permitted: _Permitted) -> S3Error | None:
-    """Return the error of an item that must not be deleted, or None."""
+def _item_error(item: xml.DeleteItem, permissions: _ItemPermissions) -> S3Error | None:
+    """Return the error that prevents deleting this item, or None if it may be deleted."""
     try:
-        _check(item, permitted)
+        _check(item, permissions)
     except S3Error as error:
         return error
     return None
 
 
-def _check(item: xml.DeleteItem, permitted: _Permitted) -> None:
-    """Raises: the error with which the item is refused."""
+def _check(item: xml.DeleteItem, permissions: _ItemPermissions) -> None:
+    """Raise an S3Error if the item's key or version id is invalid, or if the caller may not delete it."""
     check_key(item.key)
     if item.version_id is not None and not is_version_id(item.version_id):
         raise NoSuchVersion
-    if not permitted.delete(item):
+    if not permissions.may_delete(item):
         raise AccessDenied
 
 

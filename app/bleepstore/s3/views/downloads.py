@@ -1,6 +1,7 @@
-"""Many objects in one request: everything below a prefix, or the keys of a list, as one tar or ZIP.
+"""Downloads many objects as one tar or ZIP archive, selected by a prefix or by a list of keys.
 
-This is not an operation of S3. Its sub-resource has our name, so that it can never be one. Source: specs/archives.md.
+This is a BleepStore extension. Its sub-resource includes the product name, so it cannot collide with a future S3
+operation. See specs/archives.md.
 """
 
 from __future__ import annotations
@@ -36,13 +37,15 @@ else:
 bp = S3Blueprint("downloads")
 
 KEYS_MAX: Final = 10_000
-LIST_MAX_BYTES: Final = 4 << 20  # of the document that names the keys
-_PAGE: Final = 1_000  # keys that are listed at a time, and handled before we look whether the client is still there
-_MARK: Final = re.compile(r"[ \t\n\r]*+(.?)[ \t\n\r]*+", re.DOTALL)  # what stands between the strings of an array
+LIST_MAX_BYTES: Final = 4 << 20  # size limit for the JSON list of keys
+_PAGE: Final = 1_000  # keys per listing page, and between checks that the client is still connected
+# One punctuation character of a JSON array, with the whitespace around it.
+_PUNCTUATION: Final = re.compile(r"[ \t\n\r]*+(.?)[ \t\n\r]*+", re.DOTALL)
 
 _UNREADABLE: Final = "unreadable"
 _TYPES: Final = {"tar": "application/x-tar", "zip": "application/zip"}
-_REFUSALS: Final = (NoSuchKey, AccessDenied, InvalidRequest)  # the last: the key of an SSE-C object is missing
+# Errors that make an object unreadable. InvalidRequest means that the request lacks the key for an SSE-C object.
+_UNREADABLE_ERRORS: Final = (NoSuchKey, AccessDenied, InvalidRequest)
 
 
 @bp.get("/<bucket>", subresource=ARCHIVE, action="s3:ListBucket", parameters=("prefix", "start-after", _UNREADABLE))
@@ -53,8 +56,8 @@ def download_objects(request: S3Request) -> S3Response:
 @bp.post("/<bucket>", subresource=ARCHIVE, action="s3:GetObject", parameters=(_UNREADABLE,))
 def download_listed_objects(request: S3Request) -> S3Response:
     keys = _keys_in(read_all(request.payload, LIST_MAX_BYTES))
-    if not _leaves_out(request):
-        for key in paced(_while_wanted(request, keys)):
+    if not _skips_unreadable(request):
+        for key in paced(_while_connected(request, keys)):
             _require(request, key)
     return _archive(request, keys, is_list=True)
 
@@ -63,29 +66,32 @@ def _archive(request: S3Request, keys: Iterable[str], *, is_list: bool) -> S3Res
     kind = request.query.get(ARCHIVE) or ""
     if kind not in _TYPES:
         raise InvalidArgument(f"{ARCHIVE} must be tar or zip.", ArgumentName=ARCHIVE, ArgumentValue=kind)
-    leaves_out = _leaves_out(request)
+    skips_unreadable = _skips_unreadable(request)
 
     def find(key: str) -> archives.Found | None:
         try:
             return _require(request, key)
         except NoSuchKey:
-            if is_list and not leaves_out:
+            if is_list and not skips_unreadable:
                 raise
             return None  # deleted since it was listed
-        except _REFUSALS:
-            if leaves_out or not (is_list or _exists(request, key)):
+        except _UNREADABLE_ERRORS:
+            if skips_unreadable or not (is_list or _exists(request, key)):
                 return None
             raise
 
     writer = archives.Tar() if kind == "tar" else archives.Zip()
-    body = archives.write(request.store, _while_wanted(request, keys), find, writer)
+    body = archives.write(request.store, _while_connected(request, keys), find, writer)
     name = (request.query.get("prefix") or "").rstrip("/").rpartition("/")[2] or request.bucket.name
     disposition = f"attachment; filename*=UTF-8''{quote(name, safe='')}.{kind}"
     return S3Response(200, [("Content-Type", _TYPES[kind]), ("Content-Disposition", disposition)], body)
 
 
-def _while_wanted(request: S3Request, keys: Iterable[str]) -> Iterator[str]:
-    """Yield the keys until the client leaves. Sending would not notice that while keys are checked or left out."""
+def _while_connected(request: S3Request, keys: Iterable[str]) -> Iterator[str]:
+    """Yield the keys, and raise an error if the client has disconnected.
+
+    Nothing is sent while keys are checked or skipped, so no failed write would reveal the disconnect.
+    """
     for number, key in enumerate(keys):
         if number and number % _PAGE == 0:
             require_client(request.payload)
@@ -93,7 +99,10 @@ def _while_wanted(request: S3Request, keys: Iterable[str]) -> Iterator[str]:
 
 
 def _require(request: S3Request, key: str) -> archives.Found:
-    """Look up an object that the caller may read. Raises: `_REFUSALS`, as GetObject would, with the key."""
+    """Look up an object and check that the caller may read it.
+
+    Raises: one of `_UNREADABLE_ERRORS`, as GetObject would, with the object's key in the Key field.
+    """
     try:
         version = look_up_source(request, request.bucket.name, key, None).version
         if version is None:
@@ -101,21 +110,25 @@ def _require(request: S3Request, key: str) -> archives.Found:
         if version.encryption is None:
             return archives.Found(version)
         require_kms(request, version, DECRYPT)
-        # A customer's key in the request is for the objects that need one. Others are decrypted when they are read.
+        # An SSE-C key in the request applies only to SSE-C objects. Other data keys are decrypted when the object is
+        # read.
         return archives.Found(version, key_of(request, version) if version.encryption.kind == SSE_C else None)
-    except _REFUSALS as error:
+    except _UNREADABLE_ERRORS as error:
         error.fields.setdefault("Key", key)
         raise
 
 
 def _exists(request: S3Request, key: str) -> bool:
-    """Return whether a key has an object. Callers who may not list the key alone are refused in either case."""
+    """Return whether the key has an object, regardless of permissions.
+
+    `_require` does not reveal this: a caller who may not list the key gets AccessDenied even if it is missing.
+    """
     version = lookup.version(request.store, request.bucket.name, key, None).version
     return version is not None and not version.is_delete_marker
 
 
-def _leaves_out(request: S3Request) -> bool:
-    """Return whether objects are left out that are absent or that the caller may not read. Raises: InvalidArgument."""
+def _skips_unreadable(request: S3Request) -> bool:
+    """Return whether the request asks to skip missing and unreadable objects. Raises: InvalidArgument."""
     value = request.query.get(_UNREADABLE) or "fail"
     if value not in ("fail", "skip"):
         raise InvalidArgument(f"{_UNREADABLE} must be fail or skip.", ArgumentName=_UNREADABLE, ArgumentValue=value)
@@ -134,7 +147,7 @@ def _keys_below(request: S3Request) -> Iterator[str]:
 
 
 def _keys_in(document: bytes) -> list[str]:
-    """Raises: InvalidRequest, and what `check_key` raises."""
+    """Parse the request body as a JSON array of keys. Raises: InvalidRequest, and the errors of `check_key`."""
     try:
         text = document.decode(json.detect_encoding(document), "surrogatepass")
         keys = list(islice(paced(_strings_in(text)), KEYS_MAX + 1))
@@ -148,11 +161,14 @@ def _keys_in(document: bytes) -> list[str]:
 
 
 def _strings_in(text: str) -> Iterator[str]:
-    """Yield the strings of a JSON array. Raises: ValueError at anything else, of which `json.loads` would build millions."""
+    """Yield the strings of a JSON array one at a time. Raises: ValueError for any other JSON.
+
+    `json.loads` is not used, because a hostile body could make it build millions of values.
+    """
     decoder, at, expected = json.JSONDecoder(), 0, "["
-    while (mark := _MARK.match(text, at)) and mark[1] == expected and text.startswith('"', mark.end()):
-        string, at = decoder.raw_decode(text, mark.end())
+    while (match := _PUNCTUATION.match(text, at)) and match[1] == expected and text.startswith('"', match.end()):
+        string, at = decoder.raw_decode(text, match.end())
         yield string
         expected = ","
-    if not (mark and mark[1] == "]" and mark.end() == len(text)):
+    if not (match and match[1] == "]" and match.end() == len(text)):
         raise ValueError("not an array of strings")

@@ -43,8 +43,8 @@ def list_objects_v2(request: S3Request) -> S3Response:
     directory = request.store.directory if parameters.get("fetch-owner") == "true" else None
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, after or "", with_owners=directory is not None and owner_id is None)
-    tells_restores = _asks_for_restores(request)
-    page = versions.list_current(request.store, query, whole=tells_restores)
+    with_restore_status = _asks_for_restores(request)
+    page = versions.list_current(request.store, query, whole=with_restore_status)
     document = xml.list_objects_v2_result(
         query,
         page,
@@ -54,7 +54,7 @@ def list_objects_v2(request: S3Request) -> S3Response:
         directory=directory,
         encode=encode,
         owner_id=owner_id,
-        tells_restores=tells_restores,
+        with_restore_status=with_restore_status,
     )
     return xml_response(document)
 
@@ -68,8 +68,8 @@ def list_objects(request: S3Request) -> S3Response:
     encode, marker = encodes_urls(request.query), request.query.get("marker") or ""
     owner_id = versions.owner_of_all(request.bucket)
     query = _list_query(request, marker, with_owners=owner_id is None)
-    tells_restores = _asks_for_restores(request)
-    page = versions.list_current(request.store, query, whole=tells_restores)
+    with_restore_status = _asks_for_restores(request)
+    page = versions.list_current(request.store, query, whole=with_restore_status)
     document = xml.list_objects_result(
         query,
         page,
@@ -77,7 +77,7 @@ def list_objects(request: S3Request) -> S3Response:
         directory=request.store.directory,
         encode=encode,
         owner_id=owner_id,
-        tells_restores=tells_restores,
+        with_restore_status=with_restore_status,
     )
     return xml_response(document)
 
@@ -98,8 +98,8 @@ def list_object_versions(request: S3Request) -> S3Response:
         after_version_id=_version_id_marker(request),
         limit=limit_parameter(parameters, "max-keys", KEYS_MAX),
     )
-    tells_restores = _asks_for_restores(request)
-    page = versions.list_versions(request.store, query, whole=tells_restores)
+    with_restore_status = _asks_for_restores(request)
+    page = versions.list_versions(request.store, query, whole=with_restore_status)
     document = xml.list_versions_result(
         query,
         page,
@@ -107,13 +107,13 @@ def list_object_versions(request: S3Request) -> S3Response:
         directory=request.store.directory,
         encode=encode,
         owner_id=versions.owner_of_all(request.bucket),
-        tells_restores=tells_restores,
+        with_restore_status=with_restore_status,
     )
     return xml_response(document)
 
 
 def _asks_for_restores(request: S3Request) -> bool:
-    """Return whether a listing is to say which objects are back from their storage class for some days."""
+    """Return whether the client asked for the RestoreStatus of archived objects in the listing."""
     asked = request.headers.get("x-amz-optional-object-attributes")
     return asked is not None and "RestoreStatus" in [name.strip() for name in asked.split(",")]
 

@@ -1,4 +1,4 @@
-"""Multipart uploads: create, upload and copy parts, complete, abort, and the two listings."""
+"""Multipart uploads: create, upload part, copy part, complete, abort, list parts and list uploads."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import abort_headers, encodes_urls, expiration_header, limit_parameter
 from bleepstore.s3.views.copy import require_source, source_of, source_version_header
 from bleepstore.s3.views.parts import part_number, whole_number
-from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
+from bleepstore.s3.views.writing import checksum_headers, new_object, new_object_encryption_headers, version_id_header
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ def create_multipart_upload(request: S3Request) -> S3Response:
         checksum_type(request),
         request.headers.get(KEY_ID, ""),
     )
-    headers = {**abort_headers(request, upload), **dict(sealed_headers(request, new))}
+    headers = {**abort_headers(request, upload), **dict(new_object_encryption_headers(request, new))}
     if upload.checksum_algorithm and upload.checksum_type:
         headers["x-amz-checksum-algorithm"] = upload.checksum_algorithm
         headers["x-amz-checksum-type"] = upload.checksum_type
@@ -95,7 +95,7 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
         request.key,
         _upload_id(request),
         [uploads.ListedPart(part.number, part.etag, part.checksums) for part in listed],
-        _asked(request),
+        _expected_object(request),
         write_condition(request),
         object_lock.configuration(request.bucket),
     )
@@ -189,10 +189,11 @@ def _upload_id(request: S3Request) -> str:
 
 
 def _upload(request: S3Request) -> Upload:
-    """Return the upload that the request names, which may already be completed.
+    """Return the requested upload, which may already be completed.
 
-    The caller must have begun it, own the bucket, or be allowed the action by the bucket's policy.
-    Raises: AccessDenied; NoSuchUpload, but only to callers who could have begun the upload or may use any.
+    The caller must be the upload's initiator or the bucket owner, or be allowed the action by the bucket policy.
+    Raises: AccessDenied, NoSuchUpload. NoSuchUpload is reported only to callers who could have started the upload or
+    who may access every upload.
     Source: "Multipart upload API and permissions", AWS S3 user guide.
     """
     try:
@@ -201,21 +202,23 @@ def _upload(request: S3Request) -> Upload:
         if may_use_any_upload(request) or may(request, "s3:PutObject", request.key):
             raise
         raise AccessDenied from None
-    began = upload.initiator_id == request.principal.caller_id and not request.principal.is_anonymous
+    is_initiator = upload.initiator_id == request.principal.caller_id and not request.principal.is_anonymous
     if request.rule.action == "s3:PutObject" and policies_apply(request):
-        stored_headers.require(request, upload, partial(_require_write, began=began), or_none=began)
-    elif not began and not may_use_any_upload(request):
+        stored_headers.require(
+            request, upload, partial(_require_write, is_initiator=is_initiator), or_none=is_initiator
+        )
+    elif not is_initiator and not may_use_any_upload(request):
         raise AccessDenied
     return upload
 
 
-def _require_write(request: S3Request, *, began: bool) -> None:
+def _require_write(request: S3Request, *, is_initiator: bool) -> None:
     authorise(request)
-    if not began and not may_use_any_upload(request):
+    if not is_initiator and not may_use_any_upload(request):
         raise AccessDenied
 
 
-def _asked(request: S3Request) -> uploads.ExpectedObject:
+def _expected_object(request: S3Request) -> uploads.ExpectedObject:
     """Return the checksum and size that the headers of CompleteMultipartUpload declare for the whole object."""
     headers = request.headers
     checksum = None

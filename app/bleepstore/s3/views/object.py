@@ -34,7 +34,7 @@ from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
 from bleepstore.s3.views.common import expiration_header, require_object
 from bleepstore.s3.views.parts import part_number
-from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
+from bleepstore.s3.views.writing import checksum_headers, new_object, new_object_encryption_headers, version_id_header
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ _READ_PARAMETERS = (
 
 @bp.put("/<bucket>/<key:key>", action="s3:PutObject")
 def put_object(request: S3Request) -> S3Response:
-    checksum_algorithm(request.headers)  # not used here, but an unknown algorithm must be refused
+    checksum_algorithm(request.headers)  # called only to reject an unknown algorithm
     if requests_extraction(request.headers):
         reject_write_offset(request.headers)
         return archives.unpack(request)
@@ -73,7 +73,7 @@ def put_object(request: S3Request) -> S3Response:
         *checksum_headers(stored.checksum),
         *version_id_header(stored.published),
         *expiration_header(request, stored.size_bytes, new.tags, stored.published.modified_ms),
-        *sealed_headers(request, new),
+        *new_object_encryption_headers(request, new),
     ]
     return S3Response(200, headers)
 
@@ -108,7 +108,8 @@ def get_object(request: S3Request) -> S3Response:
     try:
         body = content.open_content(request.store, version, selection.start, selection.length, data_key)
     except BlobMissing:
-        # The object was replaced and swept between look-up and open. Answer with the version that exists now (I4).
+        # The object was replaced and its blob was swept between the lookup and the open. Serve the version that exists
+        # now (invariant I4).
         request.looked_up = lookup.version(
             request.store, request.bucket.name, request.key, request.version_id, with_bytes=True
         )
@@ -140,10 +141,13 @@ def delete_object(request: S3Request) -> S3Response:
     return S3Response(204, _removed_headers(removed, request.version_id))
 
 
-def _removed_headers(removed: Removed, asked: str | None) -> list[tuple[str, str]]:
-    """Return the headers for a deletion: the id of the version named, even if it did not exist, or of a new marker."""
+def _removed_headers(removed: Removed, requested_id: str | None) -> list[tuple[str, str]]:
+    """Return the response headers for DeleteObject.
+
+    The version id is the requested one, even if that version did not exist, or the id of the new delete marker.
+    """
     headers = []
-    version_id = asked or removed.version_id
+    version_id = requested_id or removed.version_id
     if version_id is not None and removed.versioning is not Versioning.UNVERSIONED:
         headers.append(("x-amz-version-id", version_id))
     if removed.is_delete_marker:
@@ -152,7 +156,7 @@ def _removed_headers(removed: Removed, asked: str | None) -> list[tuple[str, str
 
 
 class _Selection(NamedTuple):
-    """The bytes that a read asks for, with the status and headers of the answer."""
+    """The byte range that a read selects, with the status and headers of the response."""
 
     status: int
     start: int
@@ -171,16 +175,16 @@ def _select(request: S3Request, version: Version) -> _Selection:
             f"{PREFIX} header is not supported for this operation.", ArgumentName=PREFIX, ArgumentValue=kind
         )
     if headers.asks_for_all and request.query.is_plain and "x-amz-checksum-mode" not in headers.values:
-        return _Selection(200, 0, version.size_bytes, _described(request, version))
+        return _Selection(200, 0, version.size_bytes, _response_headers(request, version))
     overrides = response_overrides(request.query, is_signed=request.is_signed or not request.enforces_access)
-    described = _described(request, version, overrides)
+    response_headers = _response_headers(request, version, overrides)
     try:
         conditions.evaluate_read(headers.get, version.etag, version.modified_ms)
-    except NotModified as answer:
-        answer.headers = tuple(described)
+    except NotModified as not_modified:
+        not_modified.headers = tuple(response_headers)
         raise
-    except PreconditionFailed as refusal:
-        refusal.headers = tuple(item for item in described if item[0] in ("ETag", "Last-Modified"))
+    except PreconditionFailed as error:
+        error.headers = tuple(item for item in response_headers if item[0] in ("ETag", "Last-Modified"))
         raise
     number = request.query.get("partNumber")
     range_header = headers.get("range")
@@ -188,7 +192,7 @@ def _select(request: S3Request, version: Version) -> _Selection:
     if number is not None:
         if range_header is not None:
             raise InvalidRequest("Cannot specify both Range header and partNumber query parameter")
-        return _select_part(request, version, part_number(number), described, wants_checksum)
+        return _select_part(request, version, part_number(number), response_headers, wants_checksum)
     if range_header is not None and not conditions.range_holds(
         headers.get("if-range"), version.etag, version.modified_ms
     ):
@@ -196,14 +200,14 @@ def _select(request: S3Request, version: Version) -> _Selection:
     span = None if range_header is None else ranges.parse_range(range_header, version.size_bytes)
     if span is None:
         checksum = version.checksum if wants_checksum else None
-        return _Selection(200, 0, version.size_bytes, [*described, *checksum_headers(checksum)])
-    described.append(("Content-Range", span.content_range(version.size_bytes)))
+        return _Selection(200, 0, version.size_bytes, [*response_headers, *checksum_headers(checksum)])
+    response_headers.append(("Content-Range", span.content_range(version.size_bytes)))
     if wants_checksum:
-        described += checksum_headers(_range_checksum(request, version, span))
-    return _Selection(206, span.start, span.length, described)
+        response_headers += checksum_headers(_range_checksum(request, version, span))
+    return _Selection(206, span.start, span.length, response_headers)
 
 
-def _described(
+def _response_headers(
     request: S3Request, version: Version, overrides: Sequence[tuple[str, str]] = ()
 ) -> list[tuple[str, str]]:
     headers = object_headers(version, request.bucket.versioning, overrides)
@@ -229,10 +233,10 @@ def _select_part(
             raise InvalidPartNumber(PartNumberRequested=str(number), ActualPartCount="1")
         start, length, checksum = 0, version.size_bytes, version.checksum
     else:
-        place = multipart.locate_part(manifest.runs, number)
-        if place is None:
+        extent = multipart.locate_part(manifest.runs, number)
+        if extent is None:
             raise InvalidPartNumber(PartNumberRequested=str(number), ActualPartCount=str(manifest.parts_count))
-        start, length = place
+        start, length = extent
         headers.append(("x-amz-mp-parts-count", str(manifest.parts_count)))
         checksum = _part_checksum(request, version, number) if wants_checksum else None
     if wants_checksum:
@@ -245,7 +249,10 @@ def _select_part(
 
 
 def _range_checksum(request: S3Request, version: Version, span: ranges.ByteRange) -> Checksum | None:
-    """Return the checksum of a range that is exactly one part. Others get none: clients verify the bytes that they receive."""
+    """Return the checksum of a range that is exactly one part, or the whole of a single-part object.
+
+    Return None for any other range, because clients verify the checksum against the bytes that they receive.
+    """
     manifest = version.content.manifest
     if manifest is None:
         return version.checksum if span.length == version.size_bytes else None
@@ -255,7 +262,7 @@ def _range_checksum(request: S3Request, version: Version, span: ranges.ByteRange
 
 
 def _part_checksum(request: S3Request, version: Version, number: int) -> Checksum | None:
-    """Return a part's checksum. Its type is the object's, which says how the parts' values are combined."""
+    """Return a part's checksum, labelled with the object's checksum type (COMPOSITE or FULL_OBJECT)."""
     manifest = version.content.manifest
     rows = [] if manifest is None else content.part_rows(request.store, manifest, [number])
     checksum = rows[0].checksum if rows else None

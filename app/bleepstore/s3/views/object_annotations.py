@@ -52,7 +52,7 @@ _IF_MATCH = "x-amz-object-if-match"
     parameters=("versionId", _NAME, *_LISTING),
 )
 def get_object_annotation(request: S3Request) -> S3Response:
-    """Return one annotation, or a list of them if the request names none (ListObjectAnnotations)."""
+    """Return one annotation, or list the annotations (ListObjectAnnotations) if the request has no name."""
     version = require_object(request)
     if _NAME not in request.query:
         return _list(request, version)
@@ -61,7 +61,7 @@ def get_object_annotation(request: S3Request) -> S3Response:
         ("Content-Type", "text/plain; charset=utf-8"),
         ("Last-Modified", http_date(found.modified_ms)),
         ("ETag", f'"{found.etag}"'),
-        *_described(request, version),
+        *_version_headers(request, version),
     ]
     if (request.headers.get("x-amz-checksum-mode") or "").upper() == "ENABLED":
         headers += checksum_headers(found.checksum)
@@ -93,12 +93,16 @@ def put_object_annotation(request: S3Request) -> S3Response:
     name = _name(request)
     _check_etag(request, version)
     if version.encryption is not None and version.encryption.kind == SSE_C:
-        raise InvalidRequest("Objects that are encrypted with a key of the customer cannot have annotations.")
+        raise InvalidRequest("Objects encrypted with a customer-provided key (SSE-C) cannot have annotations.")
     payload = _read(request)
     new = core.put(
         request.store, version, name, payload, request.payload.expected.checksum_algorithm, _data_key(request, version)
     )
-    headers = {"ETag": f'"{new.etag}"', **dict(checksum_headers(new.checksum)), **dict(_described(request, version))}
+    headers = {
+        "ETag": f'"{new.etag}"',
+        **dict(checksum_headers(new.checksum)),
+        **dict(_version_headers(request, version)),
+    }
     return xml_response(xml.put_object_annotation_output(version, name), headers=headers)
 
 
@@ -118,7 +122,7 @@ def delete_object_annotation(request: S3Request) -> S3Response:
 
 
 def _name(request: S3Request) -> str:
-    """Return the name in the request, checked. Raises: InvalidArgument, InvalidAnnotationName, AnnotationNameTooLong."""
+    """Return the validated annotation name. Raises: InvalidArgument, InvalidAnnotationName, AnnotationNameTooLong."""
     name = request.query.get(_NAME)
     if name is None:
         raise InvalidArgument(f"This operation needs the {_NAME} parameter.", ArgumentName=_NAME, ArgumentValue="")
@@ -127,20 +131,20 @@ def _name(request: S3Request) -> str:
 
 
 def _read(request: S3Request) -> bytes:
-    """Raises: EntityTooLarge, EntityTooSmall, and what `read_all` raises."""
+    """Read the annotation's payload. Raises: EntityTooLarge, EntityTooSmall, and the errors of `read_all`."""
     try:
         payload = read_all(request.payload, PAYLOAD_MAX_BYTES)
     except MaxMessageLengthExceeded:
-        raise EntityTooLarge("An annotation has at most 1 MiB.", MaxSizeAllowed=str(PAYLOAD_MAX_BYTES)) from None
+        raise EntityTooLarge("An annotation must be at most 1 MiB.", MaxSizeAllowed=str(PAYLOAD_MAX_BYTES)) from None
     if not payload:
-        raise EntityTooSmall("An annotation has at least one byte.", MinSizeAllowed="1")
+        raise EntityTooSmall("An annotation must be at least one byte.", MinSizeAllowed="1")
     return payload
 
 
 def _check_etag(request: S3Request, version: Version) -> None:
-    """Check the condition on the object. The version that was looked up is the one that is changed, whatever comes after.
+    """Check x-amz-object-if-match against the version's ETag. Raises: PreconditionFailed.
 
-    Raises: PreconditionFailed.
+    The operation then changes this same version, even if another request replaces the object in the meantime.
     """
     wanted = request.headers.get(_IF_MATCH)
     if wanted is not None and (tags := parse_etags(wanted)) != ANY and version.etag not in tags:
@@ -148,12 +152,12 @@ def _check_etag(request: S3Request, version: Version) -> None:
 
 
 def _data_key(request: S3Request, version: Version) -> bytes | None:
-    """Return the data key of an encrypted version. One that only the customer can decrypt has no annotations."""
+    """Return the version's data key, or None if it is unencrypted or uses SSE-C (which allows no annotations)."""
     described = version.encryption
     return None if described is None or described.kind == SSE_C else key_of(request, version)
 
 
-def _described(request: S3Request, version: Version) -> list[tuple[str, str]]:
+def _version_headers(request: S3Request, version: Version) -> list[tuple[str, str]]:
     return [*_version_id(request, version), *encryption_headers(request, version.encryption)[:1]]
 
 

@@ -106,7 +106,10 @@ def put_object_legal_hold(request: S3Request) -> S3Response:
 
 
 def _locked(request: S3Request) -> Version:
-    """Return the version that the request names, if its bucket has object lock. Raises: as `require_object`."""
+    """Return the requested version, and check that its bucket has Object Lock enabled.
+
+    Raises: the errors of `require_object` and `object_lock.require`.
+    """
     version = require_object(request)
     object_lock.require(request.bucket)
     return version

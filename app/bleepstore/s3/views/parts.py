@@ -1,4 +1,4 @@
-"""Parse numbers in parameters and headers: part numbers, markers and page sizes."""
+"""Parses numeric query parameters and headers: part numbers, markers and page sizes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def part_number(text: str) -> int:
 
 
 def whole_number(text: str | None, name: str, default: int, largest: int = NUMBER_MAX) -> int:
-    """Return a number that is not negative. Numbers above `largest` give `largest`. Raises: InvalidArgument."""
+    """Parse a non-negative integer and cap it at `largest`. Raises: InvalidArgument."""
     if text is None or text == "":
         return default
     if not (text.isascii() and text.isdigit()) or len(text) > 10 or int(text) > NUMBER_MAX:

@@ -1,4 +1,4 @@
-"""PostObject: an upload by a browser's form. One of its fields is a policy, which is what the signature covers."""
+"""PostObject: uploads from an HTML form. The signature covers the form's `policy` field."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from bleepstore.s3.parsing.body import expected_in
 from bleepstore.s3.parsing.headers import reject_write_offset
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.views.writing import checksum_headers, new_object, sealed_headers, version_id_header
+from bleepstore.s3.views.writing import checksum_headers, new_object, new_object_encryption_headers, version_id_header
 
 if TYPE_CHECKING:
     from bleepstore.s3.parsing.form import Form
@@ -33,7 +33,8 @@ _HEADER_FIELDS = frozenset(
 _SIGNATURE_FIELDS = frozenset(
     {"x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-security-token", "x-amz-signature"}
 )
-_SIGNED_WHEN = ("X-Amz-Algorithm", "X-Amz-Date")  # bucket policies test these, as for presigned URLs
+# Form fields that bucket policies can test, like the query parameters of a presigned URL.
+_POLICY_QUERY_FIELDS = ("X-Amz-Algorithm", "X-Amz-Date")
 _STATUSES = {"200": 200, "201": 201, "204": 204}
 
 
@@ -46,12 +47,12 @@ def post_object(request: S3Request) -> S3Response:
     form = read_form(request.payload, request.headers.get("content-type"))
     fields = form.fields
     fields["key"] = key = _key(form)
-    principal = _sign_in(request, form)
+    principal = _authenticate(request, form)
     request.posted = (principal, key)
     posted = replace(
         request,
         target=request.target._replace(key=key),
-        query=Query((name, fields[name.lower()]) for name in _SIGNED_WHEN if name.lower() in fields),
+        query=Query((name, fields[name.lower()]) for name in _POLICY_QUERY_FIELDS if name.lower() in fields),
         headers=_headers(request, fields),
         principal=principal,
         is_signed=not principal.is_anonymous,
@@ -66,9 +67,9 @@ def post_object(request: S3Request) -> S3Response:
     request.object_bytes = stored.size_bytes
     headers = [
         ("ETag", f'"{stored.etag}"'), *checksum_headers(stored.checksum), *version_id_header(stored.published),
-        *sealed_headers(posted, new),
+        *new_object_encryption_headers(posted, new),
     ]  # fmt: skip
-    return _answer(posted, fields, stored.etag, headers)
+    return _response(posted, fields, stored.etag, headers)
 
 
 def _key(form: Form) -> str:
@@ -83,10 +84,10 @@ def _key(form: Form) -> str:
     return key.replace(_FILENAME, form.filename.replace("\\", "/").rpartition("/")[2])
 
 
-def _sign_in(request: S3Request, form: Form) -> Principal:
-    """Return who signed the form, after checking its fields against its policy.
+def _authenticate(request: S3Request, form: Form) -> Principal:
+    """Return the principal who signed the form, after checking the form's fields against its policy.
 
-    A form without a policy is not signed: return the request's caller.
+    A form without a policy is unsigned. In that case, return the request's own principal.
     """
     fields = form.fields
     if not fields.get("policy"):
@@ -109,7 +110,7 @@ def _sign_in(request: S3Request, form: Form) -> Principal:
 
 
 def _headers(request: S3Request, fields: Mapping[str, str]) -> Headers:
-    """Return the fields that stand for an upload's headers, with the request's own Host, User-Agent and Referer."""
+    """Convert the form's fields to PutObject headers, and add the request's own Host, User-Agent and Referer."""
     items = [(name, request.headers.get(name) or "") for name in ("host", "user-agent", "referer")]
     for name, value in fields.items():
         if name == "acl":
@@ -119,20 +120,20 @@ def _headers(request: S3Request, fields: Mapping[str, str]) -> Headers:
             items.append(("x-amz-tagging", urlencode(tags, quote_via=quote)))
         elif name in _HEADER_FIELDS or (name.startswith("x-amz-") and name not in _SIGNATURE_FIELDS):
             items.append((name, value))
-    return Headers((name, _sendable(name, value)) for name, value in items).without_unset()
+    return Headers((name, _header_value(name, value)) for name, value in items).without_unset()
 
 
-def _sendable(name: str, value: str) -> str:
-    """Return a field's value as a header would have it: one character per byte, without control characters.
+def _header_value(name: str, value: str) -> str:
+    """Convert a field's value to a header value, with one character per UTF-8 byte.
 
-    Values may later be sent back in headers. Raises: InvalidArgument.
+    Raises: InvalidArgument for control characters, because the value may later be sent in a response header.
     """
     if any(char < " " or char == "\x7f" for char in value if char != "\t"):
-        raise InvalidArgument("The field holds control characters.", ArgumentName=shown(name))
+        raise InvalidArgument("The field contains control characters.", ArgumentName=shown(name))
     return value.encode().decode("latin-1")
 
 
-def _answer(posted: S3Request, fields: Mapping[str, str], etag: str, headers: list[tuple[str, str]]) -> S3Response:
+def _response(posted: S3Request, fields: Mapping[str, str], etag: str, headers: list[tuple[str, str]]) -> S3Response:
     scheme = "https" if posted.is_secure else "http"
     path = f"{posted.target.raw_path.rstrip('/')}/{quote(posted.key)}"
     location = f"{scheme}://{posted.headers.get('host') or ''}{path}"
@@ -150,7 +151,7 @@ def _answer(posted: S3Request, fields: Mapping[str, str], etag: str, headers: li
 def _redirect(target: str | None, posted: S3Request, etag: str) -> str | None:
     """Return the URL to redirect the browser to, with the new object's bucket, key and ETag as parameters.
 
-    Return None if `target` is missing or not an http or https URL, which is ignored, as at AWS.
+    Return None if `target` is missing or is not an http or https URL. AWS also ignores such a target.
     """
     if not target or not target.isascii() or not target.isprintable() or " " in target:
         return None
@@ -160,5 +161,5 @@ def _redirect(target: str | None, posted: S3Request, etag: str) -> str | None:
         return None
     if parts.scheme not in ("http", "https") or not parts.netloc:
         return None
-    made = urlencode({"bucket": posted.bucket.name, "key": posted.key, "etag": f'"{etag}"'}, quote_via=quote)
-    return parts._replace(query=f"{parts.query}&{made}" if parts.query else made).geturl()
+    added = urlencode({"bucket": posted.bucket.name, "key": posted.key, "etag": f'"{etag}"'}, quote_via=quote)
+    return parts._replace(query=f"{parts.query}&{added}" if parts.query else added).geturl()

@@ -43,27 +43,27 @@ bp = S3Blueprint("rename")
 
 SOURCE = "x-amz-rename-source"
 TOKEN = "x-amz-client-token"
-ATTEMPTS_MAX = 10  # while others keep replacing the source
+ATTEMPTS_MAX = 10  # attempts to rename while other requests keep replacing the source
 _IS_TOKEN = re.compile("[!-~]{1,64}").fullmatch
 
 
-# No permission of its own: who may copy an object and delete the original may rename it.
+# RenameObject has no permission of its own. A caller who may copy an object and delete the original may rename it.
 @bp.put("/<bucket>/<key:key>", subresource="renameObject", action="s3:PutObject")
 def rename_object(request: S3Request) -> S3Response:
     source = _source(request)
     if source == request.key:
         raise InvalidRequest("This rename request is illegal because the object already has this key.")
-    of_source, of_target = conditions.rename_conditions(request.headers.get)
+    source_condition, target_condition = conditions.rename_conditions(request.headers.get)
     token = _token(request, source)
     for _ in range(ATTEMPTS_MAX):
         found = lookup.version(request.store, request.bucket.name, source, None).version
         version = None if found is None or found.is_delete_marker else found
-        _permit(request, source, version)
-        require_comparable(request, of_target)
+        _authorise_rename(request, source, version)
+        require_comparable(request, target_condition)
         try:
-            published = _rename(request, source, version, of_source, of_target, token)
+            published = _rename(request, source, version, source_condition, target_condition, token)
         except ConditionalRequestConflict:
-            continue  # the source is another object by now, for which the caller needs permission too
+            continue  # the source was replaced, so check permissions again for the new object
         return S3Response(200, version_id_header(published))
     raise ConditionalRequestConflict
 
@@ -72,8 +72,8 @@ def _rename(
     request: S3Request,
     source: str,
     version: Version | None,
-    of_source: Condition | None,
-    of_target: Condition | None,
+    source_condition: Condition | None,
+    target_condition: Condition | None,
     token: Token | None,
 ) -> Published:
     try:
@@ -84,26 +84,27 @@ def _rename(
             request.key,
             request.principal.id or request.bucket.owner_id,
             seen=version,
-            condition=of_target,
-            source_condition=of_source,
+            condition=target_condition,
+            source_condition=source_condition,
             token=token,
         )
     except PreconditionFailed:
-        if version is not None and of_source is not None and not of_source.holds_for(version):
+        if version is not None and source_condition is not None and not source_condition.holds_for(version):
             raise _failed(request) from None
         raise
     except NoSuchKey:
         if version is not None:
-            raise NoSuchKey(Key=request.key) from None  # a condition needs an object there
+            # The source exists, so the error comes from a condition that requires an object at the destination.
+            raise NoSuchKey(Key=request.key) from None
         if request.enforces_access and not may_list(request.principal, request.bucket, source, PolicyContext(request)):
             raise AccessDenied from None
         raise NoSuchKey(Key=source) from None
 
 
 def _source(request: S3Request) -> str:
-    """Return the key that the header names: URL-encoded, alone or behind "/" and the bucket's name.
+    """Return the source key from x-amz-rename-source. The value is URL-encoded and may start with "/BUCKET/".
 
-    Raises: InvalidArgument, KeyTooLongError.
+    Raises: InvalidRequest, InvalidArgument, KeyTooLongError.
     """
     raw = request.headers.get(SOURCE)
     if raw is None:
@@ -117,28 +118,28 @@ def _source(request: S3Request) -> str:
 
 
 def _token(request: S3Request, source: str) -> Token | None:
-    """Return the client's token with a digest of everything that it asks for. Raises: InvalidArgument."""
+    """Return the client's idempotency token with a digest of the request's parameters. Raises: InvalidArgument."""
     text = request.headers.get(TOKEN)
     if text is None:
         return None
     if not _IS_TOKEN(text):
         raise InvalidArgument(
-            "A client token has 1 to 64 printable ASCII characters without blanks.",
+            "A client token must have 1 to 64 printable ASCII characters, without spaces.",
             ArgumentName=TOKEN,
             ArgumentValue=text,
         )
     names = sorted(request.headers.beginning_with(("if-", f"{SOURCE}-if-")))
-    asked = [
+    parameters = [
         request.principal.caller_id,
         source,
         request.key,
         *(f"{name}:{request.headers.get(name)}" for name in names),
     ]
-    return Token(text, hashlib.sha256("\0".join(asked).encode()).hexdigest())
+    return Token(text, hashlib.sha256("\0".join(parameters).encode()).hexdigest())
 
 
-def _permit(request: S3Request, source: str, version: Version | None) -> None:
-    """Check that the caller may copy the source with all that it has, and delete it. Raises: AccessDenied."""
+def _authorise_rename(request: S3Request, source: str, version: Version | None) -> None:
+    """Check that the caller may copy the source, with all its properties, and delete it. Raises: AccessDenied."""
     others = [item for item in request.headers if item[0] != copy_source.HEADER]
     request.described = Headers([*others, (copy_source.HEADER, quote(f"{request.bucket.name}/{source}"))])
     if version is not None:

@@ -1,6 +1,7 @@
-"""ListTagsForResource, TagResource and UntagResource of S3 Control, for buckets. `s3/routing/control.py` routes them.
+"""The S3 Control operations ListTagsForResource, TagResource and UntagResource, for buckets.
 
-Unlike PutBucketTagging, TagResource keeps the tags that it does not name. The tags are the same.
+`s3/routing/control.py` routes them. They use the same tag set as PutBucketTagging, but TagResource keeps existing tags
+that the request does not mention.
 """
 
 from __future__ import annotations

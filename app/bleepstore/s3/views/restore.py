@@ -17,7 +17,7 @@ bp = S3Blueprint("restore")
 @bp.post(
     "/<bucket>/<key:key>",
     subresource="restore",
-    action="s3:RestoreObject",  # the bucket's owner has it, whoever owns the object
+    action="s3:RestoreObject",  # the bucket owner has this permission even for objects owned by others
     parameters=("versionId",),
 )
 def restore_object(request: S3Request) -> S3Response:

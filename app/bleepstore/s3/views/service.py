@@ -20,7 +20,7 @@ bp = S3Blueprint("list_buckets")
 
 BUCKETS_MAX = 10_000
 _TOKEN = "buckets"
-_SEEING = ("s3:ListBucket", "s3:GetBucketLocation")
+_VISIBILITY_ACTIONS = ("s3:ListBucket", "s3:GetBucketLocation")
 
 
 @bp.get(
@@ -29,10 +29,10 @@ _SEEING = ("s3:ListBucket", "s3:GetBucketLocation")
     parameters=("max-buckets", "continuation-token", "prefix", "bucket-region"),
 )
 def list_buckets(request: S3Request) -> S3Response:
-    """List only the buckets that the caller owns, not others that the caller may use.
+    """List the buckets that the caller owns. Buckets that are only shared with the caller are not included.
 
-    A user of the account who may not list all its buckets sees those that he may list or locate, as with MinIO.
-    Raises: AccessDenied if there are none.
+    As with MinIO, an IAM identity without s3:ListAllMyBuckets sees the buckets for which it has s3:ListBucket or
+    s3:GetBucketLocation. Raises: AccessDenied if there are no such buckets.
     """
     query, prefix = request.query, request.query.get("prefix") or ""
     page = buckets.list_buckets(
@@ -64,12 +64,15 @@ def list_buckets(request: S3Request) -> S3Response:
 
 
 def _is_visible(request: S3Request, name: str) -> bool:
-    """Return whether the caller may list or locate a bucket. Its policy counts, which the entries of a list do not have."""
+    """Return whether the caller has s3:ListBucket or s3:GetBucketLocation on a bucket.
+
+    The bucket is looked up again, because listing entries do not include the bucket policy.
+    """
     try:
         bucket = lookup.bucket(request.store, name)
     except NoSuchBucket:
         return False  # deleted since it was listed
-    return any(_may(request, action, bucket) for action in _SEEING)
+    return any(_may(request, action, bucket) for action in _VISIBILITY_ACTIONS)
 
 
 def _may(request: S3Request, action: str, bucket: Bucket | None) -> bool:

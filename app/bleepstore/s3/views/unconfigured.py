@@ -1,9 +1,9 @@
-"""Configurations that AWS has and this server does not support. GET answers as if nothing were configured.
+"""Stubs for S3 features that this server does not support. No operation here changes anything.
 
-Tools read these configurations of every bucket, so GET must not fail with 501. A change is refused with an error that
-names the operation, after authorisation and without reading the body. DELETE succeeds, because nothing is configured.
-So does an empty notification configuration, which is how those are deleted. No operation here changes anything.
-Source: specs/routing.md.
+GET responds as if nothing were configured. It must not fail with 501, because tools read these configurations for every
+bucket. DELETE succeeds, and so does putting an empty notification configuration, which is how S3 deletes one. Any other
+change is rejected with an error that names the operation, after authorisation and without reading the body. See
+specs/routing.md.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ OBJECT = "/<bucket>/<key:key>"
 
 
 def _says(function: str) -> View:
-    """Return a view that answers with what a function of `xml` renders."""
+    """Return a view that responds with the document rendered by the named function of the `xml` package."""
 
     def say(_: S3Request) -> S3Response:
         return xml_response(getattr(xml, function)())
@@ -48,7 +48,7 @@ def lacks(error: type[S3Error]) -> View:
 
 
 def _lists(root: str) -> View:
-    """Return a view for configurations with ids: NoSuchConfiguration if the request names an id, else an empty list."""
+    """Return a view that responds with an empty list, or with NoSuchConfiguration if the request has an `id`."""
 
     def list_or_get(request: S3Request) -> S3Response:
         if "id" in request.query:
@@ -67,7 +67,7 @@ def refused(request: S3Request) -> S3Response:
 
 
 def _put_notification(request: S3Request) -> S3Response:
-    from bleepstore.s3.xml.tree import parse  # most servers are never sent a document
+    from bleepstore.s3.xml.tree import parse  # imported here because most servers never parse XML
 
     document = read_all(request.payload, xml.CONFIGURATION_MAX_BYTES)
     with suppress(MalformedXML):
@@ -81,7 +81,8 @@ _INVENTORY = _lists("ListInventoryConfigurationsResult")
 _METRICS = _lists("ListMetricsConfigurationsResult")
 _TIERING = _lists("ListBucketIntelligentTieringConfigurationsOutput")
 
-# Method, sub-resource, operation, action without "s3:", view. Operations that share an IAM action at AWS share it here.
+# The columns are method, sub-resource, operation, IAM action (without "s3:") and view. Operations that share an IAM
+# action at AWS also share it here.
 Row = tuple[str, str, str, str, View]
 
 _BUCKET_TABLE: tuple[Row, ...] = (
@@ -144,7 +145,7 @@ def _bucket_parameters(method: str, subresource: str) -> tuple[str, ...]:
 
 
 def of_buckets(bp: S3Blueprint, *rows: Row) -> None:
-    """Register operations on buckets."""
+    """Register each row as a bucket operation on the blueprint."""
     for method, subresource, operation, action, view in rows:
         bp.operation(
             method, BUCKET, name=operation, action=f"s3:{action}", subresource=subresource,

@@ -1,4 +1,4 @@
-"""GetBucketWebsite, PutBucketWebsite, DeleteBucketWebsite. The websites themselves are in s3/web/website.py."""
+"""GetBucketWebsite, PutBucketWebsite, DeleteBucketWebsite. Websites are served by s3/web/website.py."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The headers that writes have in common, in requests and in answers."""
+"""Request and response headers that are common to the operations that write objects."""
 
 from __future__ import annotations
 
@@ -16,12 +16,11 @@ from bleepstore.s3.request import S3Request
 
 
 def new_object(request: S3Request, source_key: bytes | None = None) -> NewObject:
-    """Return the object that the request's headers describe. The bucket's object ownership decides who owns it.
+    """Build a `NewObject` from the request's headers. The bucket's Object Ownership setting determines its owner.
 
     `source_key` is the data key of an encrypted copy source.
-
-    Raises: AccessControlListNotSupported, AccessDenied (a public ACL that the bucket blocks), and what `read_attributes`, `acl_from_headers`, `tags_in_header`,
-    `requested_lock` and `data_key_for` raise.
+    Raises: AccessControlListNotSupported, AccessDenied (a public ACL that the bucket blocks), and the errors of
+    `read_attributes`, `acl_from_headers`, `tags_in_header`, `requested_lock` and `data_key_for`.
     """
     owner_id, acl = _owner_and_acl(request)
     writer = request.principal.writer_id
@@ -48,12 +47,12 @@ def tags_in_header(request: S3Request) -> Tags:
 def _owner_and_acl(request: S3Request) -> tuple[str, Acl | None]:
     """Return the new object's owner and ACL.
 
-    Objects of anonymous writers belong to the bucket's owner, because nobody else could manage them.
+    An object written anonymously belongs to the bucket owner, because nobody else could manage it.
     """
     bucket, headers = request.bucket, request.headers
     canned = headers.get("x-amz-acl")
     if access.is_enforced(bucket):
-        # From the bucket's own account, "private" also gives the bucket's owner full control and nobody else anything.
+        # When the writer is in the bucket's own account, "private" is equivalent to "bucket-owner-full-control".
         is_own = canned == "private" and request.principal.id == bucket.owner_id
         if headers.with_prefix("x-amz-grant-") or not (is_own or canned in (None, "bucket-owner-full-control")):
             raise AccessControlListNotSupported
@@ -67,13 +66,13 @@ def _owner_and_acl(request: S3Request) -> tuple[str, Acl | None]:
     return owner_id, acl
 
 
-def sealed_headers(request: S3Request, new: NewObject) -> list[tuple[str, str]]:
-    """Return how the answer to a write describes the encryption of the new object."""
+def new_object_encryption_headers(request: S3Request, new: NewObject) -> list[tuple[str, str]]:
+    """Return the response headers that describe the encryption of a newly written object."""
     return [] if new.data_key is None else created_headers(request, new, new.data_key.encryption)
 
 
 def version_id_header(published: Published) -> list[tuple[str, str]]:
-    """Return `x-amz-version-id` for a new version if versioning is enabled, not if it is suspended or unconfigured."""
+    """Return the `x-amz-version-id` header for a new version, or no header unless versioning is enabled."""
     if published.versioning is not Versioning.ENABLED:
         return []
     return [("x-amz-version-id", published.version_id)]
