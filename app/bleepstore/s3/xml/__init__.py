@@ -1,6 +1,6 @@
-"""S3's XML documents. The `read_…` functions parse request bodies, the others render response bodies.
+"""S3's XML documents. The `read_…` functions parse request bodies, and the others render response bodies.
 
-The modules with the functions are imported when they are first needed, so that an idle server stays small.
+Submodules are imported on first use, to keep the memory use of an idle server low.
 """
 
 from importlib import import_module
@@ -57,7 +57,7 @@ if TYPE_CHECKING:
         post_response,
     )
 
-MODULES: Final = ("results", "documents", "read", "listings")  # those that more requests need come first
+MODULES: Final = ("results", "documents", "read", "listings")  # searched in this order, most used first
 
 
 def __getattr__(name: str) -> Any:

@@ -15,7 +15,7 @@ _PERMISSIONS = {each.value: each for each in (Permission.FULL_CONTROL, Permissio
 
 
 def read_logging(body: bytes) -> Configuration | None:
-    """Read BucketLoggingStatus. None: logging is switched off.
+    """Parse BucketLoggingStatus. Return None if the document disables logging.
 
     Raises: MalformedXML, InvalidArgument (an unknown group), UnresolvableGrantByEmailAddress.
     """
@@ -65,7 +65,7 @@ def _grant(grant: Element) -> Grant:
 
 
 def bucket_logging_status(configuration: Configuration | None, directory: Directory) -> bytes:
-    """Render the configuration. The document is empty if the bucket has no access logs."""
+    """Render BucketLoggingStatus. The document is empty if access logging is disabled."""
     if configuration is None:
         return document("BucketLoggingStatus")
     grants = "".join(grant_element(grant, directory) for grant in configuration.grants)

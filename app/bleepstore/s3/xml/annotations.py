@@ -1,4 +1,4 @@
-"""Render the answers about annotations."""
+"""Render the responses of PutObjectAnnotation and ListObjectAnnotations."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def put_object_annotation_output(version: Version, name: str) -> bytes:
 def list_object_annotations_output(
     version: Version, page: Sequence[Annotation], *, prefix: str, limit: int, token: str | None, next_token: str | None
 ) -> bytes:
-    """Render a page of annotations. `token` is the request's, `next_token` that of the next page, if there is one."""
+    """Render a page of annotations. `token` comes from the request, and `next_token` is None on the last page."""
     return document(
         "ListObjectAnnotationsOutput",
         element("Bucket", version.bucket),

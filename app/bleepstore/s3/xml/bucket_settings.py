@@ -1,4 +1,4 @@
-"""Read and render the documents of a bucket's small settings, each of which has one word."""
+"""Read and render single-value bucket settings: request payment, acceleration, ABAC and MFA Delete."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def read_abac_status(body: bytes) -> str:
 
 
 def read_mfa_delete(body: bytes) -> str | None:
-    """Return MfaDelete of a VersioningConfiguration that `read_versioning` has accepted, or None."""
+    """Return the MfaDelete value, if any, of a VersioningConfiguration that `read_versioning` has accepted."""
     root = parse(body, "VersioningConfiguration", CONFIGURATION_MAX_BYTES)
     return root.word("MfaDelete") or root.word("MFADelete") or None
 
@@ -43,7 +43,7 @@ def request_payment(payer: str) -> bytes:
 
 
 def acceleration(status: str | None) -> bytes:
-    """Without a status, the document is empty."""
+    """Render AccelerateConfiguration. The document is empty if `status` is None."""
     return document("AccelerateConfiguration", optional("Status", status))
 
 

@@ -1,4 +1,4 @@
-"""The documents of S3 Control. They have a namespace of their own, and an error is wrapped in ErrorResponse."""
+"""XML documents of the S3 Control API, which has its own namespace and wraps errors in ErrorResponse."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ def read_tag_resource(document: bytes) -> Tags:
 
 
 def list_tags_for_resource_result(tags: Tags) -> bytes:
-    """Render tags in the order of their keys."""
+    """Render the tags, sorted by key."""
     shown = "".join(f"<Tag>{element('Key', key)}{element('Value', value)}</Tag>" for key, value in sorted(tags))
     root = "ListTagsForResourceResult"
     return f'{HEAD}<{root} xmlns="{NAMESPACE}"><Tags>{shown}</Tags></{root}>'.encode()
 
 
 def error(error: S3Error, *, request_id: str, host_id: str) -> bytes:
-    """Render an error as clients of S3 Control expect it. A bucket that does not exist is a missing resource there."""
+    """Render an error in the S3 Control format. NoSuchBucket is reported as NoSuchResource."""
     code, message = error.code, error.message
     if isinstance(error, NoSuchBucket):
         code, message = "NoSuchResource", "The specified resource doesn't exist."

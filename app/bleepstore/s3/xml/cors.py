@@ -15,7 +15,7 @@ _MAX_AGE_MAX_S = 2_147_483_647
 
 
 def read_cors(body: bytes) -> tuple[Rule, ...]:
-    """Read CORSConfiguration, which has at least one rule. Raises: MalformedXML."""
+    """Read CORSConfiguration, which must have at least one rule. Raises: MalformedXML."""
     root = parse(body, "CORSConfiguration", CONFIGURATION_MAX_BYTES)
     if not root.children or any(child.name != "CORSRule" for child in root.children):
         raise MalformedXML

@@ -1,4 +1,4 @@
-"""Render the documents that answer reads of a bucket's or an object's configuration."""
+"""Render bucket and object configurations, such as ACLs, tags and versioning, for GET responses."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _SCHEMA_INSTANCE = "http://www.w3.org/2001/XMLSchema-instance"
 
 
 def access_control_policy(acl: Acl, directory: Directory) -> bytes:
-    """Render an ACL: first the grants to groups, then the others, each in the ACL's order (specs/access.md)."""
+    """Render an ACL with the group grants first. Otherwise the grants keep their order (specs/access.md)."""
     in_order = sorted(acl.grants, key=lambda grant: grant.type is not GranteeType.GROUP)
     grants = "".join(grant_element(grant, directory) for grant in in_order)
     return document(
@@ -33,13 +33,13 @@ def grant_element(grant: Grant, directory: Directory) -> str:
 
 
 def tagging(tags: Tags) -> bytes:
-    """Render tags in the order of their keys (specs/tagging.md)."""
+    """Render the tags, sorted by key (specs/tagging.md)."""
     shown = "".join(f"<Tag>{element('Key', key)}{element('Value', value)}</Tag>" for key, value in sorted(tags))
     return document("Tagging", f"<TagSet>{shown}</TagSet>")
 
 
 def location_constraint(region: str) -> bytes:
-    """Render the answer of GetBucketLocation. The element is empty for us-east-1."""
+    """Render the GetBucketLocation response. The element is empty for us-east-1."""
     return document("LocationConstraint", "" if region == "us-east-1" else region)
 
 

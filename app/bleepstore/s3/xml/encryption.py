@@ -10,7 +10,7 @@ from bleepstore.s3.xml.tree import Element, parse
 
 
 def read_encryption(body: bytes) -> Configuration:
-    """Read ServerSideEncryptionConfiguration, which has one rule.
+    """Read ServerSideEncryptionConfiguration, which must have exactly one rule.
 
     Raises: MalformedXML, InvalidArgument, S3NotImplemented (aws:kms:dsse).
     """

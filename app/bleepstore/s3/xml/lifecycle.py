@@ -37,18 +37,21 @@ _CONDITIONS = frozenset({"ObjectSizeGreaterThan", "ObjectSizeLessThan", "Prefix"
 def read_lifecycle(body: bytes, small_objects: str = ALL_CLASSES) -> Configuration:
     """Read LifecycleConfiguration. Rules without an ID get a random one.
 
-    An unknown element in a rule is refused, because it may restrict what the rule deletes.
+    An unknown element in a rule is rejected: ignoring it could make the rule delete more than was intended.
     Raises: MalformedXML, S3NotImplemented.
     """
     return _configuration(parse(body, "LifecycleConfiguration", LIFECYCLE_MAX_BYTES, ELEMENTS_MAX), small_objects)
 
 
 def read_lifecycle_json(text: str) -> Configuration:
-    """Read the form that `aws s3api` takes and prints. Raises: MalformedXML, S3NotImplemented, ValueError."""
+    """Read a lifecycle configuration in the JSON format of `aws s3api`.
+
+    Raises: MalformedXML, S3NotImplemented, ValueError.
+    """
     return _configuration(_element("LifecycleConfiguration", json.loads(text)), ALL_CLASSES)
 
 
-# The lists of the JSON form, and the elements that they stand for.
+# Maps each list in the JSON format to the name of its repeated XML element.
 _LISTS = {
     "Rules": "Rule",
     "Transitions": "Transition",
@@ -58,26 +61,26 @@ _LISTS = {
 
 
 def _element(name: str, value: object) -> Element:
-    made = Element(name, "")
+    node = Element(name, "")
     if not isinstance(value, dict):
-        made.text = str(value).lower() if isinstance(value, bool) else str(value)
-        return made
+        node.text = str(value).lower() if isinstance(value, bool) else str(value)
+        return node
     for field, content in value.items():
         for each in content if isinstance(content, list) else [content]:
-            made.add(_element(_LISTS.get(str(field), str(field)), each))
-    return made
+            node.add(_element(_LISTS.get(str(field), str(field)), each))
+    return node
 
 
 def _configuration(root: Element, small_objects: str) -> Configuration:
     rules = tuple(map(_rule, root.all("Rule")))
-    # A filter beside the rules must not pass for none: they would then apply to the whole bucket.
+    # Reject a Filter or Prefix outside a Rule. If it were ignored, the rules would apply to the whole bucket.
     if not rules or root.all("Filter") or root.all("Prefix"):
         raise MalformedXML
     return Configuration(rules, small_objects)
 
 
 def _rule(rule: Element) -> Rule:
-    _refuse_unknown(rule, _RULE_ELEMENTS)
+    _reject_unknown(rule, _RULE_ELEMENTS)
     status, prefix, filter_ = rule.word("Status"), rule.child("Prefix"), rule.child("Filter")
     if status not in ("Enabled", "Disabled") or (prefix is not None and filter_ is not None):
         raise MalformedXML
@@ -103,7 +106,7 @@ def _rule(rule: Element) -> Rule:
 
 def _expiration(expiration: Element) -> tuple[int | None, int | None, bool | None]:
     """Return the days, the date and whether lone delete markers expire. Exactly one of them must be given."""
-    _refuse_unknown(expiration, _EXPIRATION_ELEMENTS)
+    _reject_unknown(expiration, _EXPIRATION_ELEMENTS)
     days, date_ms = _number(expiration, "Days"), _date_ms(expiration)
     marker = expiration.word("ExpiredObjectDeleteMarker")
     if [days, date_ms, marker].count(None) != 2 or marker not in (None, "true", "false"):
@@ -112,8 +115,8 @@ def _expiration(expiration: Element) -> tuple[int | None, int | None, bool | Non
 
 
 def _noncurrent_expiration(expiration: Element) -> tuple[int | None, int | None]:
-    """Return the days and the number of versions to keep. AWS requires the days; MinIO takes either alone."""
-    _refuse_unknown(expiration, _NONCURRENT_ELEMENTS)  # days that are misspelt must not pass for none
+    """Return the days and the number of versions to keep. AWS requires the days, but MinIO accepts either alone."""
+    _reject_unknown(expiration, _NONCURRENT_ELEMENTS)  # a misspelt NoncurrentDays must not be treated as absent
     days, kept = _number(expiration, "NoncurrentDays"), _number(expiration, "NewerNoncurrentVersions")
     if days is None and kept is None:
         raise MalformedXML
@@ -121,13 +124,17 @@ def _noncurrent_expiration(expiration: Element) -> tuple[int | None, int | None]
 
 
 def _filter(filter_: Element | None) -> Filter:
-    """A filter has at most one condition, or several in an And element. As at MinIO, an absent one has none."""
+    """Read a Filter, which has at most one condition, or several inside an And element.
+
+    As with MinIO, a rule without a Filter matches every object.
+    """
     if filter_ is None:
-        return Filter(prefix="")  # minio-py cannot read back a filter without any element
+        return Filter(prefix="")  # minio-py cannot parse an empty Filter element in a response
     combined = filter_.child("And")
     conditions = filter_ if combined is None else combined
-    _refuse_unknown(conditions, _CONDITIONS)
-    if len(filter_.children) > 1 or conditions.text.strip():  # a prefix without its element must not pass for none
+    _reject_unknown(conditions, _CONDITIONS)
+    # Bare text is probably a prefix without its Prefix element. It must not be treated as an empty filter.
+    if len(filter_.children) > 1 or conditions.text.strip():
         raise MalformedXML
     prefix = conditions.child("Prefix")
     return Filter(
@@ -140,7 +147,7 @@ def _filter(filter_: Element | None) -> Filter:
 
 
 def _prefix(prefix: Element) -> str:
-    if prefix.children:  # its text is then empty, which would mean all objects
+    if prefix.children:  # An element with children has empty text, and an empty prefix would match every object.
         raise MalformedXML
     return prefix.text
 
@@ -160,7 +167,7 @@ def _noncurrent_transition(transition: Element) -> Transition:
     )
 
 
-def _refuse_unknown(parent: Element, known: frozenset[str]) -> None:
+def _reject_unknown(parent: Element, known: frozenset[str]) -> None:
     for child in parent.children:
         if child.name not in known:
             raise S3NotImplemented(f"{child.name} is not implemented in lifecycle rules.")
@@ -184,7 +191,7 @@ def _required(parent: Element, name: str) -> int:
 
 
 def _number(parent: Element, name: str, maximum: int = NUMBER_MAX) -> int | None:
-    """Return a whole number, or None if there is no such element. Numbers below 1 are left to `lifecycle.check`."""
+    """Return the integer in a child element, or None if it is missing. `lifecycle.check` handles values below 1."""
     text = parent.word(name)
     if text is None:
         return None

@@ -1,7 +1,8 @@
-"""Limits of documents."""
+"""Size limits for XML request bodies."""
 
 from __future__ import annotations
 
 from typing import Final
 
-CONFIGURATION_MAX_BYTES: Final = 256 << 10  # for every document except the long lists
+# The limit for all documents except long lists (Delete, CompleteMultipartUpload and lifecycle rules).
+CONFIGURATION_MAX_BYTES: Final = 256 << 10

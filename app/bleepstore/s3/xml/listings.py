@@ -37,7 +37,7 @@ from bleepstore.s3.xml.text import (
     person,
 )
 
-BUCKETS_SLICE = 1000
+BUCKETS_PER_BATCH = 1000
 
 
 def list_all_my_buckets_result(
@@ -49,12 +49,12 @@ def list_all_my_buckets_result(
     next_token: str | None = None,
     pause: Callable[[], None] = lambda: None,
 ) -> bytes:
-    """Render ListBuckets. `pause` is called after every BUCKETS_SLICE buckets, so that other requests can run."""
+    """Render ListBuckets. `pause` is called after every BUCKETS_PER_BATCH buckets, so that other requests can run."""
     rendered = []
-    for start in range(0, len(page.entries), BUCKETS_SLICE):
+    for start in range(0, len(page.entries), BUCKETS_PER_BATCH):
         if start:
             pause()
-        rendered += [_bucket(bucket) for bucket in page.entries[start : start + BUCKETS_SLICE]]
+        rendered += [_bucket(bucket) for bucket in page.entries[start : start + BUCKETS_PER_BATCH]]
     return document(
         "ListAllMyBucketsResult",
         person("Owner", owner_id, directory),
@@ -79,12 +79,13 @@ def list_objects_result(
     directory: Directory,
     encode: bool,
     owner_id: str | None = None,
-    tells_restores: bool = False,
+    with_restore_status: bool = False,
 ) -> bytes:
-    """Render ListObjects. `Marker` is always sent, `NextMarker` only on truncated pages with a delimiter.
+    """Render ListObjects. `Marker` is always sent, and `NextMarker` only on truncated pages with a delimiter.
 
-    Here and in the other listings, `owner_id` is the owner of all entries. If it is None, each entry has its own owner.
-    With `tells_restores`, the entries are `Version`s, and those that are restored say so.
+    Two parameters are shared with the other object listings. `owner_id` is the owner of all entries, or None to use
+    each entry's own owner. With `with_restore_status`, the entries must be `Version`s, and restored ones get a
+    RestoreStatus element.
     """
     more = page.is_truncated and query.delimiter
     return document(
@@ -96,7 +97,7 @@ def list_objects_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, tells_restores)),
+        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -111,7 +112,7 @@ def list_objects_v2_result(
     directory: Directory | None,
     encode: bool,
     owner_id: str | None = None,
-    tells_restores: bool = False,
+    with_restore_status: bool = False,
 ) -> bytes:
     """Render ListObjectsV2. Owners are shown only if a `directory` is given (fetch-owner)."""
     return document(
@@ -125,7 +126,7 @@ def list_objects_v2_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, tells_restores)),
+        *_contents(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -138,7 +139,7 @@ def list_versions_result(
     directory: Directory,
     encode: bool,
     owner_id: str | None = None,
-    tells_restores: bool = False,
+    with_restore_status: bool = False,
 ) -> bytes:
     """Render ListObjectVersions, with versions and delete markers in one sequence."""
     return document(
@@ -152,7 +153,7 @@ def list_versions_result(
         f"<MaxKeys>{query.limit}</MaxKeys>",
         _group(query.delimiter, encode),
         boolean("IsTruncated", page.is_truncated),
-        *_versions(page.entries, encode, _owners(page.entries, directory, owner_id, tells_restores)),
+        *_versions(page.entries, encode, _owners(page.entries, directory, owner_id, with_restore_status)),
         *_common_prefixes(page.common_prefixes, encode),
     )
 
@@ -241,7 +242,7 @@ def _versions(entries: Sequence[ListedVersion], encode: bool, owners: Iterable[s
 def _entries(
     name: str, entries: Sequence[Listed], encode: bool, identities: Iterable[str], owners: Iterable[str]
 ) -> list[str]:
-    """Render each entry as an element called `name`, which ends with its item of `identities` and of `owners`."""
+    """Render each entry as a `name` element that ends with the matching items of `identities` and `owners`."""
     keys = key_texts([row.key for row in entries], encode)
     dates = iso_dates([row.modified_ms for row in entries])
     return [
@@ -278,13 +279,14 @@ def _common_prefixes(prefixes: Sequence[str], encode: bool) -> list[str]:
 
 
 def _owners(
-    entries: Sequence[Listed], directory: Directory | None, owner_id: str | None, tells_restores: bool = False
+    entries: Sequence[Listed], directory: Directory | None, owner_id: str | None, with_restore_status: bool = False
 ) -> Iterable[str]:
-    """Return the Owner element of each entry, or endless empty strings if there is no directory.
+    """Return the Owner element of each entry, or an endless series of empty strings if `directory` is None.
 
-    With `tells_restores` a RestoreStatus follows where there is one. The entries are `Version`s then.
+    With `with_restore_status`, the entries must be `Version`s, and the RestoreStatus element, if any, follows the
+    Owner.
     """
-    if tells_restores:
+    if with_restore_status:
         owners = _owners(entries, directory, owner_id)
         return [f"{owner}{_restore_status(row)}" for row, owner in zip(entries, owners, strict=False)]
     if directory is None:
@@ -304,7 +306,7 @@ def _restore_status(row: Listed) -> str:
 
 
 def _people(name: str, directory: Directory) -> Callable[[str], str]:
-    """Return a function that renders the element for a user's id. It renders each user only once."""
+    """Return a function that renders a `name` element, such as Owner, for a user id and caches the result."""
     shown: dict[str, str] = {}
 
     def rendered(user_id: str) -> str:

@@ -1,4 +1,4 @@
-"""Read and render the documents of object lock: a bucket's configuration, a version's retention and legal hold."""
+"""Read and render Object Lock documents: the bucket configuration, and a version's retention and legal hold."""
 
 from __future__ import annotations
 
@@ -22,15 +22,15 @@ def read_object_lock(body: bytes) -> Configuration:
 
 
 def _retention(given: Element) -> Retention:
-    _refuse_event_hold(given, "DefaultEventHold")
+    _reject_event_hold(given, "DefaultEventHold")
     mode, days, years = given.word("Mode"), given.word("Days"), given.word("Years")
     if mode not in MODES or (days is None) == (years is None):
         raise MalformedXML
     return Retention(mode, _number(days), _number(years))
 
 
-def _refuse_event_hold(parent: Element, *names: str) -> None:
-    """An event hold is a protection, so it must not be passed over."""
+def _reject_event_hold(parent: Element, *names: str) -> None:
+    """Reject event holds, which are not implemented. Ignoring one would silently leave the object unprotected."""
     if any(parent.child(name) is not None for name in names):
         raise S3NotImplemented("Event holds are not implemented.")
 
@@ -45,9 +45,12 @@ def _number(text: str | None) -> int | None:
 
 
 def read_retention(body: bytes) -> tuple[str | None, str | None]:
-    """Read Retention, and return mode and date, or None for both if it is empty. Raises: MalformedXML, S3NotImplemented."""
+    """Read Retention and return its mode and date, or (None, None) if it is empty.
+
+    Raises: MalformedXML, S3NotImplemented.
+    """
     root = parse(body, "Retention", CONFIGURATION_MAX_BYTES)
-    _refuse_event_hold(root, "EventHold", "EventHoldDuration")
+    _reject_event_hold(root, "EventHold", "EventHoldDuration")
     mode, until = root.word("Mode"), root.word("RetainUntilDate")
     if (mode is None) != (until is None) or mode not in (None, *MODES):
         raise MalformedXML

@@ -12,9 +12,9 @@ _VALUES = {"true": True, "false": False}
 
 
 def read_public_access_block(body: bytes) -> PublicAccessBlock:
-    """Read the four switches. One that is missing is off, as at AWS.
+    """Read the four Block Public Access settings. A missing setting is false, as at AWS.
 
-    Raises: MalformedXML, InvalidRequest (there is none).
+    Raises: MalformedXML, InvalidRequest (all four are missing).
     """
     root = parse(body, "PublicAccessBlockConfiguration", CONFIGURATION_MAX_BYTES)
     words = [root.word(name) for name in SWITCHES]

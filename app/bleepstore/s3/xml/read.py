@@ -1,6 +1,6 @@
-"""Read request documents from XML into plain values. Every reader raises MalformedXML if the schema is violated.
+"""Parses XML request bodies into plain values. The readers raise MalformedXML if a document violates its schema.
 
-Elements are found by their local names, in any namespace or none. Unknown elements are ignored. The text of a Key is
+Elements are matched by local name, regardless of namespace. Unknown elements are ignored. The text of a Key element is
 never stripped.
 """
 
@@ -32,8 +32,9 @@ from bleepstore.s3.xml.tree import Element, parse
 DELETE_MAX_BYTES = 8 << 20  # enough for 1,000 keys of 1,024 bytes, with each byte written as a numeric reference
 COMPLETE_MAX_BYTES = 4 << 20  # enough for 10,000 parts with number, ETag and a long checksum each
 DELETE_KEYS_MAX = 1000
-DELETE_ELEMENTS_MAX = 12_000  # enough for each key with its version and all conditions, and as many unknown elements
-COMPLETE_ELEMENTS_MAX = 60_000  # enough for each part with number, ETag and a checksum, and half as many more
+# Enough for every key with its version id and all conditions, plus the same number of unknown elements.
+DELETE_ELEMENTS_MAX = 12_000
+COMPLETE_ELEMENTS_MAX = 60_000  # Enough for every part with its number, ETag and one checksum, plus 50%.
 
 RESTORE_DAYS_MAX = 36_500
 
@@ -42,7 +43,7 @@ OBJECT_OWNERSHIPS = ("BucketOwnerPreferred", "ObjectWriter", "BucketOwnerEnforce
 
 @dataclass(frozen=True, slots=True)
 class BucketConfiguration:
-    """What CreateBucket's document says. `location` is None if the document or the element is missing."""
+    """The parsed body of CreateBucket. `location` is None if the body or its LocationConstraint is missing."""
 
     location: str | None = None
     tags: Tags = ()
@@ -50,7 +51,7 @@ class BucketConfiguration:
 
 @dataclass(frozen=True, slots=True)
 class DeleteItem:
-    """One key of a DeleteObjects request with its version and conditions, which are None if they were not given.
+    """One key of a DeleteObjects request. The version id and the conditions are None if the client omitted them.
 
     `etag` has no quotes. `modified_s` is in whole seconds.
     """
@@ -70,7 +71,7 @@ class DeleteRequest:
 
 @dataclass(frozen=True, slots=True)
 class CompletePart:
-    """One part as CompleteMultipartUpload lists it. `etag` has no quotes. `checksums` are (algorithm, value)."""
+    """One part in a CompleteMultipartUpload request. `etag` has no quotes. `checksums` are (algorithm, value) pairs."""
 
     number: int
     etag: str
@@ -127,7 +128,7 @@ def read_ownership_controls(document: bytes) -> str:
 
 
 def read_restore(document: bytes) -> int:
-    """Read RestoreRequest, and return the days. Raises: S3NotImplemented for SELECT."""
+    """Read RestoreRequest and return the number of days. Raises: S3NotImplemented for a SELECT request."""
     root = parse(document, "RestoreRequest", CONFIGURATION_MAX_BYTES)
     if root.word("Type") is not None or root.child("SelectParameters") is not None:
         raise S3NotImplemented("Select requests on archives are not implemented.")
@@ -223,7 +224,7 @@ _PERMISSIONS: Container[str] = frozenset(Permission)
 
 
 def _grantee(grantee: Element) -> tuple[GranteeType, str]:
-    """Return the type and id of a grantee. If the xsi:type attribute is missing, the type follows from the elements."""
+    """Return a grantee's type and id. Without an xsi:type attribute, the type is inferred from the child elements."""
     user_id, uri, email = grantee.word("ID"), grantee.word("URI"), grantee.word("EmailAddress")
     if email is not None and grantee.type in ("", "AmazonCustomerByEmail"):
         raise UnresolvableGrantByEmailAddress

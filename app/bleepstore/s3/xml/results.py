@@ -1,4 +1,4 @@
-"""Render the answers of single operations: errors, uploads, copies, deletions, attributes."""
+"""Render errors and the responses to uploads, copies, deletions and GetObjectAttributes."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from bleepstore.s3.xml.text import HEAD, boolean, checksum_elements, document, e
 
 @dataclass(frozen=True, slots=True)
 class Deleted:
-    """A key that DeleteObjects has deleted. `version_id` is the version that the client named, if any.
+    """A key that DeleteObjects has deleted. `version_id` is the version that the client specified, if any.
 
-    `is_delete_marker` is true if a marker was added, or if the removed version was one. `marker_id` is its id.
+    `is_delete_marker` is true if a delete marker was added or removed. `marker_id` is that marker's version id.
     """
 
     key: str
@@ -76,7 +76,7 @@ def complete_multipart_upload_result(
 
 
 def post_response(location: str, bucket: str, key: str, etag: str) -> bytes:
-    """Render the answer to a browser's form. Its root has no namespace, as at AWS."""
+    """Render the PostObject response. Its root has no namespace, as at AWS."""
     named = element("Location", location) + element("Bucket", bucket) + element("Key", key)
     return f"{HEAD}<PostResponse>{named}{etag_element(etag)}</PostResponse>".encode()
 
@@ -100,7 +100,7 @@ def copy_part_result(part: Part) -> bytes:
 
 
 def delete_result(results: Iterable[Deleted | NotDeleted]) -> bytes:
-    """Render DeleteResult in the order given. If the client asked for Quiet, the caller leaves out the successes."""
+    """Render DeleteResult in the given order. In Quiet mode, the caller must first filter out the successes."""
     return document("DeleteResult", *map(_deletion, paced(results)))
 
 
@@ -114,7 +114,7 @@ def _deletion(result: Deleted | NotDeleted) -> str:
 
 
 def get_object_attributes_response(version: Version, wanted: AbstractSet[str], parts: PartsPage | None) -> bytes:
-    """Render those attributes in `wanted` that the object has. This is the only answer whose ETag has no quotes."""
+    """Render the attributes in `wanted` that the object has. Unlike in other responses, the ETag has no quotes."""
     checksum = version.checksum
     shown_checksum = "" if checksum is None else f"<Checksum>{checksum_elements(checksum)}</Checksum>"
     shown_parts = "" if parts is None else f"<ObjectParts>{_parts(parts)}</ObjectParts>"

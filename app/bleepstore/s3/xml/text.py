@@ -1,6 +1,6 @@
-"""The building blocks of response documents: escaping, elements, checksums, owners.
+"""Building blocks for XML responses: escaping, elements, checksums and owners.
 
-Documents are joined from strings, so that 1,000 entries of a listing take only a few milliseconds. Every value must go
+Documents are built by joining strings, so a listing of 1,000 entries takes only a few milliseconds. Every value must go
 through `escape` or `key_text`, unless it is a number, a date or a word that needs no escaping.
 """
 
@@ -18,38 +18,38 @@ from bleepstore.runtime import paced
 HEAD = '<?xml version="1.0" encoding="UTF-8"?>\n'
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 
-# Characters that are markup, CR, which a parser would turn into LF, and characters that XML 1.0 forbids.
+# Characters to escape: markup, CR (which a parser would turn into LF), and characters that XML 1.0 forbids.
 _SPECIAL = re.compile('[&<>"\r\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff\ufffe\uffff]')
 _NAMED = {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;"}
 _URL_SAFE = re.compile(r"[A-Za-z0-9._~/-]*")
 
-# The bytes that need no escaping, to test many names at once.
+# The bytes that need no URL encoding, for checking many names at once.
 _URL_SAFE_BYTES = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._~/-"
-# Of names that are escaped at once. Longer lists are split, so that other requests can run in between.
+# The maximum total size of names escaped in one batch. Longer lists are split, so that other requests can run.
 TOGETHER_MAX_BYTES = 128 << 10
 _PLAIN_BYTES = bytes(byte for byte in range(0x20, 0x7F) if chr(byte) not in _NAMED)
 
 
 class Directory(Protocol):
-    """The display names of users. Implemented by `bleepstore.core.store.KnownUsers`."""
+    """Looks up the display names of users. Implemented by `bleepstore.core.store.KnownUsers`."""
 
     def display_name(self, user_id: str) -> str: ...
 
 
 def escape(text: str) -> str:
-    """Return text as an element's content. Characters that XML 1.0 forbids become numeric references, as at AWS."""
+    """Escape text for use in an element. Characters that XML 1.0 forbids become numeric references, as at AWS."""
     found = _SPECIAL.findall(text)
     if not found:
         return text
-    # "&" first, because the other references contain it. One `replace` for each distinct character is fast even if a
-    # name is full of them.
+    # Replace "&" first, because the other references contain it. One `replace` per distinct character stays fast even
+    # for a name that is full of special characters.
     for char in sorted(set(found), key=lambda char: char != "&"):
         text = text.replace(char, _NAMED.get(char) or f"&#{ord(char)};")
     return text
 
 
 def url_encoded(text: str) -> str:
-    """Return a name for encoding-type=url: a blank becomes "%20", "+" becomes "%2B", and "/" stays."""
+    """Encode a name for encoding-type=url: a space becomes "%20", "+" becomes "%2B", and "/" is unchanged."""
     return text if _URL_SAFE.fullmatch(text) else quote(text, safe="/")
 
 
@@ -58,7 +58,7 @@ def key_text(text: str, encode: bool) -> str:
 
 
 def key_texts(texts: Sequence[str], encode: bool) -> Sequence[str]:
-    """Return the `key_text` of each text. For a page of names this is much faster, because they are tested together."""
+    """Apply `key_text` to many names. This is much faster than separate calls, because it checks all names at once."""
     # NUL separates the names. More NULs than separators mean that a name contains one.
     joined = "\0".join(texts).encode()
     odd = joined.translate(None, _URL_SAFE_BYTES if encode else _PLAIN_BYTES)
@@ -70,14 +70,14 @@ def key_texts(texts: Sequence[str], encode: bool) -> Sequence[str]:
         return [text for at in paced(range(0, len(texts), step)) for text in key_texts(texts[at : at + step], encode)]
     if not encode or odd.count(b"\0") != ends:
         return [key_text(text, encode) for text in texts]
-    # "%" first, because the other encodings contain it.
+    # Replace "%" first, because the other escape sequences contain it.
     for byte in sorted({*odd} - {0}, key=lambda byte: byte != 0x25):
         joined = joined.replace(bytes((byte,)), b"%%%02X" % byte)
     return joined.decode().split("\0")
 
 
 def document(root: str, *pieces: str) -> bytes:
-    """Return a success document, whose root is in S3's namespace."""
+    """Return an XML document whose root element is in the S3 namespace, for a successful response."""
     return "".join((HEAD, f'<{root} xmlns="{NAMESPACE}">', *pieces, f"</{root}>")).encode()
 
 

@@ -1,9 +1,9 @@
-"""Parse request documents safely into a small tree.
+"""Safely parses XML request bodies into a small tree.
 
-lxml builds no tree of its own here. It reports what it reads to a target, which builds the tree and stops the parser at
-the first violation. The target refuses any document type declaration, so there are no entities, external files or
-expansions to guard against. Depth and the numbers of elements and attributes are checked as they are read. Only UTF-8
-is accepted. A long document is parsed in pieces, and other requests can run between them.
+lxml does not build its own tree. It sends events to a parser target, which builds the tree and stops at the first
+violation. The target rejects any document type declaration, which rules out entities, external files and expansion
+attacks. It also limits the depth and the numbers of elements and attributes during parsing. Only UTF-8 is accepted. A
+long document is parsed in chunks, and other requests can run between them.
 """
 
 from __future__ import annotations
@@ -17,20 +17,22 @@ from bleepstore.domain.errors import MalformedXML, MaxMessageLengthExceeded
 from bleepstore.runtime import Yielder
 
 DEPTH_MAX = 16
-ELEMENTS_MAX = 2_000  # in a document without a long list
-CHILDREN_MAX = 10_100  # of one element; the longest list has 10,000 parts, and there may be a few other elements
-ATTRIBUTES_MAX = 16  # of one element; the type of a grantee is the only attribute that is used
-NAMESPACE_MAX = 1_024  # characters; lxml copies a namespace into the name of each element and attribute in it
+ELEMENTS_MAX = 2_000  # default limit per document; documents with long lists have their own
+CHILDREN_MAX = 10_100  # per element; the longest list has 10,000 parts, and there may be a few other elements
+ATTRIBUTES_MAX = 16  # per element; only a grantee's xsi:type attribute is ever used
+# The maximum length of a namespace URI, which lxml copies into the name of every element and attribute that uses it.
+NAMESPACE_MAX = 1_024
 TEXT_MAX = 65_536  # characters in one element; the longest useful text is a key of 1,024 bytes
-PIECE_BYTES = 65_536  # parsed at a time
+CHUNK_BYTES = 65_536  # bytes fed to the parser at a time
 IDLE_READERS_MAX = 8
-MARKUP_MAX_BYTES = 65_536  # of one tag, comment or processing instruction, which lxml rescans with each piece
+# The maximum size of one tag, comment or processing instruction. lxml rescans unfinished markup with every chunk.
+MARKUP_MAX_BYTES = 65_536
 _ENCODINGS = frozenset({b"utf-8", b"utf8", b"us-ascii", b"ascii"})
 _DECLARED_ENCODING = re.compile(rb"""(?:\xef\xbb\xbf)?<\?xml\s[^>]*?encoding\s*=\s*["']([^"']*)["']""")
 
 
 class Element:
-    """An element. `name` is its local name, `type` its xsi:type, and `text` its exact text, blanks included.
+    """An XML element. `name` is its local name, `type` its xsi:type, and `text` its text, including whitespace.
 
     An element with children has no text.
     """
@@ -41,7 +43,8 @@ class Element:
         self.name = name
         self.type = type_
         self.text = ""
-        self.children: list[Element] | tuple[()] = ()  # a list only if there are any: most elements have none
+        # A shared empty tuple until the first child is added, because most elements have no children.
+        self.children: list[Element] | tuple[()] = ()
 
     def add(self, child: Element) -> None:
         if isinstance(self.children, list):
@@ -81,9 +84,9 @@ def parse(document: bytes, root_name: str, max_bytes: int, max_elements: int = E
     """
     if len(document) > max_bytes:
         raise MaxMessageLengthExceeded(MaxMessageLengthBytes=str(max_bytes))
-    # XML allows nothing before its declaration, but a saved file may begin with blank lines.
+    # XML allows nothing before its declaration, but a hand-edited file may begin with blank lines.
     document = document.removeprefix(BOM_UTF8).lstrip(b" \t\r\n")
-    declared = _DECLARED_ENCODING.match(document, 0, 2 * PIECE_BYTES)  # `_feed` refuses a longer one
+    declared = _DECLARED_ENCODING.match(document, 0, 2 * CHUNK_BYTES)  # `_feed` rejects a longer declaration
     # UTF-16 text has NUL bytes. A UTF-8 document must not have any.
     if b"\0" in document or (declared and declared[1].lower() not in _ENCODINGS):
         raise MalformedXML("The XML you provided is not in UTF-8. Save it as UTF-8, and declare no other encoding.")
@@ -99,10 +102,10 @@ def parse(document: bytes, root_name: str, max_bytes: int, max_elements: int = E
 
 
 class _Reader:
-    """A parser with its target. Creating one takes eight times as long as reading a small document, so it is reused."""
+    """A reusable parser and its target. Creating a parser takes eight times as long as parsing a small document."""
 
     def __init__(self) -> None:
-        from lxml import etree  # most servers are never sent a document
+        from lxml import etree  # imported here because most servers never parse XML
 
         self._builder = _Builder()
         target: Any = self._builder  # lxml's type stubs require methods that lxml does not need
@@ -112,14 +115,14 @@ class _Reader:
         self._error = etree.XMLSyntaxError
 
     def read(self, document: bytes, max_elements: int) -> Element | None:
-        """Raises: MalformedXML."""
+        """Parse a document and return its root element. Raises: MalformedXML."""
         self._builder.begin(max_elements)
         try:
             self._feed(document)
             self._parser.close()
         except self._error:
             raise MalformedXML from None
-        # lxml's parser does not stop at a prefix without a namespace; it only logs the error.
+        # lxml only logs an undeclared namespace prefix and keeps parsing.
         if self._parser.feed_error_log.filter_from_errors():
             raise MalformedXML
         root = self._builder.root
@@ -128,16 +131,16 @@ class _Reader:
 
     def _feed(self, document: bytes) -> None:
         pace, silent_bytes = Yielder(), 0
-        for at in range(0, len(document), PIECE_BYTES):
-            told = self._builder.told
-            self._parser.feed(document[at : at + PIECE_BYTES])
-            silent_bytes = 0 if self._builder.told != told else silent_bytes + PIECE_BYTES
+        for at in range(0, len(document), CHUNK_BYTES):
+            events = self._builder.events
+            self._parser.feed(document[at : at + CHUNK_BYTES])
+            silent_bytes = 0 if self._builder.events != events else silent_bytes + CHUNK_BYTES
             if silent_bytes >= MARKUP_MAX_BYTES:
                 raise MalformedXML
             pace.pause()
 
 
-# Readers that can be reused. There are as many as have been in use at the same time, at most IDLE_READERS_MAX.
+# Idle readers for reuse. The pool grows to the peak number of concurrent parses, up to IDLE_READERS_MAX.
 _idle: deque[_Reader] = deque(maxlen=IDLE_READERS_MAX)
 
 
@@ -149,10 +152,12 @@ class _Builder:
 
     def begin(self, max_elements: int) -> None:
         self._left = max_elements
-        self.told = 0  # how often lxml has called this target
+        self.events = 0  # the number of parser events received
         self.root: Element | None = None
         self._open: list[Element] = []
-        self._pieces: list[str] = []  # the text since the last tag; lxml reports each character reference separately
+        self._text_chunks: list[
+            str
+        ] = []  # the text since the last tag; lxml reports each character reference separately
         self._chars = 0
 
     def doctype(self, *_: object) -> None:
@@ -163,7 +168,7 @@ class _Builder:
             raise MalformedXML
 
     def start(self, name: str, attributes: Any) -> None:
-        self.told += 1
+        self.events += 1
         self._left -= 1
         if self._left < 0 or len(self._open) >= DEPTH_MAX or len(attributes) > ATTRIBUTES_MAX:
             raise MalformedXML
@@ -179,29 +184,29 @@ class _Builder:
         self._take_text()  # drop the parent's text, because an element with children has none
 
     def end(self, name: str) -> None:
-        self.told += 1
+        self.events += 1
         element, text = self._open.pop(), self._take_text()
         if not element.children:
             element.text = text
 
     def data(self, text: str) -> None:
-        self.told += 1
-        self._pieces.append(text)
+        self.events += 1
+        self._text_chunks.append(text)
         self._chars += len(text)
         if self._chars > TEXT_MAX:
             raise MalformedXML
 
     def _take_text(self) -> str:
-        text = "".join(self._pieces)
-        self._pieces.clear()
+        text = "".join(self._text_chunks)
+        self._text_chunks.clear()
         self._chars = 0
         return text
 
     def comment(self, _: str) -> None:
-        self.told += 1
+        self.events += 1
 
     def pi(self, *_: object) -> None:
-        self.told += 1
+        self.events += 1
 
     def close(self) -> None:
         """Do nothing. lxml requires this method, but the result is taken from `root`."""

@@ -10,7 +10,7 @@ from bleepstore.s3.xml.tree import Element, parse
 
 
 def read_website(body: bytes) -> Configuration:
-    """Read WebsiteConfiguration. `domain.website.check` has to check its values.
+    """Read WebsiteConfiguration. The caller must validate the values with `domain.config.website.check`.
 
     Raises: MalformedXML, InvalidArgument, InvalidRequest.
     """
@@ -120,7 +120,7 @@ def _redirect(name: str, redirect: Redirect) -> str:
 
 
 def _given(*values: tuple[str, str | int | None]) -> str:
-    """Return an element for each value that is not None. An empty text is a value: it can replace a prefix."""
+    """Render an element for each value that is not None. Empty strings are kept, because one can replace a prefix."""
     return "".join(element(name, str(value)) for name, value in values if value is not None)
 
 
