@@ -1,4 +1,4 @@
-"""The access keys of users, the root user included."""
+"""IAM actions on the access keys of users, including the root user."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def list_access_keys(call: Call) -> str:
 
     def render(name: str) -> str:
         key = call.identities.find(AccessKey, name)
-        # A key without a record is the one that the configuration gives its user.
+        # A key without a stored record is defined in the server configuration.
         is_active = key is None or (key.is_enabled and (key.expires_ms is None or now_ms < key.expires_ms))
         return (
             f"{element('UserName', user.name)}{element('AccessKeyId', name)}"
@@ -42,7 +42,7 @@ def list_access_keys(call: Call) -> str:
 def update_access_key(call: Call) -> None:
     key, status = _key(call), call.need("Status")
     if status not in _STATES:
-        raise ValidationError("Status is Active or Inactive.")
+        raise ValidationError("Status must be Active or Inactive.")
     users.update_key(call.identities, call.by, key, is_enabled=_STATES[status])
 
 
@@ -51,7 +51,7 @@ def delete_access_key(call: Call) -> None:
 
 
 def get_access_key_last_used(call: Call) -> str:
-    """The store does not record when a key is used, so the answer is AWS's for one of which nothing is known."""
+    """Return AWS's response for a key with no usage data, because the store does not record when keys are used."""
     name = call.need("AccessKeyId")
     key = call.identities.find(AccessKey, name)
     user = None if key is None else targets.find(call.identities, User, key.user)
@@ -63,7 +63,10 @@ def get_access_key_last_used(call: Call) -> str:
 
 
 def _key(call: Call) -> str:
-    """Return the id of the user's key that the call names. Raises: AccessDenied, NoSuchEntity, UnmodifiableEntity."""
+    """Return the AccessKeyId parameter, after checking that the key belongs to the user and can be changed.
+
+    Raises: AccessDenied, NoSuchEntity, UnmodifiableEntity.
+    """
     user, name = targets.target(call, User), call.need("AccessKeyId")
     if name not in user.keys:
         raise NoSuchEntity(f"The Access Key with id {shown(name)} cannot be found.")

@@ -1,4 +1,4 @@
-"""What there is in the account as a whole."""
+"""Account-wide IAM actions: GetAccountSummary and GetAccountAuthorizationDetails."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bleepstore.runtime import paced
 
 
 def get_account_summary(call: Call) -> str:
-    """Return the numbers that the store has. Quotas that it does not have are left out."""
+    """Return the account's entity counts and quotas. AWS quotas that this server does not have are omitted."""
     call.require(call.action, "*")
     identities = call.identities
     own = [len(policy.versions) for policy in paced(identities.all(ManagedPolicy))]
@@ -50,7 +50,7 @@ def _count(found: Iterable[object]) -> int:
     return sum(1 for _ in found)
 
 
-# The parts of GetAccountAuthorizationDetails, in the order in which its pages have them: filter, kind, list.
+# The sections of GetAccountAuthorizationDetails, in paging order: Filter value, kind of record, and response element.
 _PARTS = (
     ("Group", "group", "GroupDetailList"),
     ("LocalManagedPolicy", "policy", "Policies"),
@@ -61,10 +61,10 @@ _PARTS = (
 
 
 def get_account_authorization_details(call: Call) -> str:
-    """Return all identities with their policies, page by page. Markers are KIND/NAME."""
+    """Return one page of identities with their policies. A marker has the form KIND/NAME."""
     wanted = call.members("Filter")
     if not {part for part, _, _ in _PARTS}.issuperset(wanted):
-        raise ValidationError(f"Filter has members of: {', '.join(part for part, _, _ in _PARTS)}.")
+        raise ValidationError(f"Each Filter value must be one of: {', '.join(part for part, _, _ in _PARTS)}.")
     call.require(call.action, "*")
     marker = call.get("Marker")
     chosen = [kind for part, kind, _ in _PARTS if part in wanted or not wanted]
@@ -84,7 +84,7 @@ def _lists() -> dict[str, list[str]]:
 
 
 def _of_kind(call: Call, kind: str, marker: str) -> Iterator[tuple[str, IdentityRecord]]:
-    """Yield what there is of a kind after the marker, by name."""
+    """Yield the records of one kind that come after the marker, in name order."""
     last, _, name = marker.partition("/")
     if kind < last:
         return

@@ -1,4 +1,4 @@
-"""The table of all actions. Their code is loaded when they are first called."""
+"""The table of IAM and STS actions. An action's module is imported on first use."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from bleepstore.iam.call import Call
 from bleepstore.util.lazy_import import LazyModule
 
-# Returns the content of the result element, as XML; None for actions that have no result.
+# A view returns the XML content of the result element, or None if the action has no result.
 View = Callable[[Call], str | None]
 
 
@@ -23,7 +23,7 @@ class Action(NamedTuple):
 
 
 def _of(service: str, module: str, *names: str) -> Iterator[tuple[str, Action]]:
-    """Yield the actions whose views are in a module, under their names in snake_case."""
+    """Yield a table entry for each action name. The view is the function in `module` with that name in snake_case."""
     code = LazyModule(f"bleepstore.iam.{module}")
     for name in names:
         yield name, Action(service, partial(_call, code, _snake(name)))
@@ -35,11 +35,11 @@ def _call(code: LazyModule, name: str, call: Call) -> str | None:
 
 
 def _snake(name: str) -> str:
-    """Return open_id_connect_provider for OpenIDConnectProvider."""
+    """Convert a name to snake_case, for example OpenIDConnectProvider to open_id_connect_provider."""
     return _WORDS.sub("_", name).lower()
 
 
-# One action a line would be a hundred lines.
+# The formatter would put each of about a hundred actions on its own line.
 # fmt: off
 ACTIONS: Final[Mapping[str, Action]] = dict(
     [

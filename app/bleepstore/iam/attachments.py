@@ -1,4 +1,4 @@
-"""The policies of users, groups and roles: managed ones, their own, and those that limit them."""
+"""IAM actions on the attached policies, inline policies and permissions boundaries of users, groups and roles."""
 
 from __future__ import annotations
 
@@ -18,22 +18,26 @@ View = Callable[[Call], str | None]
 
 
 def _for_each(view: Callable[[type[PolicyTarget], Call], str | None]) -> tuple[View, View, View]:
-    """Return the view for users, for groups and for roles."""
+    """Return three variants of a view: one each for users, groups and roles."""
     return partial(view, User), partial(view, Group), partial(view, Role)
 
 
 def _attach(of: type[PolicyTarget], call: Call) -> None:
-    holder, arn = _with_policy(of, call)
-    attachments.attach_policy(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
+    identity, arn = _with_policy(of, call)
+    attachments.attach_policy(
+        call.identities, call.by, of, identity.name, targets.need_policy(call.identities, arn).name
+    )
 
 
 def _detach(of: type[PolicyTarget], call: Call) -> None:
-    holder, arn = _with_policy(of, call)
-    attachments.detach_policy(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
+    identity, arn = _with_policy(of, call)
+    attachments.detach_policy(
+        call.identities, call.by, of, identity.name, targets.need_policy(call.identities, arn).name
+    )
 
 
 def _with_policy(of: type[PolicyTarget], call: Call) -> tuple[PolicyTarget, str]:
-    """Return the identity that the call names, and the ARN of the policy that it is to get or to lose."""
+    """Return the identity named in the call, and the ARN of the policy to attach or detach."""
     call.need(targets.PARAMETERS[of])
     arn = call.need("PolicyArn")
     return targets.target(call, of, {POLICY_KEY: (arn,)}), arn
@@ -57,10 +61,10 @@ def _put(of: type[PolicyTarget], call: Call) -> None:
 
 
 def _get(of: type[PolicyTarget], call: Call) -> str:
-    name, holder = call.need("PolicyName"), _named(of, call)
-    if name not in holder.inline:
+    name, identity = call.need("PolicyName"), _named(of, call)
+    if name not in identity.inline:
         raise NoSuchEntity(f"The {of.kind} policy with name {shown(name)} cannot be found.")
-    return f"{element(targets.PARAMETERS[of], holder.name)}{responses.inline(holder, name)}"
+    return f"{element(targets.PARAMETERS[of], identity.name)}{responses.inline(identity, name)}"
 
 
 def _delete(of: type[PolicyTarget], call: Call) -> None:
@@ -73,19 +77,21 @@ def _list(of: type[PolicyTarget], call: Call) -> str:
 
 
 def _named(of: type[PolicyTarget], call: Call) -> PolicyTarget:
-    """Return the identity that the call names. It does not mean the caller if it names none, as at AWS."""
+    """Return the identity named in the call. As at AWS, the name is required and does not default to the caller."""
     call.need(targets.PARAMETERS[of])
     return targets.target(call, of)
 
 
-def _limit(of: type[User | Role], call: Call) -> None:
+def _put_boundary(of: type[User | Role], call: Call) -> None:
     call.need(targets.PARAMETERS[of])
     arn = call.need("PermissionsBoundary")
-    holder = targets.target(call, of, {BOUNDARY_KEY: (arn,)})
-    attachments.set_boundary(call.identities, call.by, of, holder.name, targets.need_policy(call.identities, arn).name)
+    identity = targets.target(call, of, {BOUNDARY_KEY: (arn,)})
+    attachments.set_boundary(
+        call.identities, call.by, of, identity.name, targets.need_policy(call.identities, arn).name
+    )
 
 
-def _free(of: type[User | Role], call: Call) -> None:
+def _delete_boundary(of: type[User | Role], call: Call) -> None:
     attachments.set_boundary(call.identities, call.by, of, _named(of, call).name, "")
 
 
@@ -96,5 +102,11 @@ put_user_policy, put_group_policy, put_role_policy = _for_each(_put)
 get_user_policy, get_group_policy, get_role_policy = _for_each(_get)
 delete_user_policy, delete_group_policy, delete_role_policy = _for_each(_delete)
 list_user_policies, list_group_policies, list_role_policies = _for_each(_list)
-put_user_permissions_boundary, put_role_permissions_boundary = partial(_limit, User), partial(_limit, Role)
-delete_user_permissions_boundary, delete_role_permissions_boundary = partial(_free, User), partial(_free, Role)
+put_user_permissions_boundary, put_role_permissions_boundary = (
+    partial(_put_boundary, User),
+    partial(_put_boundary, Role),
+)
+delete_user_permissions_boundary, delete_role_permissions_boundary = (
+    partial(_delete_boundary, User),
+    partial(_delete_boundary, Role),
+)

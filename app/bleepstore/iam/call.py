@@ -1,4 +1,4 @@
-"""One call of an action: its parameters, who calls, and whether he may."""
+"""One call of an IAM or STS action: its parameters, its caller and its permission checks."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from bleepstore.s3.request import S3Request
 PARAMETERS_MAX = 1_000
 
 
-ARN_SHOWN_MAX = 300  # characters of a resource in an error
+ARN_SHOWN_MAX = 300  # characters of a resource ARN that an error message may quote
 _NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 _NUMBER = re.compile("[0-9]{1,9}")
 
@@ -36,7 +36,10 @@ class InvalidAction(S3Error):
 
 
 def read_parameters(raw_query: str, body: bytes) -> dict[str, str]:
-    """Return the parameters of a query and of a form. If one is given twice, the first counts. Raises: ValidationError."""
+    """Return the parameters from the query string and the form body. Raises: ValidationError.
+
+    If a parameter is repeated, the first value is used.
+    """
     try:
         pairs = [
             *parse_qsl(raw_query, keep_blank_values=True, errors="strict", max_num_fields=PARAMETERS_MAX),
@@ -47,7 +50,7 @@ def read_parameters(raw_query: str, body: bytes) -> dict[str, str]:
     parameters: dict[str, str] = {}
     for name, value in pairs:
         if _NOT_IN_XML.search(value):
-            # Clients could not read an answer that repeats it.
+            # A response that echoed this value would be invalid XML.
             raise ValidationError(f"The parameter {shown(name)} has control characters.")
         parameters.setdefault(name, value)
     return parameters
@@ -68,11 +71,11 @@ class Call:
 
     @property
     def by(self) -> Actor:
-        """Who calls, for the log of changes."""
+        """The caller, as recorded in the log of identity changes."""
         return Actor.of(self.principal, self.request.remote_address, self.request.request_id)
 
     def need(self, name: str) -> str:
-        """Return a parameter. Raises: ValidationError if it is missing."""
+        """Return a required parameter. Raises: ValidationError if it is missing or empty."""
         value = self.parameters.get(name)
         if not value:
             raise ValidationError(f"The request must contain the parameter {name}.")
@@ -82,14 +85,14 @@ class Call:
         return self.parameters.get(name) or default
 
     def members(self, name: str) -> list[str]:
-        """Return the values of a list: NAME.member.1, NAME.member.2, …"""
+        """Return the values of a list parameter: NAME.member.1, NAME.member.2 and so on."""
         found: list[str] = []
         while (value := self.parameters.get(f"{name}.member.{len(found) + 1}")) is not None:
             found.append(value)
         return found
 
     def tags(self) -> Tags:
-        """Return the tags in the list Tags. Raises: ValidationError (a tag without a key)."""
+        """Return the tags in the Tags parameter. Raises: ValidationError (a tag without a key)."""
         found: list[tuple[str, str]] = []
         while True:
             entry = f"Tags.member.{len(found) + 1}"
@@ -98,7 +101,7 @@ class Call:
             found.append((self.need(f"{entry}.Key"), self.get(f"{entry}.Value")))
 
     def number(self, name: str, default: int, least: int, most: int) -> int:
-        """Return a whole number. Raises: ValidationError if it is not from `least` to `most`."""
+        """Return an integer parameter. Raises: ValidationError unless it is between `least` and `most`, inclusive."""
         text = self.get(name, str(default))
         if not _NUMBER.fullmatch(text) or not least <= int(text) <= most:
             raise ValidationError(f"{name} is a whole number from {least} to {most}.")
@@ -106,14 +109,16 @@ class Call:
 
     @property
     def action(self) -> str:
-        """The action of IAM that this call is, such as "iam:CreateUser"."""
+        """The IAM action name of this call, such as "iam:CreateUser"."""
         return f"iam:{self.request.operation}"
 
     def require(self, action: str, resource: str, keys: Keys = _NO_KEYS, named: str = "") -> None:
-        """Check that the caller may do `action`, such as "iam:CreateUser", on `resource`, an ARN or what follows ARN_PREFIX.
+        """Check that the caller may perform `action`, such as "iam:CreateUser", on `resource`.
 
-        `keys` are the values of condition keys, by lower-case name. `named` is what an error calls the resource, so that
-        it does not tell the path of an identity. Raises: AccessDenied, MissingAuthenticationToken.
+        `resource` is "*", an ARN, or the part of an ARN after ARN_PREFIX. `keys` are the values of condition keys, by
+        lower-case name. `named` replaces the ARN in the error message, so that the message does not reveal an
+        identity's path.
+        Raises: AccessDenied, MissingAuthenticationToken.
         """
         arn = resource if resource.startswith("arn:") or resource == "*" else f"{ARN_PREFIX}{resource}"
         if self.may(action, arn, keys):
@@ -126,7 +131,10 @@ class Call:
         )
 
     def may(self, action: str, arn: str, keys: Keys = _NO_KEYS) -> bool:
-        """Return whether the caller may do `action`. Users of the configuration may do nothing with the account's identities."""
+        """Return whether the caller may perform `action`.
+
+        Users defined in the server configuration, other than root, have no IAM permissions.
+        """
         caller = self.principal
         if not self.request.enforces_access:
             return True
@@ -142,7 +150,7 @@ class Call:
 
     @property
     def arn(self) -> str:
-        """The caller's ARN, as GetCallerIdentity tells it."""
+        """The caller's ARN, as reported by GetCallerIdentity."""
         caller = self.principal
         if caller.member is not None:
             return caller.member.arn

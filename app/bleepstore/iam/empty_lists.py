@@ -1,4 +1,7 @@
-"""What users have at AWS and never here: passwords, devices, certificates. Programs look for it before they delete a user."""
+"""IAM actions for features that this server lacks, such as passwords, MFA devices and certificates.
+
+They return an empty list or NoSuchEntity, because tools check for these resources before they delete a user.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Groups and their members."""
+"""IAM actions on groups and their members."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def list_groups(call: Call) -> str:
 
 
 def update_group(call: Call) -> None:
-    """The caller needs the permission for the new name and path too, as at AWS."""
+    """Rename or move a group. As at AWS, the caller needs permission for both the old and the new ARN."""
     group = targets.target(call, Group)
     new_name, path = call.get("NewGroupName"), call.get("NewPath")
     if new_name or path:

@@ -1,4 +1,4 @@
-"""Managed policies: those of the account, and those that come with the server."""
+"""IAM actions on managed policies, both customer-managed and built-in."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _SCOPES = ("All", "AWS", "Local")
 def create_policy(call: Call) -> str:
     name, text, path, tags = call.need("PolicyName"), call.need("PolicyDocument"), call.get("Path", "/"), call.tags()
     call.require(call.action, f"policy{path}{name}", targets.keys_of_tags(tags))
-    check_name("policy", name)  # as at AWS; only the admin APIs give names with ":" and "/"
+    check_name("policy", name)  # as at AWS; only the admin APIs allow ":" and "/" in names
     found = policies.create_policy(
         call.identities,
         call.by,
@@ -49,7 +49,9 @@ def get_policy(call: Call) -> str:
 def list_policies(call: Call) -> str:
     prefix, scope, usage = call.get("PathPrefix", "/"), call.get("Scope", "All"), call.get("PolicyUsageFilter")
     if scope not in _SCOPES or usage not in _USAGES:
-        raise ValidationError("Scope is All, AWS or Local; PolicyUsageFilter PermissionsPolicy or PermissionsBoundary.")
+        raise ValidationError(
+            "Scope must be All, AWS or Local. PolicyUsageFilter must be PermissionsPolicy or PermissionsBoundary."
+        )
     call.require(call.action, f"policy{prefix}")
     marker = call.get("Marker")
     built_in = [] if scope == "Local" else [*call.identities.built_in_policies()]
@@ -77,14 +79,14 @@ def delete_policy(call: Call) -> None:
 
 
 def _in_full(found: ManagedPolicy, uses: Uses) -> str:
-    told = responses.policy(found, *uses.counts(found))
-    return f"{told}{optional('Description', found.description)}{responses.tags(found.tags) if found.tags else ''}"
+    summary = responses.policy(found, *uses.counts(found))
+    return f"{summary}{optional('Description', found.description)}{responses.tags(found.tags) if found.tags else ''}"
 
 
 class Uses(NamedTuple):
-    """How many identities have a policy, and how many it limits.
+    """Counts of the identities that have a policy attached or use it as a permissions boundary.
 
-    The records of the account's own policies tell that. For built-in ones, `of` counts all identities.
+    A customer-managed policy stores these counts in its record. For built-in policies, `of` scans all identities.
     """
 
     attached: Counter[str]
@@ -100,17 +102,17 @@ class Uses(NamedTuple):
         uses = cls(Counter(), Counter())
         built_in = [policy.name for policy in found if policy.is_builtin]
         if built_in:
-            for holder in all_holders(identities, containing=f'"{built_in[0]}"' if len(built_in) == 1 else ""):
-                uses.attached.update(holder.policies)
-                if isinstance(holder, User | Role) and holder.boundary:
-                    uses.boundaries[holder.boundary] += 1
+            for identity in all_policy_targets(identities, containing=f'"{built_in[0]}"' if len(built_in) == 1 else ""):
+                uses.attached.update(identity.policies)
+                if isinstance(identity, User | Role) and identity.boundary:
+                    uses.boundaries[identity.boundary] += 1
         return uses
 
 
-def all_holders(identities: Identities, after: str = "", containing: str = "") -> Iterator[PolicyTarget]:
-    """Yield all groups, roles and users, from the first one after `after`, which is "KIND/NAME".
+def all_policy_targets(identities: Identities, after: str = "", containing: str = "") -> Iterator[PolicyTarget]:
+    """Yield all groups, roles and users, starting after the marker `after`, which has the form "KIND/NAME".
 
-    `containing` is as for `Identities.all`.
+    `containing` is passed to `Identities.all`, which skips records that do not contain that string.
     """
     kind, _, name = after.partition("/")
     kinds: tuple[type[PolicyTarget], ...] = (Group, Role, User)
@@ -140,7 +142,7 @@ def get_policy_version(call: Call) -> str:
 
 
 def list_policy_versions(call: Call) -> str:
-    """Return the versions, newest first, without their documents, and all in one page, because there are few."""
+    """Return the policy's versions, newest first and without their documents. There are few, so there is no paging."""
     policy = targets.policy(call)
     versions = (responses.version(each, policy.default, with_document=False) for each in reversed(policy.versions))
     return f"{responses.members('Versions', versions)}{responses.rest('')}"
@@ -158,37 +160,37 @@ def _number(call: Call) -> int:
     text = call.need("VersionId")
     match = _VERSION.fullmatch(text)
     if match is None:
-        raise ValidationError(f"{shown(text)} is not a version of a policy. These are called v1, v2 and so on.")
+        raise ValidationError(f"{shown(text)} is not a policy version id. Valid ids are v1, v2 and so on.")
     return int(match[1])
 
 
-# -- who has a policy --------------------------------------------------------------------------------------------------
+# -- entities that use a policy --------------------------------------------------------------------------------------
 
 
 def list_entities_for_policy(call: Call) -> str:
     policy = targets.policy(call)
     usage, prefix, wanted = call.get("PolicyUsageFilter"), call.get("PathPrefix", "/"), call.get("EntityFilter")
     if usage not in _USAGES:
-        raise ValidationError("PolicyUsageFilter is PermissionsPolicy or PermissionsBoundary.")
+        raise ValidationError("PolicyUsageFilter must be PermissionsPolicy or PermissionsBoundary.")
 
-    def has_it(holder: PolicyTarget) -> bool:
-        if not holder.path.startswith(prefix) or wanted.lower() not in ("", holder.kind):
+    def has_it(identity: PolicyTarget) -> bool:
+        if not identity.path.startswith(prefix) or wanted.lower() not in ("", identity.kind):
             return False
-        is_limited = isinstance(holder, User | Role) and holder.boundary == policy.name
-        return (usage != _USAGES[1] and is_limited) or (usage != _USAGES[2] and policy.name in holder.policies)
+        is_limited = isinstance(identity, User | Role) and identity.boundary == policy.name
+        return (usage != _USAGES[1] and is_limited) or (usage != _USAGES[2] and policy.name in identity.policies)
 
     found, is_truncated = responses.first(
-        call, filter(has_it, all_holders(call.identities, call.get("Marker"), f'"{policy.name}"'))
+        call, filter(has_it, all_policy_targets(call.identities, call.get("Marker"), f'"{policy.name}"'))
     )
 
-    def told(of: type[PolicyTarget]) -> str:
+    def render(of: type[PolicyTarget]) -> str:
         kind = of.kind.title()
         entries = (
-            f"{element(f'{kind}Name', holder.name)}{element(f'{kind}Id', holder.id)}"
-            for holder in found
-            if isinstance(holder, of)
+            f"{element(f'{kind}Name', identity.name)}{element(f'{kind}Id', identity.id)}"
+            for identity in found
+            if isinstance(identity, of)
         )
         return responses.members(f"Policy{kind}s", entries)
 
     marker = f"{found[-1].kind}/{found[-1].name}" if is_truncated else ""
-    return f"{told(Group)}{told(User)}{told(Role)}{responses.rest(marker)}"
+    return f"{render(Group)}{render(User)}{render(Role)}{responses.rest(marker)}"

@@ -1,4 +1,4 @@
-"""OpenID Connect providers, whose users may assume roles that trust them."""
+"""IAM actions on OpenID Connect providers. A provider's users may assume the roles that trust it."""
 
 from __future__ import annotations
 
@@ -88,23 +88,23 @@ def _check_url(url: str) -> None:
     except ValueError:
         is_plain = False
     if not is_plain or parts.query or parts.fragment or not url.isascii() or not url.isprintable():
-        raise ValidationError(f"Invalid Open ID Connect Provider URL {shown(url)}. It is https://HOST[:PORT][/PATH].")
+        raise ValidationError(f"Invalid Open ID Connect Provider URL {shown(url)}. Use https://HOST[:PORT][/PATH].")
     if len(url) > URL_MAX_CHARS:
-        raise ValidationError(f"The URL of a provider has at most {URL_MAX_CHARS} characters.")
+        raise ValidationError(f"A provider URL must have at most {URL_MAX_CHARS} characters.")
 
 
 def _clients(found: list[str]) -> tuple[str, ...]:
     if len(found) > CLIENTS_MAX:
-        raise LimitExceeded(f"A provider has at most {CLIENTS_MAX} client ids.")
+        raise LimitExceeded(f"A provider can have at most {CLIENTS_MAX} client ids.")
     if any(not 1 <= len(client) <= CLIENT_MAX_CHARS for client in found):
-        raise InvalidInput(f"A client id has 1 to {CLIENT_MAX_CHARS} characters.")
+        raise InvalidInput(f"A client id must have 1 to {CLIENT_MAX_CHARS} characters.")
     return tuple(dict.fromkeys(found))
 
 
 def _thumbprints(call: Call) -> tuple[str, ...]:
     found = call.members("ThumbprintList")
     if len(found) > THUMBPRINTS_MAX:
-        raise LimitExceeded(f"A provider has at most {THUMBPRINTS_MAX} thumbprints.")
+        raise LimitExceeded(f"A provider can have at most {THUMBPRINTS_MAX} thumbprints.")
     if any(len(each) != 40 or not each.isascii() or not each.isalnum() for each in found):
-        raise InvalidInput("A thumbprint is a SHA-1 digest with 40 hexadecimal digits.")
+        raise InvalidInput("A thumbprint must be a SHA-1 digest with 40 hexadecimal digits.")
     return tuple(found)

@@ -1,4 +1,4 @@
-"""The elements of IAM's answers: identities, policies, and pages of a list."""
+"""Renders the XML elements of IAM responses: identities, policies and paginated lists."""
 
 from __future__ import annotations
 
@@ -23,16 +23,17 @@ T = TypeVar("T")
 def page(
     call: Call, name: str, items: Iterable[T], render: Callable[[T], str], marker: Callable[[T], str] = str
 ) -> str:
-    """Return the list `name` with as many items as the caller wants, and whether there are more.
+    """Render up to MaxItems items as the list element `name`, followed by IsTruncated and Marker.
 
-    `items` begin after the call's marker. `marker` returns the text with which the next page begins after an item.
+    `items` must start after the request's Marker. The function `marker` converts the last item of a page to the Marker
+    for the next page.
     """
     found, is_truncated = first(call, items)
     return f"{members(name, map(render, found))}{rest(marker(found[-1]) if is_truncated else '')}"
 
 
 def first(call: Call, items: Iterable[T]) -> tuple[list[T], bool]:
-    """Return as many items as the caller wants, and whether there are more. Raises: ValidationError."""
+    """Return the first MaxItems items, and whether there are more. Raises: ValidationError."""
     most = call.number("MaxItems", ITEMS_DEFAULT, 1, ITEMS_MAX)
     found: list[T] = []
     for item in items:
@@ -47,7 +48,7 @@ def rest(marker: str) -> str:
 
 
 def after(call: Call, names: Iterable[str]) -> list[str]:
-    """Return those names, in order, that come after the call's marker."""
+    """Return the names that come after the request's Marker, sorted."""
     marker = call.get("Marker")
     return sorted(name for name in names if name > marker)
 
@@ -57,12 +58,12 @@ def members(name: str, contents: Iterable[str]) -> str:
 
 
 def date(name: str, moment_ms: int) -> str:
-    """Return a date in IAM's form, without fractions of a second."""
+    """Render a date in IAM's format, without fractional seconds."""
     return f"<{name}>{iso_date(moment_ms)[:-5]}Z</{name}>"
 
 
 def document(name: str, text: str) -> str:
-    """Return a policy's text, which IAM's answers have URL-encoded. Source: "GetPolicyVersion", AWS IAM API reference."""
+    """Render a policy document, URL-encoded as IAM requires. Source: "GetPolicyVersion", AWS IAM API reference."""
     return f"<{name}>{quote(text, safe='')}</{name}>"
 
 
@@ -74,7 +75,7 @@ def tags(found: Tags) -> str:
 
 
 def user(found: User) -> str:
-    """Return what lists tell of a user."""
+    """Render the fields of a user that appear in listings."""
     return _common("User", found)
 
 
@@ -87,7 +88,7 @@ def group(found: Group) -> str:
 
 
 def role(found: Role) -> str:
-    """Return what lists tell of a role."""
+    """Render the fields of a role that appear in listings."""
     return (
         f"{_common('Role', found)}{document('AssumeRolePolicyDocument', found.trust)}"
         f"{optional('Description', found.description)}{element('MaxSessionDuration', str(found.session_max_s))}"
@@ -114,19 +115,19 @@ def boundary(found: User | Role, identities: Identities) -> str:
 
 
 def attached(name: str, identities: Identities) -> str:
-    """Return a managed policy as the lists of an identity's policies have it."""
+    """Render the name and ARN of a managed policy, for a list of attached policies."""
     return f"{element('PolicyName', name)}{element('PolicyArn', arn_of_policy(identities, name))}"
 
 
-def inline(holder: PolicyTarget, name: str) -> str:
-    return f"{element('PolicyName', name)}{document('PolicyDocument', holder.inline[name])}"
+def inline(identity: PolicyTarget, name: str) -> str:
+    return f"{element('PolicyName', name)}{document('PolicyDocument', identity.inline[name])}"
 
 
 # -- managed policies ------------------------------------------------------------------------------------------------
 
 
 def policy(found: ManagedPolicy, uses: int, boundaries: int) -> str:
-    """Return a managed policy with the numbers of identities that have it, and that it limits."""
+    """Render a managed policy with its attachment count and its permissions boundary usage count."""
     return (
         f"{element('PolicyName', found.name)}{element('PolicyId', found.id)}{element('Arn', found.arn)}"
         f"{element('Path', found.path)}<DefaultVersionId>v{found.default}</DefaultVersionId>"

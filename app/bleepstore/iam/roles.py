@@ -1,4 +1,4 @@
-"""Roles, and the policies that say who may assume them."""
+"""IAM actions on roles and their trust policies."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def delete_role(call: Call) -> None:
 
 
 def list_instance_profiles_for_role(call: Call) -> str:
-    """There are no instances, and so no profiles. Terraform asks for them before it deletes a role."""
+    """Return an empty list, because there are no instance profiles. Terraform calls this before it deletes a role."""
     targets.target(call, Role)
     return f"{responses.members('InstanceProfiles', ())}{responses.rest('')}"
 

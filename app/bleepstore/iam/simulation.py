@@ -1,4 +1,4 @@
-"""What policies allow, without doing it. The policies of buckets are not asked, as at AWS without a ResourcePolicy."""
+"""The IAM policy simulator. Bucket policies are not evaluated, as at AWS when no ResourcePolicy is given."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def simulate_principal_policy(call: Call) -> str:
         raise NoSuchEntity(f"The {match[1]} {shown(arn)} cannot be found.")
     if isinstance(found, User) and found.is_fixed:
         raise InvalidInput(f"The user {found.name} is in the server's configuration, and has no policies.")
-    return _simulate(call, *_rights(call.identities, found))
+    return _simulate(call, *_policies_of(call.identities, found))
 
 
 def simulate_custom_policy(call: Call) -> str:
@@ -44,8 +44,8 @@ def simulate_custom_policy(call: Call) -> str:
     return _simulate(call, [], [], {})
 
 
-def _rights(identities: Identities, found: User | Group | Role) -> tuple[list[Policy], list[list[Policy]], _Keys]:
-    """Return the policies of an identity, those that limit it, and the condition keys that its requests would have."""
+def _policies_of(identities: Identities, found: User | Group | Role) -> tuple[list[Policy], list[list[Policy]], _Keys]:
+    """Return an identity's policies, its permissions boundary, and the condition keys that its requests would have."""
     own = identities.policies_of_user(found) if isinstance(found, User) else identities.policies_of(found)
     policies, limits = [*own], []
     if not isinstance(found, Group) and found.boundary:
@@ -61,14 +61,14 @@ _Keys = Mapping[str, tuple[str, ...]]
 
 
 def _simulate(call: Call, policies: list[Policy], limits: list[list[Policy]], keys: _Keys) -> str:
-    """Return a verdict for each action on each resource."""
+    """Evaluate each action on each resource, and render one page of results."""
     policies = [*policies, *_given(call, "PolicyInputList")]
     limits = [*limits, *([boundary] if (boundary := _given(call, "PermissionsBoundaryPolicyInputList")) else [])]
     actions, arns = call.members("ActionNames"), call.members("ResourceArns") or ["*"]
     if not actions or not all(map(_ACTION.fullmatch, actions)):
-        raise InvalidInput("ActionNames are actions such as s3:GetObject, without wildcards.")
+        raise InvalidInput("ActionNames must be actions such as s3:GetObject, without wildcards.")
     known = {**keys, **_context(call)}
-    nobody = Principal(call.identities.root.id, ROOT)  # policies of identities name no principals
+    nobody = Principal(call.identities.root.id, ROOT)  # a placeholder: identity policies have no Principal
     pace = Yielder()
 
     def decide(action: str, arn: str) -> str:
@@ -99,7 +99,7 @@ def _given(call: Call, name: str) -> list[Policy]:
 
 
 def _context(call: Call) -> _Keys:
-    """Return the condition keys that the call gives: ContextEntries.member.N.ContextKeyName and its values."""
+    """Return the condition keys from the ContextEntries parameter."""
     found: dict[str, tuple[str, ...]] = {}
     for number in count(1):
         entry = f"ContextEntries.member.{number}"

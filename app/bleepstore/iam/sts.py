@@ -1,4 +1,4 @@
-"""STS: who a caller is, and temporary credentials. See specs/sts.md.
+"""STS actions: caller identity and temporary credentials. See specs/sts.md.
 
 Source: AWS STS API reference; "AssumeRole" and "AssumeRoleWithWebIdentity", MinIO's documentation.
 """
@@ -17,7 +17,7 @@ from bleepstore.iam.call import Call
 from bleepstore.iam.sts_sessions import (
     DAY_S,
     HOUR_S,
-    Wanted,
+    SessionSpec,
     issue,
     origin_of,
     read_duration,
@@ -25,11 +25,11 @@ from bleepstore.iam.sts_sessions import (
     read_session,
     read_tags,
     read_text,
-    refuse_federated,
+    reject_federated,
     require_user,
     tags_of_token,
 )
-from bleepstore.iam.sts_trust import log_refusal, may_assume, may_federate, warn_of_useless_session
+from bleepstore.iam.sts_trust import log_denial, may_assume, may_federate, warn_of_useless_session
 from bleepstore.s3.xml.text import element
 from bleepstore.util.lazy_import import LazyModule
 
@@ -42,16 +42,16 @@ _ROLE_ARN = re.compile(r"arn:aws[a-z-]*:iam::([0-9]*):role/(?:[!-~]*/)?([\w+=,.@
 _SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
 _FEDERATED_NAME = re.compile(r"[\w+=,.@-]{2,32}", re.ASCII)
 _ACCESS_KEY = re.compile(r"\w{16,128}", re.ASCII)
-_OWN_MAX_S: Final = 7 * DAY_S  # as with MinIO
+_WITHOUT_ROLE_MAX_S: Final = 7 * DAY_S  # the longest session without a role, as with MinIO
 
 
 class InvalidAuthorizationMessage(S3Error):
     code, status = "InvalidAuthorizationMessageException", 400
-    default = "The message was not encoded by this server, whose errors say in plain text what was denied."
+    default = "The message was not encoded by this server, which reports denials in plain text."
 
 
 def get_caller_identity(call: Call) -> str:
-    """Needs no permission, as at AWS. Raises: AccessDenied for anonymous callers."""
+    """Return the caller's identity. As at AWS, no permission is needed. Raises: AccessDenied for anonymous callers."""
     caller = call.principal
     if caller.is_anonymous:
         raise AccessDenied
@@ -61,12 +61,12 @@ def get_caller_identity(call: Call) -> str:
 
 
 def get_access_key_info(call: Call) -> str:
-    """Return the account of an access key, whether or not the key exists: there is one account only."""
+    """Return the account id for an access key, whether or not the key exists, because there is only one account."""
     if call.principal.is_anonymous:
         raise AccessDenied
-    refuse_federated(call)
+    reject_federated(call)
     if not _ACCESS_KEY.fullmatch(call.need("AccessKeyId")):
-        raise ValidationError("AccessKeyId has 16 to 128 letters, digits and underscores.")
+        raise ValidationError("AccessKeyId must have 16 to 128 letters, digits and underscores.")
     return element("Account", ACCOUNT_ID)
 
 
@@ -75,23 +75,26 @@ def decode_authorization_message(call: Call) -> str:  # noqa: ARG001 - as for al
 
 
 def get_session_token(call: Call) -> str:
-    """Return temporary credentials with the caller's own rights, except for IAM. Needs no permission, as at AWS."""
+    """Issue temporary credentials with the caller's own permissions, except for IAM actions.
+
+    As at AWS, no permission is needed.
+    """
     origin = require_user(call)
-    return issue(call, Wanted(_user_duration(call), origin, user=call.principal.name, may_call_iam=False))
+    return issue(call, SessionSpec(_user_duration(call), origin, user=call.principal.name, may_call_iam=False))
 
 
 def get_federation_token(call: Call) -> str:
-    """Return temporary credentials with those of the caller's rights that the session policies allow."""
+    """Issue temporary credentials with the caller's permissions, restricted by the session policies."""
     origin, name = require_user(call), call.need("Name")
     if not _FEDERATED_NAME.fullmatch(name):
-        raise ValidationError("Name has 2 to 32 letters, digits and characters of _+=,.@-")
+        raise ValidationError("Name must have 2 to 32 characters: letters, digits or any of _+=,.@-")
     arn = f"{SESSION_ARN_PREFIX}federated-user/{name}"
     tags = read_tags(call)
     if call.principal.member is not None:
-        call.require("sts:GetFederationToken", arn, tags.asked())
+        call.require("sts:GetFederationToken", arn, tags.request_values())
     if tags.added:
-        call.require("sts:TagSession", arn, tags.asked())
-    wanted = Wanted(
+        call.require("sts:TagSession", arn, tags.request_values())
+    spec = SessionSpec(
         _user_duration(call),
         origin,
         user=call.principal.name,
@@ -101,31 +104,31 @@ def get_federation_token(call: Call) -> str:
         may_call_iam=False,
     )
     who = f"{element('Arn', arn)}{element('FederatedUserId', f'{ACCOUNT_ID}:{name}')}"
-    return f"{issue(call, wanted)}<FederatedUser>{who}</FederatedUser>"
+    return f"{issue(call, spec)}<FederatedUser>{who}</FederatedUser>"
 
 
 def assume_role(call: Call) -> str:
-    """Return temporary credentials of a role whose trust policy allows it to the caller.
+    """Issue temporary credentials for a role whose trust policy allows the caller to assume it.
 
-    Without a role of AWS's kind, they have the caller's own rights, as with MinIO. Its clients leave RoleArn out, or
-    send an ARN that says nothing, where a library insists on one.
+    If RoleArn is not an AWS-style ARN, the credentials have the caller's own permissions, as with MinIO. MinIO clients
+    omit RoleArn, or send a dummy value if their library requires one.
     """
     if call.principal.is_anonymous:
         raise AccessDenied
     if not _names_role(call):
-        return _own_rights(call)
-    refuse_federated(call)
-    before, tags = read_session(call), read_tags(call)
+        return _session_without_role(call)
+    reject_federated(call)
+    previous, tags = read_session(call), read_tags(call)
     role = _role(call)
     name = _session_name(call)
-    source = _source_identity(call, before.values if before else {})
-    if before is not None:
-        tags = tags.after(before.transitive)
+    source = _source_identity(call, previous.values if previous else {})
+    if previous is not None:
+        tags = tags.after(previous.transitive)
     values = {
         "sts:externalid": read_text(call, "ExternalId", 1_224),
         "sts:rolesessionname": (name,),
         "sts:sourceidentity": source,
-        **tags.asked(),
+        **tags.request_values(),
     }
     needed = ["sts:AssumeRole"]
     if tags.added:
@@ -133,14 +136,15 @@ def assume_role(call: Call) -> str:
     if source is not None and call.get("SourceIdentity"):
         needed.append("sts:SetSourceIdentity")
     denied = next((each for each in needed if role is None or not may_assume(call, role, each, values)), None)
-    if role is None or denied is not None:  # the answer is the same, so nobody learns which roles there are
-        log_refusal(call, role, denied or needed[0])
+    # Both cases get the same error, so that callers cannot discover which roles exist.
+    if role is None or denied is not None:
+        log_denial(call, role, denied or needed[0])
         raise AccessDenied(
             f"User: {call.arn} is not authorized to perform: {denied} on resource: {call.get('RoleArn')}"
         )
     warn_of_useless_session(call)
-    is_chained = before is not None and bool(before.role)
-    wanted = Wanted(
+    is_chained = previous is not None and bool(previous.role)
+    spec = SessionSpec(
         read_duration(call, HOUR_S, HOUR_S if is_chained else role.session_max_s),
         origin_of(call),
         role=role,
@@ -149,37 +153,35 @@ def assume_role(call: Call) -> str:
         values={**tags.values(), **({} if source is None else {"aws:sourceidentity": source})},
         transitive=tags.transitive,
     )
-    return (
-        f"{issue(call, wanted)}{_assumed(role, name)}{'' if source is None else element('SourceIdentity', source[0])}"
-    )
+    return f"{issue(call, spec)}{_assumed(role, name)}{'' if source is None else element('SourceIdentity', source[0])}"
 
 
 def assume_role_with_web_identity(call: Call) -> str:
-    """Return temporary credentials for the token of an identity provider. The request is not signed.
+    """Exchange an identity provider's token for temporary credentials. The request is not signed.
 
-    Without a role of AWS's kind, a claim of the token names the policies, as with MinIO.
+    If RoleArn is not an AWS-style ARN, a claim in the token lists the policies to apply, as with MinIO.
     Raises: InvalidIdentityToken, ExpiredIdentityToken, IDPCommunicationError, AccessDenied.
     """
     identity = openid.verify(call.need("WebIdentityToken"), call.identities)
     values = identity.values()
     if not _names_role(call):
-        wanted = _by_claim(call, identity)
+        spec = _session_from_claim(call, identity)
         about = ""
     else:
         role, name = _role(call), _session_name(call)
         tags = tags_of_token(identity.claims)
-        asked = {**identity.all_values(), "sts:rolesessionname": (name,), **tags.asked()}
+        request_values = {**identity.all_values(), "sts:rolesessionname": (name,), **tags.request_values()}
         action = "sts:AssumeRoleWithWebIdentity"
-        if role is None or not may_federate(call, role, action, identity.places, asked):
-            log_refusal(call, role, action)
+        if role is None or not may_federate(call, role, action, identity.provider_names, request_values):
+            log_denial(call, role, action)
             raise AccessDenied(f"Not authorized to perform {action}")
-        if tags.added and not may_federate(call, role, "sts:TagSession", identity.places, asked):
-            log_refusal(call, role, "sts:TagSession")
+        if tags.added and not may_federate(call, role, "sts:TagSession", identity.provider_names, request_values):
+            log_denial(call, role, "sts:TagSession")
             raise AccessDenied(
                 f"Not authorized to perform {action}: the token has session tags, and the role's trust policy does not "
                 "allow sts:TagSession for them."
             )
-        wanted = Wanted(
+        spec = SessionSpec(
             read_duration(call, HOUR_S, role.session_max_s),
             role=role,
             name=name,
@@ -190,7 +192,7 @@ def assume_role_with_web_identity(call: Call) -> str:
         about = _assumed(role, name)
     subject = element("SubjectFromWebIdentityToken", identity.subject)
     more = f"{element('Audience', identity.audience[0])}{element('Provider', identity.provider)}"
-    return f"{issue(call, wanted, by=identity.subject)}{about}{subject}{more}"
+    return f"{issue(call, spec, by=identity.subject)}{about}{subject}{more}"
 
 
 def _user_duration(call: Call) -> int:
@@ -205,7 +207,7 @@ def _names_role(call: Call) -> bool:
 
 
 def _role(call: Call) -> Role | None:
-    """Return the role that a request names, or None if there is none. Raises: ValidationError."""
+    """Return the role named by RoleArn, or None if it does not exist. Raises: ValidationError."""
     arn = _ROLE_ARN.fullmatch(call.need("RoleArn"))
     if arn is None:
         raise ValidationError(f"RoleArn is not the ARN of a role, which is arn:aws:iam::{ACCOUNT_ID}:role/NAME.")
@@ -215,15 +217,15 @@ def _role(call: Call) -> Role | None:
 def _session_name(call: Call) -> str:
     name = call.need("RoleSessionName")
     if not _SESSION_NAME.fullmatch(name):
-        raise ValidationError("RoleSessionName has 2 to 64 letters, digits and characters of _+=,.@-")
+        raise ValidationError("RoleSessionName must have 2 to 64 characters: letters, digits or any of _+=,.@-")
     return name
 
 
-def _source_identity(call: Call, before: Mapping[str, tuple[str, ...]]) -> tuple[str, ...] | None:
-    """Return who stands behind the credentials. Once set, it stays for all roles that are assumed with them."""
-    given, known = read_text(call, "SourceIdentity", 64), before.get("aws:sourceidentity")
+def _source_identity(call: Call, previous: Mapping[str, tuple[str, ...]]) -> tuple[str, ...] | None:
+    """Return the session's source identity. Once set, it cannot change and carries over to chained role sessions."""
+    given, known = read_text(call, "SourceIdentity", 64), previous.get("aws:sourceidentity")
     if given is not None and known is not None and given != known:
-        raise AccessDenied("The source identity of these credentials is set already, and cannot be changed.")
+        raise AccessDenied("The source identity of these credentials is already set and cannot be changed.")
     return known or given
 
 
@@ -235,24 +237,27 @@ def _assumed(role: Role, name: str) -> str:
 # -- Without a role, as with MinIO -------------------------------------------------------------------------------
 
 
-def _own_rights(call: Call) -> str:
-    origin, duration_s = require_user(call), read_duration(call, HOUR_S, _OWN_MAX_S)
-    return issue(call, Wanted(duration_s, origin, user=call.principal.name, limits=read_limits(call)))
+def _session_without_role(call: Call) -> str:
+    origin, duration_s = require_user(call), read_duration(call, HOUR_S, _WITHOUT_ROLE_MAX_S)
+    return issue(call, SessionSpec(duration_s, origin, user=call.principal.name, limits=read_limits(call)))
 
 
-def _by_claim(call: Call, identity: openid.WebIdentity) -> Wanted:
-    """Raises: AccessDenied if the token names no policy that exists."""
+def _session_from_claim(call: Call, identity: openid.WebIdentity) -> SessionSpec:
+    """Describe a session whose policies are listed in a claim of the token.
+
+    Raises: AccessDenied if none of those policies exists, InvalidIdentityToken if the provider requires a role.
+    """
     identities, provider = call.identities, identity.configured
     if provider is None:
-        raise InvalidIdentityToken("Tokens of this provider are for roles. Send a RoleArn.")
+        raise InvalidIdentityToken("Tokens from this provider can only be used to assume a role. Send a RoleArn.")
     claim = identity.claims.get(provider.claim_name)
     named = claim.split(",") if isinstance(claim, str) else claim if isinstance(claim, list) else []
     names = [each.strip() for each in named if isinstance(each, str)]
     policies = tuple(each for each in names if each and identities.policy(each) is not None)
     if not policies:
         raise AccessDenied(f"The token's claim {provider.claim_name} names no policy of this server.")
-    return Wanted(
-        read_duration(call, HOUR_S, _OWN_MAX_S),
+    return SessionSpec(
+        read_duration(call, HOUR_S, _WITHOUT_ROLE_MAX_S),
         name=identity.subject,
         policies=policies,
         limits=read_limits(call),

@@ -1,4 +1,4 @@
-"""What requests for temporary credentials have in common: their parameters, and the credentials."""
+"""Parameter parsing and credential issuing, shared by the STS actions that return temporary credentials."""
 
 from __future__ import annotations
 
@@ -39,10 +39,10 @@ _log = logging.getLogger("bleepstore.identities")
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
-    """A session that is to begin now. Most fields are those of `Session`.
+class SessionSpec:
+    """A session to be issued. Most fields match those of `Session`.
 
-    The session has the limits and the expiry of `origin`, besides its own `limits` and duration.
+    In addition to its own `limits` and duration, the session inherits the policy limits and the expiry of `origin`.
     """
 
     duration_s: int
@@ -57,60 +57,60 @@ class Wanted:
     may_call_iam: bool = True
 
 
-def issue(call: Call, wanted: Wanted, by: str = "") -> str:
-    """Return new credentials as XML, and log who gets them. `by` names a caller who has not signed the request.
+def issue(call: Call, spec: SessionSpec, by: str = "") -> str:
+    """Issue temporary credentials, log the event and return them as XML. `by` names the caller of an unsigned request.
 
-    Raises: AccessDenied for one-time passwords, which nobody has here.
+    Raises: AccessDenied if the request has MFA parameters, because no user of this server has an MFA device.
     """
     if call.get("SerialNumber") or call.get("TokenCode"):
-        raise AccessDenied("MultiFactorAuthentication failed: no user of this server has a device for it.")
-    session = _session(wanted, int(time.time()))
-    made = sessions.issue(call.identities.key, session)
+        raise AccessDenied("MultiFactorAuthentication failed: no user of this server has an MFA device.")
+    session = _session(spec, int(time.time()))
+    credentials = sessions.issue(call.identities.key, session)
     _log.info(
         "session.issued",
         extra={
             "action": call.parameters["Action"],
-            "target": f"role/{session.role}/{wanted.name}" if wanted.role else f"user/{wanted.name or wanted.user}",
+            "target": f"role/{session.role}/{spec.name}" if spec.role else f"user/{spec.name or spec.user}",
             "principal": by or call.by.name,
             "access_key": call.by.access_key,
-            "session_access_key": made.access_key,
+            "session_access_key": credentials.access_key,
             "remote_address": call.by.remote_address,
             "request_id": call.by.request_id,
         },
     )
     return (
-        f"<Credentials>{element('AccessKeyId', made.access_key)}{element('SecretAccessKey', made.secret_key)}"
-        f"{element('SessionToken', made.token)}{element('Expiration', iso_date(made.until_s * 1000))}</Credentials>"
+        f"<Credentials>{element('AccessKeyId', credentials.access_key)}{element('SecretAccessKey', credentials.secret_key)}"
+        f"{element('SessionToken', credentials.token)}{element('Expiration', iso_date(credentials.until_s * 1000))}</Credentials>"
     )
 
 
-def _session(wanted: Wanted, now_s: int) -> Session:
-    origin, role = wanted.origin, wanted.role
-    until_s, expires_ms = now_s + wanted.duration_s, origin.expires_ms
+def _session(spec: SessionSpec, now_s: int) -> Session:
+    origin, role = spec.origin, spec.role
+    until_s, expires_ms = now_s + spec.duration_s, origin.expires_ms
     if expires_ms is not None:
         until_s = min(until_s, expires_ms // 1000)
-    if wanted.user and wanted.may_call_iam:
-        expires_ms = until_s * 1000  # or it could make a lasting key for its user
-    limits = (*origin.packed_limits, *wanted.limits)
+    if spec.user and spec.may_call_iam:
+        expires_ms = until_s * 1000  # otherwise the session could create a permanent key for its user
+    limits = (*origin.packed_limits, *spec.limits)
     ties = Ties(
         user=origin.user,
         user_id=origin.user_id,
         revocation=origin.revocation,
         expires_ms=expires_ms,
-        may_call_iam=wanted.may_call_iam,
+        may_call_iam=spec.may_call_iam,
         role_id="" if role is None else role.id,
-        inherited=len(limits if wanted.user else origin.packed_limits),
+        inherited=len(limits if spec.user else origin.packed_limits),
     )
     return Session(
         until_s=until_s,
         issued_s=now_s,
-        user=wanted.user,
+        user=spec.user,
         role="" if role is None else role.name,
-        name=wanted.name,
-        policies=wanted.policies,
+        name=spec.name,
+        policies=spec.policies,
         limits=limits,
-        values=wanted.values,
-        transitive=wanted.transitive,
+        values=spec.values,
+        transitive=spec.transitive,
         ties=ties,
     )
 
@@ -119,9 +119,9 @@ def _session(wanted: Wanted, now_s: int) -> Session:
 
 
 def require_user(call: Call) -> Origin:
-    """Return `origin_of` a caller who asks for a session with their own rights.
+    """Return the origin of the caller's credentials, which must be a user's long-term credentials.
 
-    Raises: AccessDenied for anonymous callers and for temporary credentials, which cannot prolong themselves.
+    Raises: AccessDenied for anonymous callers, and for temporary credentials, which must not renew themselves.
     """
     if call.principal.is_anonymous:
         raise AccessDenied
@@ -130,23 +130,23 @@ def require_user(call: Call) -> Origin:
     return origin_of(call)
 
 
-def refuse_federated(call: Call) -> None:
-    """Raises: AccessDenied for credentials of GetFederationToken, which may only call GetCallerIdentity."""
+def reject_federated(call: Call) -> None:
+    """Raise AccessDenied for credentials from GetFederationToken. Their only STS action is GetCallerIdentity."""
     session = read_session(call)
     if session is not None and session.user and session.name:
-        raise AccessDenied(f"Cannot call {call.parameters['Action']} with credentials of GetFederationToken")
+        raise AccessDenied(f"Cannot call {call.parameters['Action']} with credentials from GetFederationToken")
 
 
 def origin_of(call: Call) -> Origin:
     """Return the origin of the caller's credentials, as it was when the request was authenticated."""
     caller = call.principal
-    if caller.member is None and not caller.origin.user:  # an access key of the configuration
+    if caller.member is None and not caller.origin.user:  # an access key from the server configuration
         return call.identities.origin_of(caller.name) or caller.origin
     return caller.origin
 
 
 def read_session(call: Call) -> Session | None:
-    """Return the session with whose credentials the request was signed, or None."""
+    """Return the session whose credentials signed the request, or None."""
     raw_query = call.request.target.raw_query
     token = session_token(call.request.headers.values, query_pairs(raw_query) if raw_query else ())
     if token is None or call.principal.is_anonymous or not call.request.enforces_access:
@@ -158,7 +158,7 @@ def read_session(call: Call) -> Session | None:
 
 
 def read_duration(call: Call, default_s: int, longest_s: int) -> int:
-    """Raises: ValidationError."""
+    """Return the DurationSeconds parameter. Raises: ValidationError if it is out of range."""
     return call.number("DurationSeconds", min(default_s, longest_s), DURATION_MIN_S, longest_s)
 
 
@@ -168,26 +168,26 @@ def read_text(call: Call, name: str, chars_max: int) -> tuple[str, ...] | None:
     if not text:
         return None
     if not 2 <= len(text) <= chars_max or not text.isprintable():
-        raise ValidationError(f"{name} has 2 to {chars_max} printable characters.")
+        raise ValidationError(f"{name} must have 2 to {chars_max} printable characters.")
     return (text,)
 
 
 def read_limits(call: Call) -> PolicyLimits:
-    """Return what the session policies allow together, or nothing if there are none.
+    """Return the request's session policies as one combined limit, or an empty tuple if there are none.
 
     Raises: ValidationError, MalformedPolicyDocument.
     """
     found: list[str] = []
     text = call.get("Policy")
     if text:
-        # Without blanks, because the token holds it.
+        # Remove whitespace, because the policy is embedded in the session token.
         compact = json.dumps(json.loads(checked(text, POLICY_MAX_CHARS)), separators=(",", ":"), ensure_ascii=False)
         found.append(compact)
     arns: list[str] = []
     while arn := call.get(f"PolicyArns.member.{len(arns) + 1}.arn"):
         arns.append(arn)
     if len(arns) > POLICIES_MAX:
-        raise ValidationError(f"PolicyArns has at most {POLICIES_MAX} members.")
+        raise ValidationError(f"PolicyArns can have at most {POLICIES_MAX} members.")
     for arn in arns:
         policy = policy_by_arn(call.identities, arn)
         if policy is None:
@@ -197,24 +197,27 @@ def read_limits(call: Call) -> PolicyLimits:
 
 
 class SessionTags(NamedTuple):
-    """The tags of a session. `added` are those that its request names, `transitive` those that pass on to others."""
+    """Session tags. `added` are set by the request, and `transitive` carry over to chained sessions."""
 
     added: Tags = ()
     transitive: Tags = ()
 
     def after(self, inherited: Tags) -> SessionTags:
-        """Return them with the tags that come from the session before. Raises: ValidationError if one would change."""
+        """Return these tags plus the transitive tags inherited from the previous session.
+
+        Raises: ValidationError if the request sets an inherited tag again.
+        """
         taken = {name.lower() for name, _ in inherited}
         if any(name.lower() in taken for name, _ in self.added):
-            raise ValidationError("A tag that the session before passes on cannot be set again.")
+            raise ValidationError("A transitive tag inherited from the previous session cannot be set again.")
         return SessionTags(self.added, (*inherited, *self.transitive))
 
     def values(self) -> dict[str, tuple[str, ...]]:
-        """Return the condition keys of requests with the session's credentials."""
+        """Return the condition keys for requests signed with the session's credentials."""
         return tag_values((*self.added, *self.transitive))
 
-    def asked(self) -> dict[str, tuple[str, ...] | None]:
-        """Return the condition keys of the request for the session."""
+    def request_values(self) -> dict[str, tuple[str, ...] | None]:
+        """Return the condition keys for authorising the request that creates the session."""
         names = {name.lower() for name, _ in self.added}
         passed_on = tuple(name for name, _ in self.transitive if name.lower() in names)
         return {
@@ -230,17 +233,17 @@ def read_tags(call: Call) -> SessionTags:
 
 
 def tags_of_token(claims: Mapping[str, Any]) -> SessionTags:
-    """Return the tags in a token: those nested in one claim, and those with a claim each, as Entra ID sends them.
+    """Return the session tags in a token, either nested in one claim or, as Entra ID sends them, one per claim.
 
     Raises: ValidationError. Source: "Pass session tags in AWS STS", AWS IAM user guide.
     """
     nested = claims[_TAGS_CLAIM] if isinstance(claims.get(_TAGS_CLAIM), dict) else {}
-    said, listed = nested.get("principal_tags", {}), nested.get("transitive_tag_keys", [])
+    nested_tags, listed = nested.get("principal_tags", {}), nested.get("transitive_tag_keys", [])
     flat_listed = claims.get(_FLAT_TRANSITIVE, [])
-    if not isinstance(said, dict) or not isinstance(listed, list) or not isinstance(flat_listed, list | str):
+    if not isinstance(nested_tags, dict) or not isinstance(listed, list) or not isinstance(flat_listed, list | str):
         raise ValidationError("The token's tags are malformed.")
     flat = {name.removeprefix(_FLAT_TAG): value for name, value in claims.items() if name.startswith(_FLAT_TAG)}
-    pairs = (*said.items(), *flat.items())
+    pairs = (*nested_tags.items(), *flat.items())
     # A provider may send the same tag in both forms.
     tags = dict.fromkeys((name, str(value[0] if isinstance(value, list) and value else value)) for name, value in pairs)
     transitive = [*listed, *([flat_listed] if isinstance(flat_listed, str) else flat_listed)]
@@ -250,9 +253,9 @@ def tags_of_token(claims: Mapping[str, Any]) -> SessionTags:
 def _checked_tags(tags: Tags, transitive: list[str]) -> SessionTags:
     names = {name.lower() for name, _ in tags}
     if len(tags) > TAGS_MAX or len(names) < len(tags):
-        raise ValidationError(f"A session has at most {TAGS_MAX} tags, each with another key.")
+        raise ValidationError(f"A session can have at most {TAGS_MAX} tags, and their keys must be unique.")
     if any(not 1 <= len(name) <= 128 or len(value) > 256 for name, value in tags):
-        raise ValidationError("A tag's key has 1 to 128 characters, and its value at most 256.")
+        raise ValidationError("A tag's key must have 1 to 128 characters, and its value at most 256.")
     passed_on = {name.lower() for name in transitive}
     if not passed_on <= names:
         raise ValidationError("A transitive tag key must be among the session's tags.")

@@ -1,7 +1,8 @@
-"""Decides who may assume a role, by the role's trust policy and the caller's own policies.
+"""Decides who may assume a role, based on the role's trust policy and the caller's own policies.
 
-A trust policy that names the caller is enough. One that names the account leaves it to the policies of the account's
-identities. Source: "Policy evaluation logic" and "Granting a user permissions to switch roles", AWS IAM user guide.
+A trust policy that names the caller is sufficient. If it names only the account, the caller's own policies must also
+allow the action.
+Source: "Policy evaluation logic" and "Granting a user permissions to switch roles", AWS IAM user guide.
 """
 
 from __future__ import annotations
@@ -21,13 +22,17 @@ from bleepstore.domain.principals import Principal
 from bleepstore.iam.call import ARN_SHOWN_MAX, Call, Keys
 from bleepstore.s3.access import policy_context
 
-_ROLE: Final = ""  # the resource: a trust policy names none, for it is about its role only
+# The resource to evaluate against. It is empty because a trust policy has no Resource: it applies only to its role.
+_ROLE: Final = ""
 
 _log = logging.getLogger("bleepstore.identities")
 
 
 def may_assume(call: Call, role: Role, action: str, values: Keys) -> bool:
-    """Return whether the caller may do `action`, such as "sts:AssumeRole". `values` are condition keys in lower case."""
+    """Return whether the caller may perform `action`, such as "sts:AssumeRole", on the role.
+
+    `values` are the values of condition keys, by lower-case name.
+    """
     if not call.request.enforces_access:
         return True
     caller, known = call.principal, _with_request(call, values)
@@ -35,7 +40,7 @@ def may_assume(call: Call, role: Role, action: str, values: Keys) -> bool:
     verdict = trust.verdict(caller, action, _ROLE, known)
     if verdict is Verdict.DENIED:
         return False
-    if caller.member is None:  # root, or a user of the configuration: they have no policies
+    if caller.member is None:  # root and users from the server configuration have no identity policies
         return verdict is Verdict.ALLOWED
     own = caller.member.verdict(caller, action, role.arn, known)
     if own is Verdict.DENIED:
@@ -45,25 +50,28 @@ def may_assume(call: Call, role: Role, action: str, values: Keys) -> bool:
     return own is Verdict.ALLOWED and _allow(trust.statements, call.identities.root, action, known)
 
 
-def may_federate(call: Call, role: Role, action: str, places: frozenset[str], values: Keys) -> bool:
-    """Return whether users of an identity provider may do `action`. The trust policy has to name the provider.
+def may_federate(call: Call, role: Role, action: str, provider_names: frozenset[str], values: Keys) -> bool:
+    """Return whether an identity provider's users may perform `action`. The trust policy must name the provider.
 
-    `places` are the provider's names, as in `Principals.roles`.
+    `provider_names` are in the format of `Principals.roles`.
     """
     account = call.identities.root
-    member = IamIdentity("", account, IdentityPolicies(()), roles=places)
+    member = IamIdentity("", account, IdentityPolicies(()), roles=provider_names)
     caller = Principal(account.id, member=member)
     known = _with_request(call, values)
     trust = identity_policies.load_trust(role.trust)
     if trust.verdict(caller, action, _ROLE, known) is Verdict.DENIED:
         return False
     return _allow(
-        [each for each in trust.statements if not places.isdisjoint(each.principals.roles)], caller, action, known
+        [each for each in trust.statements if not provider_names.isdisjoint(each.principals.roles)],
+        caller,
+        action,
+        known,
     )
 
 
-def log_refusal(call: Call, role: Role | None, action: str) -> None:
-    """Log why a role was refused. The caller is not told, so that nobody learns which roles there are."""
+def log_denial(call: Call, role: Role | None, action: str) -> None:
+    """Log why the caller may not assume a role. The response omits the reason, so as not to reveal which roles exist."""
     reason = f"the trust policy or a policy of the caller does not allow {action}"
     if role is None:
         reason = f"there is no such role in this store, whose account is {ACCOUNT_ID}"
@@ -73,12 +81,17 @@ def log_refusal(call: Call, role: Role | None, action: str) -> None:
 
 
 def warn_of_useless_session(call: Call) -> None:
-    """Log it if the policy of the caller's access key leaves the role nothing to do but to assume others."""
+    """Log a warning if the policy of the caller's access key allows only STS actions.
+
+    That policy also restricts the new session, which could then do nothing except assume other roles.
+    """
     for limit in call.principal.origin.limits:
         if all(
             each.startswith("{") and identity_policies.allows_only_sts(identity_policies.load(each)) for each in limit
         ):
-            reason = "the access key's policy limits its sessions too, and allows only STS; add what the role is to do"
+            reason = (
+                "the access key's policy also limits its sessions and allows only STS; add the role's actions to it"
+            )
             _log.warning("session.without_rights", extra={**_fields(call), "reason": reason})
             return
 
@@ -89,13 +102,13 @@ def _fields(call: Call) -> dict[str, str]:
 
 
 def _allow(statements: Sequence[Statement], principal: Principal, action: str, values: Values) -> bool:
-    """Return whether one of the statements allows the action, whatever others deny."""
+    """Return whether any of the statements allows the action, ignoring Deny statements."""
     about = [each for each in statements if not each.denies and each.is_about(principal, action.lower())]
     return PolicyEvaluator(about, values).verdict(_ROLE) is Verdict.ALLOWED
 
 
 def _with_request(call: Call, values: Keys) -> Values:
-    """Return the values of all condition keys: those given, and those that every request has."""
+    """Return a function that looks up a condition key in `values` first, and then in the request context."""
 
     def value(name: str) -> tuple[str, ...] | None:
         lower = name.lower()

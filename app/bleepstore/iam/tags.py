@@ -1,4 +1,4 @@
-"""The tags of users, roles, managed policies and identity providers."""
+"""IAM actions on the tags of users, roles, managed policies and identity providers."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Finds the identity that a call is about, and checks that the caller may do this action to it.
+"""Finds the entity that an IAM call targets, and checks that the caller may perform the action on it.
 
-Callers who may not are told so whether or not the identity exists.
+An unauthorised caller gets AccessDenied whether or not the entity exists.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ NO_KEYS: Final[Keys] = {}
 
 
 def target(call: Call, of: type[R], keys: Keys = NO_KEYS) -> R:
-    """Return the user, group or role that the call names; without a UserName, the caller.
+    """Return the user, group or role named in the call. A missing UserName defaults to the caller.
 
     `keys` are the request's values of condition keys. Raises: AccessDenied, NoSuchEntity, ValidationError.
     """
@@ -50,7 +50,7 @@ def target(call: Call, of: type[R], keys: Keys = NO_KEYS) -> R:
 
 
 def find(identities: Identities, of: type[R], name: str) -> R | None:
-    """Return a user, group or role, or None. Users of the configuration are among them, and so is the root user."""
+    """Return a user, group or role, or None. Users include root and those defined in the server configuration."""
     if of is not User:
         return identities.find(of, name)
     if name != ROOT:
@@ -59,7 +59,7 @@ def find(identities: Identities, of: type[R], name: str) -> R | None:
 
 
 def _own_name(call: Call) -> str:
-    """Return the user name of the caller. Raises: ValidationError if he is not a user."""
+    """Return the caller's user name. Raises: ValidationError if the caller is not a user."""
     caller = call.principal
     name = caller.name if caller.member is None else caller.member.user
     if caller.is_anonymous or not name:
@@ -68,7 +68,7 @@ def _own_name(call: Call) -> str:
 
 
 def new(call: Call, of: type[IdentityRecord], *, tags: Tags = (), boundary: str = "") -> tuple[str, str]:
-    """Return the name and the path of an identity that is to be created. Raises: AccessDenied, ValidationError."""
+    """Authorise the creation of an identity, and return its name and path. Raises: AccessDenied, ValidationError."""
     name, path = call.need(PARAMETERS[of]), call.get("Path", "/")
     keys = {BOUNDARY_KEY: (boundary,)} if boundary else {}
     call.require(call.action, f"{of.kind}{path}{name}", {**keys_of_tags(tags), **keys})
@@ -95,7 +95,10 @@ def policy(call: Call, keys: Keys = NO_KEYS) -> ManagedPolicy:
 
 
 def own_policy(call: Call, keys: Keys = NO_KEYS) -> ManagedPolicy:
-    """Return the managed policy that the call changes. Raises: as `policy`; UnmodifiableEntity for a built-in one."""
+    """Return the managed policy that the call changes.
+
+    Raises: UnmodifiableEntity for a built-in policy, and the errors of `policy`.
+    """
     found = policy(call, keys)
     if found.is_builtin:
         raise UnmodifiableEntity(f"The policy {found.name} comes with the server and cannot be changed.")
@@ -103,7 +106,10 @@ def own_policy(call: Call, keys: Keys = NO_KEYS) -> ManagedPolicy:
 
 
 def need_policy(identities: Identities, arn: str) -> ManagedPolicy:
-    """Return the managed policy with this ARN, for one who may use it. Raises: NoSuchEntity, ValidationError."""
+    """Return the managed policy with this ARN. The caller must already be authorised.
+
+    Raises: NoSuchEntity, ValidationError.
+    """
     found = _find_policy(identities, arn)
     if found is None:
         raise NoSuchEntity(f"Policy {shown(arn)} does not exist or is not attachable.")
@@ -111,7 +117,7 @@ def need_policy(identities: Identities, arn: str) -> ManagedPolicy:
 
 
 def _find_policy(identities: Identities, arn: str) -> ManagedPolicy | None:
-    """Return the managed policy with exactly this ARN, or None. Raises: ValidationError if it is no policy's ARN."""
+    """Return the managed policy with exactly this ARN, or None. Raises: ValidationError if it is not a policy ARN."""
     if not _POLICY_ARN.fullmatch(arn):
         raise ValidationError(f"ARN {shown(arn)} is not valid. The ARN of a policy is {ARN_PREFIX}policy/NAME.")
     return policy_by_arn(identities, arn)

@@ -1,4 +1,4 @@
-"""The actions of IAM and STS that this server does not have, so that callers are told so. Source: AWS's API references."""
+"""The IAM and STS actions that are rejected with NotImplemented. Source: the AWS API references."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The users of the account. Those of the configuration are shown, and can only be changed there."""
+"""IAM actions on users. Users defined in the server configuration are listed, but can only be changed there."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def list_users(call: Call) -> str:
 
 
 def update_user(call: Call) -> None:
-    """The caller needs the permission for the new name and path too, as at AWS."""
+    """Rename or move a user. As at AWS, the caller needs permission for both the old and the new ARN."""
     user = targets.target(call, User)
     new_name, path = call.get("NewUserName"), call.get("NewPath")
     if new_name or path:

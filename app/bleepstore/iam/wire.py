@@ -1,11 +1,17 @@
-"""Requests and answers of AWS's query protocol, which IAM and STS speak: a form in, XML out.
+"""The AWS query protocol used by IAM and STS. Requests are URL-encoded forms, and responses are XML.
 
-    POST / HTTP/1.1                                  <CreateUserResponse xmlns="https://iam.amazonaws.com/doc/2010-05-08/">
-    Content-Type: application/x-www-form-urlencoded    <CreateUserResult><User>…</User></CreateUserResult>
-                                                       <ResponseMetadata><RequestId>…</RequestId></ResponseMetadata>
-    Action=CreateUser&Version=2010-05-08&UserName=ann </CreateUserResponse>
+    POST / HTTP/1.1
+    Content-Type: application/x-www-form-urlencoded
 
-Source: "Making query requests", AWS IAM user guide; "Common parameters" and "Common errors", AWS IAM and STS API references.
+    Action=CreateUser&Version=2010-05-08&UserName=ann
+
+    <CreateUserResponse xmlns="https://iam.amazonaws.com/doc/2010-05-08/">
+      <CreateUserResult><User>…</User></CreateUserResult>
+      <ResponseMetadata><RequestId>…</RequestId></ResponseMetadata>
+    </CreateUserResponse>
+
+Source: "Making query requests", AWS IAM user guide; "Common parameters" and "Common errors", AWS IAM and STS API
+references.
 """
 
 from __future__ import annotations
@@ -29,18 +35,18 @@ NAMESPACES: Final = {
     "iam": "https://iam.amazonaws.com/doc/2010-05-08/",
     "sts": "https://sts.amazonaws.com/doc/2011-06-15/",
 }
-# What IAM and STS call the errors of authentication, by S3's names for them.
+# Maps S3's authentication error codes to their IAM and STS equivalents.
 CODES: Final = {"InvalidAccessKeyId": "InvalidClientTokenId", "InvalidToken": "InvalidClientTokenId"}
 
 
 def route(incoming: Incoming) -> Routed:
     raw_path, _, raw_query = incoming.raw_target.partition("?")
-    rule = Rule("IAM", incoming.method, Level.SERVICE, "", _answer, needs=Needs.NOTHING, judges=True)
+    rule = Rule("IAM", incoming.method, Level.SERVICE, "", _dispatch, needs=Needs.NOTHING, judges=True)
     return Routed(Target(raw_path, raw_query, None, None), parse_query(raw_query), rule, services=tuple(NAMESPACES))
 
 
 def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:  # noqa: ARG001 - as for all APIs
-    """Return an error as clients of IAM and STS read it. They know neither S3's error documents nor its fields."""
+    """Render an error response in the IAM and STS format, because their clients cannot parse S3 error documents."""
     kind = "Sender" if error.status < 500 else "Receiver"
     code = CODES.get(error.code, error.code)
     text = (
@@ -50,8 +56,8 @@ def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response: 
     return _xml(text, error.status, error.headers)
 
 
-def _answer(request: S3Request) -> S3Response:
-    """Call the action that the request names. Raises: InvalidAction, and what the action raises."""
+def _dispatch(request: S3Request) -> S3Response:
+    """Run the requested action and render its response. Raises: InvalidAction, and the errors of the action."""
     body = read_all(request.payload, BODY_MAX_BYTES) if request.method == "POST" else b""
     parameters = read_parameters(request.target.raw_query, body)
     name = parameters.get("Action", "")
