@@ -212,7 +212,7 @@ def test_a_role_makes_lasting_keys_and_a_session_without_a_role_does_not(root: C
 
 
 def test_session_and_federation_tokens_do_nothing_with_identities(root: Caller, bucket: str) -> None:
-    """Seen to fail when `Wanted.may_call_iam` is always true."""
+    """Seen to fail when `SessionSpec.may_call_iam` is always true."""
     role = root.role()
     for user in (root, root.user(allow("*"))):
         federated = user.session("GetFederationToken", Name="app", Policy=text(allow("*")))

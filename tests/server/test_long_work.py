@@ -68,7 +68,7 @@ def test_only_a_short_archive_is_unpacked_for_a_client_that_has_left(own: Runnin
 
 
 def test_downloads_end_when_their_client_has_left(own: RunningServer, s3: Any, bucket: str) -> None:
-    """Fails without `_while_wanted`. The GET also fails with a wire that does not know its connection."""
+    """Fails without `_while_connected`. The GET also fails with a wire that does not know its connection."""
     keys = [str(number) for number in range(1_100)]
     packed = tar((key, b"") for key in keys)
     s3.put_object(Bucket=bucket, Key="t", Body=packed, Metadata={"snowball-auto-extract": "true"})

@@ -71,7 +71,7 @@ def may_federate(call: Call, role: Role, action: str, provider_names: frozenset[
 
 
 def log_denial(call: Call, role: Role | None, action: str) -> None:
-    """Log why the caller may not assume a role. The response omits the reason, so as not to reveal which roles exist."""
+    """Log why a role was denied. The response omits the reason, because it would reveal which roles exist."""
     reason = f"the trust policy or a policy of the caller does not allow {action}"
     if role is None:
         reason = f"there is no such role in this store, whose account is {ACCOUNT_ID}"
