@@ -102,7 +102,8 @@ class _ItemPermissions:
         """Return a function that looks up policy condition keys for one item."""
         item_values = {"s3:versionid": item.version_id, "s3:if-match": item.etag}
         context = ContextOverride(
-            PolicyContext(self._request), {name: None if text is None else (text,) for name, text in item_values.items()}
+            PolicyContext(self._request),
+            {name: None if text is None else (text,) for name, text in item_values.items()},
         )
         return lambda name: context.policy_value(name, None)
 
