@@ -1,4 +1,7 @@
-"""Threads and greenlets: groups, withdrawal, and that the hub goes on meanwhile. Each gevent case is a process of its own."""
+"""Threads and greenlets: grouping and withdrawing work, without blocking the gevent hub.
+
+Each gevent case runs in its own process.
+"""
 
 from __future__ import annotations
 
@@ -225,7 +228,7 @@ run_hub_until(lambda: len(answered) == 3)
 
 
 def test_many_are_submitted_at_once_and_each_has_its_own_outcome() -> None:
-    """By a greenlet in one group, some of it withdrawn; by a thread as well."""
+    """A greenlet submits the items as one group and withdraws some of them. A thread submits items too."""
     body = """
 groups = []
 def double(tickets):
@@ -267,7 +270,10 @@ print(runtime.gather([lambda n=n: n for n in range(5)], 2))
 
 
 def test_long_work_lets_a_socket_be_heard() -> None:
-    """By `sleep(0)` the answers would come when all is done: the loop calls who asks for that before it looks at sockets."""
+    """With `sleep(0)`, the replies would arrive only after all the work.
+
+    The event loop resumes such greenlets before it polls sockets.
+    """
     printed = in_gevent("""
 from gevent import socket
 ours, theirs = socket.socketpair()

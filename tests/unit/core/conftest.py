@@ -1,4 +1,4 @@
-"""The store that the tests of the sweep and of fsck run over: once with every embedded engine."""
+"""The metadata store for the sweep and fsck tests, parametrised over the embedded engines."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 
 @pytest.fixture(params=["memory", "sqlite"])
 def metadata(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[MetadataStore]:
-    """An empty engine, opened; closed when the test ends."""
+    """Yield an empty, open engine, and close it when the test ends."""
     if request.param == "memory":
         yield MemoryStore()
         return

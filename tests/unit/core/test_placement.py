@@ -1,4 +1,4 @@
-"""Which back end a bucket's new bytes go to."""
+"""Choosing the backend for a bucket's new blobs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A small store with a clock that tests hold: real bytes, real rows, nothing that waits."""
+"""A small store for tests, with real blobs and rows and a simulated clock, so that nothing has to wait."""
 
 from __future__ import annotations
 
@@ -42,18 +42,22 @@ from tests.contract.storage_contract import FAR_FUTURE_MS, put, read_all
 OWNER = "a" * 64
 BUCKET = "bucket"
 ALL_PARTS = (1, 10_000, 10_000)
-START_MS = 4_008_988_800_000  # in 2097, long after any file that a test makes: only its own clock makes something old
+# A time in 2097, long after any file that a test creates. Only the simulated clock makes data age.
+START_MS = 4_008_988_800_000
 
 
 class World:
-    """In memory unless engines are given: the metadata open and empty. Whoever gives them closes them."""
+    """A test store, in memory unless a metadata engine or a backend is given.
+
+    A given engine must be open and empty. The caller closes whatever it passes in.
+    """
 
     def __init__(self, metadata: MetadataStore | None = None, storage: ObjectStorage | None = None) -> None:
         self.clock_ms = START_MS
         self.storage = storage or MemoryStorage(now_ms=self.now_ms)
         self.metadata = metadata or MemoryStore()
         self.storage.open()
-        self.seconds = 0.0  # of the monotonic clock
+        self.seconds = 0.0  # the monotonic clock
         self.store = Store(self.metadata, self.storage, self.now_ms, Limits(), monotonic=lambda: self.seconds)
         StoreClock(self.store).read()
         self._numbers = itertools.count(1)
@@ -63,7 +67,7 @@ class World:
         return self.clock_ms
 
     def later(self, seconds: float) -> None:
-        """Let time pass while somebody watches the store: all that they see is noted at once."""
+        """Advance time as if a server were running. The store clock's updates are written in a single step."""
         text = self.metadata.note(NOTE)
         state = loaded(text)
         while seconds > 0:
@@ -75,12 +79,12 @@ class World:
         assert self.metadata.put_note(NOTE, dumped(state), text)
 
     def unwatched(self, seconds: float) -> None:
-        """Let time pass while no process runs."""
+        """Advance time as if no process were running."""
         self.seconds += seconds
         self.jump(seconds)
 
     def jump(self, seconds: float) -> None:
-        """Set the wall clock."""
+        """Shift the wall clock by `seconds`."""
         self.clock_ms += int(seconds * 1_000)
 
     def op(self) -> str:
@@ -92,7 +96,7 @@ class World:
         return put(self.storage, data)
 
     def put(self, key: str, data: bytes, checksum: Checksum | None = None) -> BlobRef:
-        """Publish an object over a blob of its own."""
+        """Publish an object with its own blob."""
         blob = self.blob(data)
         self.publish(key, Content(blob=blob), len(data), md5(data), checksum)
         return blob
@@ -117,7 +121,7 @@ class World:
         return self.metadata.publish(new, None, self.op())
 
     def copy(self, source: str, key: str) -> Published:
-        """A zero-copy copy."""
+        """Publish a copy that shares the source's content."""
         version = self.version(source)
         return self.publish(key, version.content, version.size_bytes, version.etag)
 
@@ -133,7 +137,7 @@ class World:
     # -- uploads -------------------------------------------------------------------------------------------------
 
     def upload(self, key: str, bodies: Sequence[bytes]) -> str:
-        """An open upload with these parts; gives its id."""
+        """Create an open upload with these parts, and return its id."""
         upload_id = f"u{next(self._numbers)}"
         self.metadata.create_upload(Upload(upload_id, BUCKET, key, OWNER, OWNER, self.clock_ms), self.op())
         for number, data in enumerate(bodies, start=1):
@@ -142,7 +146,7 @@ class World:
         return upload_id
 
     def complete(self, key: str, upload_id: str, numbers: Sequence[int] | None = None) -> None:
-        """Publish an upload's parts, or those numbered."""
+        """Complete an upload with all its parts, or with those in `numbers`."""
         rows = self.metadata.parts(upload_id, *ALL_PARTS)
         parts = [part for part in rows if numbers is None or part.number in numbers]
         manifest = Manifest(upload_id, runs_of([(part.number, part.size_bytes) for part in parts]))
@@ -152,7 +156,7 @@ class World:
             multipart_etag([part.etag for part in parts]), completes=Completion(upload_id, revision),
         )  # fmt: skip
 
-    # -- what is there -------------------------------------------------------------------------------------------
+    # -- inspection ----------------------------------------------------------------------------------------------
 
     def read(self, key: str) -> bytes:
         content = self.version(key).content

@@ -1,4 +1,4 @@
-"""What If-… headers ask of an object."""
+"""Evaluating conditional (If-*) headers against an object."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ NO_HEADERS: dict[str, str] = {}
 
 
 def read(**headers: str) -> str:
-    """The code of the answer to a read with these headers: "" when the object is sent."""
+    """Return the error code for a read with these headers, or "" if the object would be sent."""
     named = {name.replace("_", "-"): value for name, value in headers.items()}
     try:
         evaluate_read(named.get, ETAG, MODIFIED_MS)

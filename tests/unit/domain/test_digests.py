@@ -1,4 +1,4 @@
-"""Digests and checksums, against published values and against the whole computed at once."""
+"""Digests and checksums, compared with published values and with one-shot computation over the whole input."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hypothesis import given, strategies as st
 from bleepstore.domain import digests
 from bleepstore.domain.digests import CHECKSUM_ALGORITHMS, Digests
 
-# Check values of "123456789" as the algorithms' catalogues publish them; xxHash's are of the empty input.
+# The published check values for "123456789". The values for xxHash are those of the empty input.
 NINE_DIGITS = {
     "CRC32": "cbf43926",
     "CRC32C": "e3069283",
@@ -136,7 +136,7 @@ def test_names_of_headers_and_elements() -> None:
 
 
 def test_the_heavy_library_waits_for_its_first_use() -> None:
-    """An idle server does not carry the 6 MB of awscrt."""
+    """An idle server should not spend 6 MB of memory on awscrt."""
     script = (
         "import sys; from bleepstore.domain import digests\n"
         "digests.Digests(('CRC32', 'SHA256'), sha256=True).update(b'x')\n"

@@ -74,7 +74,7 @@ def test_bytes_beyond_the_end_are_nobodys() -> None:
     st.integers(0, 200),
 )
 def test_stretches_read_exactly_the_range(parts: dict[int, bytes], start: int, length: int) -> None:
-    """Empty parts included: they lie in stretches and give no bytes."""
+    """This includes empty parts, which belong to a stretch but contribute no bytes."""
     ordered = sorted(parts.items())
     runs = runs_of([(number, len(data)) for number, data in ordered])
     whole = b"".join(data for _, data in ordered)

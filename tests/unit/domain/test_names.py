@@ -1,4 +1,4 @@
-"""Bucket names, keys, and the identifiers that the server makes up."""
+"""Bucket names, keys, and the identifiers that the server generates."""
 
 from __future__ import annotations
 

@@ -77,7 +77,10 @@ def test_a_range_that_begins_in_an_empty_object_is_unsatisfiable(header: str) ->
 
 
 def test_the_last_bytes_of_an_empty_object_are_the_whole_of_it() -> None:
-    """RFC 9110, 14.1.2: a suffix range with a length is satisfiable. AWS answers 200, and readers of Parquet files need it."""
+    """A suffix range with a non-zero length is satisfiable (RFC 9110, 14.1.2).
+
+    AWS responds with 200, and Parquet readers depend on that.
+    """
     assert parse_range("bytes=-1", 0) is None
 
 

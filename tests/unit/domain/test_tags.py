@@ -1,4 +1,4 @@
-"""Tags: what S3 allows, and the header form."""
+"""S3's rules for tags, and their encoding in a header."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_a_key_counts_once() -> None:
         ("a=b&", (("a", "b"),)),
         ("a+b=c%20d%2B", (("a b", "c d+"),)),
         ("%C3%A4=%E6%95%B0", (("ä", "数"),)),
-        ("\u00c3\u00a4=x", (("ä", "x"),)),  # the bytes of UTF-8, as a header has them
+        ("\u00c3\u00a4=x", (("ä", "x"),)),  # raw UTF-8 bytes, as they arrive in a header
     ],
 )
 def test_the_header_is_url_query_parameters(header: str, tags: tuple[tuple[str, str], ...]) -> None:

@@ -1,4 +1,4 @@
-"""The number that several machines know without asking: nobody trusts an old one when a change is acknowledged."""
+"""The generation counter that several machines poll. No machine trusts a stale value once a change is acknowledged."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_without_an_answer_the_number_is_soon_unknown(monkeypatch: pytest.Monkey
 
 
 def test_a_stop_waits_for_the_read_under_way(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The store closes its connections next, and would miss the one that this read uses."""
+    """The store closes its connections next, and would miss the connection that this read is using."""
     monkeypatch.setattr(polled_generation, "STOP_MAX_S", PATIENCE_S)
     has_begun, may_end, happened = threading.Event(), threading.Event(), list[str]()
 
@@ -99,7 +99,7 @@ def test_nobody_reads_while_nobody_asks(monkeypatch: pytest.MonkeyPatch) -> None
 
     number = PolledGeneration(read, lambda: now_s[0])
     assert number.value() == UNKNOWN
-    started[0]()  # ends by itself, because nobody asks again
+    started[0]()  # the poller stops by itself, because the value is not requested again
     assert reads[0] == polled_generation.IDLE_S
     number.value()
     assert len(started) == 2

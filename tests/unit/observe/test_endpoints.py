@@ -1,4 +1,4 @@
-"""The service's paths over Flask: what they answer, with which headers, and that nothing else of the disk is served."""
+"""The service endpoints in Flask: their responses and headers, and that they serve no other files from disk."""
 
 from __future__ import annotations
 

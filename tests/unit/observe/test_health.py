@@ -1,4 +1,4 @@
-"""Health: each part's own word, asked at most once a second, and a failure that a probe can see."""
+"""Health checks: each component reports its own state, at most once a second, and probes can see a failure."""
 
 from __future__ import annotations
 

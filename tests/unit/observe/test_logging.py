@@ -1,4 +1,4 @@
-"""Log lines: one per event whatever a client sends, in both formats, at the right level, and without secrets."""
+"""Logging: one line per event whatever a client sends, in both formats, at the right level and without secrets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Readings that are kept, and answers that are made once for all who ask at the same time."""
+"""Cached readings, and results that are computed once for all concurrent callers."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until
 
 
 class Reading:
-    """Counts how often it was made; each costs so much, by a clock that only it moves."""
+    """A reading that counts its calls. Each call advances a simulated clock by `cost_s`."""
 
     def __init__(self, cost_s: float) -> None:
         self._cost_s = cost_s

@@ -1,4 +1,4 @@
-"""The committed OpenAPI document, taken apart for the tests: operations, parameters, and the XML that schemas stand for."""
+"""Parses the committed OpenAPI document for tests: operations, parameters, and the XML that its schemas describe."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Node = Mapping[str, Any]
 
 @dataclass(frozen=True)
 class Documented:
-    """One operation. `selector` is what stands behind the "?" of its path's key, `parameters` are resolved."""
+    """One documented operation. `selector` is the part of its path key after "?", and `parameters` are resolved."""
 
     name: str
     method: str
@@ -36,13 +36,13 @@ class Documented:
         return {parameter["name"]: parameter for parameter in self.parameters if parameter["in"] == place}
 
     def response(self, status: int) -> Node | None:
-        """The response that is written down for this very status."""
+        """Return the response that is documented for exactly this status, or None."""
         found = self.node["responses"].get(str(status))
         return None if found is None else resolved(found)
 
 
 def errors(kind: type[S3Error]) -> Iterator[type[S3Error]]:
-    """All S3 errors of the modules that are imported. Those of one feature may be in its own module."""
+    """Yield all S3 error classes of the imported modules. A feature may define its errors in its own module."""
     yield kind
     for narrower in kind.__subclasses__():
         yield from errors(narrower)
@@ -74,7 +74,7 @@ def operations() -> dict[str, Documented]:
 
 
 def resolved(node: Node) -> Node:
-    """The node a reference leads to, with `allOf` folded in."""
+    """Return the node with references followed and `allOf` merged."""
     while "$ref" in node:
         node = at(node["$ref"])
     if "allOf" not in node:
@@ -107,7 +107,7 @@ def references(node: Any) -> Iterator[str]:
 
 
 def elements_documented(schema: Node) -> set[str]:
-    """The paths of elements ("Buckets/Bucket/Name") and attributes ("Grantee/@type") below a root of this schema."""
+    """Return the paths of the schema's elements ("Buckets/Bucket/Name") and attributes ("Grantee/@type")."""
     return set(_below(resolved(schema), ""))
 
 
@@ -131,7 +131,7 @@ def _below(schema: Node, prefix: str) -> Iterator[str]:
 
 
 def elements_sent(root: ET.Element) -> set[str]:
-    """The same of a document that was sent."""
+    """Return the paths of the elements and attributes in a document that the server sent."""
     return set(_within(root, ""))
 
 

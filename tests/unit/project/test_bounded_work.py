@@ -1,4 +1,4 @@
-"""R-35: small inputs that once cost much. Work is counted in calls."""
+"""R-35: small inputs must not cause large amounts of work. Work is measured in function calls."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ def test_long_policies_add_up_and_a_denial_wins() -> None:
 
 
 def test_others_run_while_policies_are_compiled() -> None:
-    """Fails if the directory loads them in one go."""
+    """Fails if the identity directory loads all policies without pausing."""
     metadata, by = MemoryStore(), Actor("root", "root-key", "", "")
     identities = Identities(metadata, IdentityKey(metadata, "text"), Principal("r" * 64, "root", "root-key"), {}, {})
     users.create_user(identities, by, "ann", 1)
@@ -108,14 +108,14 @@ def test_others_run_while_policies_are_compiled() -> None:
 
 
 def test_variables_are_not_replaced_in_statements_about_other_resources() -> None:
-    """Fails if a pattern's fixed beginning is not compared first."""
+    """Fails if a pattern's literal prefix is not compared first."""
     asked: list[str] = []
     assert long_rights(1).verdict(ANN, "s3:GetObject", f"{S3_ARN}other/k", asked.append) is Verdict.SILENT
     assert not asked
 
 
 def test_a_value_that_is_named_often_is_neither_copied_nor_searched_often() -> None:
-    """Fails if a glob joins its pieces, and without the cache of long pieces."""
+    """Fails if a glob concatenates its segments, or if long segments are not cached."""
     values = {"v": ("a" * 4_000 + "b",)}.get
     glob = Pattern("${v}" * 1_000, with_variables=True).glob(values)
     assert glob is not None
@@ -149,7 +149,7 @@ def test_a_list_of_keys_is_read_as_json(encoding: str) -> None:
 
 
 def test_a_long_namespace_is_refused() -> None:
-    """Fails without the limit: each of thousands of short tags then costs the namespace's length."""
+    """Fails without the limit. Each of thousands of short tags would then cost as much as the namespace's length."""
     document = b'<A xmlns="%s"><b/></A>'
     assert tree.parse(document % (b"n" * tree.NAMESPACE_MAX), "A", 1 << 20).name == "A"
     with pytest.raises(MalformedXML):
@@ -157,7 +157,7 @@ def test_a_long_namespace_is_refused() -> None:
 
 
 def test_a_name_that_an_admin_request_repeats_counts_once() -> None:
-    """Fails if the list is taken as it is: 50,000 repetitions of one member then make a thousand commits."""
+    """Fails if the list is not deduplicated. 50,000 repetitions of one member would then cause a thousand commits."""
     assert minio_call.Fields.read('{"members": ["b", "a", "b"]}').texts("members") == ["b", "a"]
 
 

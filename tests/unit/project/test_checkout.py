@@ -1,4 +1,4 @@
-"""What programs have done in a checkout since the package in it was called `app`."""
+"""Programs that import the package from a checkout under its former name, `app`, keep working."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests import ROOT
 
 
 def run(*arguments: str) -> str:
-    """Python's answer in the checkout, without a search path."""
+    """Run Python in the checkout without PYTHONPATH, and return its output."""
     environ = {"PATH": os.environ["PATH"]}
     done = subprocess.run(
         [sys.executable, *arguments], cwd=ROOT, env=environ, capture_output=True, text=True, timeout=60
@@ -26,7 +26,7 @@ def test_the_package_is_the_command() -> None:
 
 
 def test_both_names_lead_to_the_same_modules() -> None:
-    """Two copies of a module would have two classes of one name, and `except` would miss an error."""
+    """Two copies of a module would define two classes with the same name, and `except` would miss errors."""
     code = (
         "from app import create_app\n"
         "import app.domain.errors, app.storage.base\n"

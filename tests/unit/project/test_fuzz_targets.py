@@ -1,4 +1,4 @@
-"""S-23: the readers of tests/fuzz refuse what they cannot read with their own errors, and never fail otherwise."""
+"""S-23: the parsers in tests/fuzz reject invalid input with their own errors, and never fail in any other way."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def test_a_value_of_another_type(name: str, data: st.DataObject) -> None:
     ids=lambda value: repr(value)[:60],
 )
 def test_what_once_failed_is_refused(name: str, data: bytes) -> None:
-    """Each fails without the check that it has led to."""
+    """Each input is a regression case that fails without the check that was added for it."""
     assert not TARGETS[name].read(data)
 
 

@@ -36,14 +36,14 @@ LAYERS = (
 )
 LEVELS = {name: level for level, names in enumerate(LAYERS) for name in names}
 
-# Imports that go upwards, and why.
+# Permitted imports from a higher layer, with the reason for each.
 EXCEPTIONS = {
     ("cli", "server"): "commands start the server and take its locks; imported when they run",
     ("cli", "bootstrap"): "commands build a store from the configuration",
 }
 
 FLASK_USERS = {"s3/flask_adapter.py", "observe/endpoints.py", "tests/unit/__init__.py"}
-FORM_READERS = {"s3/parsing/form.py"}  # Werkzeug's parser of forms, which knows nothing of requests
+FORM_READERS = {"s3/parsing/form.py"}  # uses Werkzeug's form parser, which is independent of requests
 FLASK_USERS_IN = ("admin/", "console/")
 GEVENT_USERS = {"runtime/gevent_hub.py"}
 GEVENT_USERS_IN = ("server/",)
@@ -58,7 +58,7 @@ def modules() -> list[Path]:
 
 @cache
 def imports(path: Path) -> tuple[str, ...]:
-    """Dotted names of everything a file imports; `from a.x import y` gives both a.x and a.x.y."""
+    """Return the dotted names of everything a file imports. `from a.x import y` yields both a.x and a.x.y."""
     return tuple(_imports(path))
 
 
@@ -73,7 +73,7 @@ def _imports(path: Path) -> Iterator[str]:
 
 
 def test_no_modules_import_each_other() -> None:
-    """In a circle neither can be understood, or tested, without the other. Imports for types count too."""
+    """Modules in an import cycle cannot be understood or tested separately. Imports for types count too."""
     names = {module_name(path): path for path in modules()}
     known = {
         name: {used for each in imports(path) for used in (each, each.rpartition(".")[0]) if used in names} - {name}
@@ -93,7 +93,7 @@ def module_name(path: Path) -> str:
 
 
 def layer_of(name: str) -> str:
-    """The layer of a dotted name of the package."""
+    """Return the layer that a dotted name in the package belongs to."""
     parts = name.split(".")
     return (
         parts[1]

@@ -1,8 +1,9 @@
-"""Each loop without a visible end names what ends it.
+"""Every loop without a visible bound must be listed with the condition that ends it.
 
-This finds `while True`, loops over `itertools.count`, and loops that repeat `put_note`. It leaves out those that yield or
-compare a deadline. It proves no bound: it makes the author of a new loop look for one. A retry usually needs none of these
-forms, because `metadata.base.attempts_at`, `Plumbing._retried` and `storage.remote_calls.Calls.run` bound it.
+The test finds `while True`, loops over `itertools.count`, and loops that repeat `put_note`. It skips loops that yield
+or compare a deadline. It does not prove a bound, but makes the author of a new loop look for one. A retry rarely needs
+these forms, because `metadata.base.attempts_at`, `_retried` in `metadata.kv.base` and `storage.remote.retry.Calls.run`
+provide bounded retries.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ ENDS = {
 
 
 def open_loops(node: ast.AST, function: str = "") -> Iterator[str]:
-    """Yield the name of the function around each such loop."""
+    """Yield the name of the enclosing function for each loop without a visible bound."""
     if _is_open(node):
         yield function
     for child in ast.iter_child_nodes(node):

@@ -1,4 +1,4 @@
-"""The OpenAPI document is the contract of the S3 interface: it and the routes say the same, in both directions."""
+"""The OpenAPI document is the contract of the S3 API. Every route must be in it, and every operation needs a route."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ RULES: dict[str, Rule] = {rule.operation: rule for blueprint in BLUEPRINTS for r
 OPERATIONS = operations()
 PATHS = {Level.SERVICE: "/", Level.BUCKET: "/{bucket}", Level.OBJECT: "/{bucket}/{key}"}
 STATUS = {error.code: error.status for error in errors(S3Error)}
-# What ACLs can never open to everybody.
+# Access requirements that no ACL can open to anonymous callers.
 OF_USERS = {Requirement.SIGNED_IN, Requirement.BUCKET_OWNER, Requirement.OBJECT_OWNER}
 
 BOTH = pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_an_operation_takes_the_query_parameters_of_its_route(rule: Rule, operat
     if rule.subresource == "uploadId":
         expected |= {"uploadId"} | ({"partNumber"} if rule.method == "PUT" else set())
     if rule.subresource == ARCHIVE:
-        expected |= {ARCHIVE}  # its value says which kind
+        expected |= {ARCHIVE}  # its value selects the archive format
     assert set(operation.named("query")) == expected
 
 

@@ -1,6 +1,7 @@
-"""What the server answers is what the OpenAPI document says: statuses, headers, and every element of every document.
+"""The server's responses match the OpenAPI document in status, headers and every XML element.
 
-One scenario on memory engines goes through all operations in this process. What an operation answered is compared with its description; for elements in both directions, so nothing is promised that never comes.
+One scenario calls all operations in this process, on memory engines. Each response is compared with the operation's
+description. Elements are compared in both directions, so the document cannot promise an element that is never sent.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ from tests.unit.project.openapi import document, elements_documented, elements_s
 OPERATIONS = operations()
 UNCONFIGURED = next(blueprint for blueprint in BLUEPRINTS if blueprint.name == "unconfigured")
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
-# Sent by the pipeline with everything, and by whoever makes a document.
+# Headers that the pipeline, or the code that builds a document, may add to any response.
 ALWAYS = {"x-amz-request-id", "x-amz-id-2", "Vary"}
 PART = bytes(5 << 20)
 REGION, NOW_S = "us-east-1", 1_771_761_600.0
@@ -46,7 +47,7 @@ REGION, NOW_S = "us-east-1", 1_771_761_600.0
 
 @dataclass
 class Body:
-    """A request's body that came with a length."""
+    """A request body with a declared length."""
 
     data: bytes
     length: int
@@ -92,7 +93,7 @@ class Answer:
 
 @dataclass
 class World:
-    """Asks the pipeline and remembers what each operation answered."""
+    """Sends requests to the pipeline and records the responses of each operation."""
 
     folder: str  # for access logs
     pipeline: Pipeline = field(init=False)
@@ -124,7 +125,7 @@ class World:
         )
 
     def ask(self, method: str, target: str, body: bytes = b"", /, **headers: str) -> Answer:
-        """Header names with "_" for "-"."""
+        """Send a signed request. Write header names with "_" in place of "-"."""
         named = [(name.replace("_", "-"), value) for name, value in headers.items()]
         (root,) = self.known.values()
         signed = sign_headers(method, f"http://localhost{target}", named, root, region=REGION, now_s=NOW_S)
@@ -203,7 +204,7 @@ def scenario(world: World) -> None:
 
 
 def of_lifecycle(world: World) -> None:
-    """The rules stay, so that the answers about objects and uploads have their headers."""
+    """Exercise the lifecycle operations. The rules stay, so that later object and upload responses have their headers."""
     ask = world.ask
     ask("GET", "/box?lifecycle")
     tag = "<Tag><Key>a</Key><Value>b</Value></Tag>"
@@ -235,7 +236,7 @@ def of_lifecycle(world: World) -> None:
 
 
 def of_configurations(world: World) -> None:
-    """Each is asked for before and after it is there, and refused once."""
+    """Get each bucket configuration before and after it is set, and send one rejected request for each."""
     ask = world.ask
     origin = "<AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod>"
     cors = f"<ID>a</ID>{origin}<AllowedHeader>*</AllowedHeader><ExposeHeader>ETag</ExposeHeader><MaxAgeSeconds>5</MaxAgeSeconds>"
@@ -491,7 +492,7 @@ def test_answers_have_documented_statuses_codes_and_headers(world: World, name: 
 
 
 def undocumented(sent: set[str], named: set[str]) -> set[str]:
-    """The headers that no name covers. A document's type stands with its content."""
+    """Return the sent headers that no documented name covers. Content-Type is documented with the content instead."""
     prefixes = tuple(name[:-1] for name in named if name.endswith("*"))
     return {name for name in sent if name not in named and not name.startswith(prefixes or ("\0",))} - {"Content-Type"}
 

@@ -1,4 +1,4 @@
-"""The wheel holds what the installed package needs, under the names that the code looks for."""
+"""The wheel contains every file that the installed package needs, under the names that the code expects."""
 
 from __future__ import annotations
 
@@ -69,14 +69,14 @@ def test_nothing_but_the_package_and_its_former_name_is_in_the_wheel(installed: 
     assert not list(installed.rglob("test_*.py"))
 
 
-# The check reads the installed packages, and `make test` installs only those of the first two files.
+# The check reads the installed packages, and `make test` installs only those in the first two lock files.
 @pytest.mark.parametrize(
     "name", [*locks.NAMES[:2], *(pytest.param(name, marks=pytest.mark.ci) for name in locks.NAMES[2:])]
 )
 def test_a_lock_file_is_complete_without_dependency_resolution(name: str) -> None:
-    """`make` installs it with `--no-deps`: pip 23 refuses some complete lock files when it resolves dependencies.
+    """`make` installs it with `--no-deps`, because pip 23 rejects some complete lock files during resolution.
 
-    Seen to fail: without the pin of a dependency's dependency.
+    Fails if a transitive dependency is not pinned.
     """
     pinned = locks.pins((ROOT / name).read_text())
     wanted = locks.wanted_by(name)

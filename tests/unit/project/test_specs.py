@@ -1,4 +1,4 @@
-"""The specifications lead where they say: links, files, error codes, and the form of a decision."""
+"""Checks the specifications' links, file paths and error codes, and the format of decision records."""
 
 from __future__ import annotations
 
@@ -37,9 +37,10 @@ def test_paths_of_the_repository_exist(text: Path) -> None:
 
 @EACH
 def test_every_aws_command_names_the_server(text: Path) -> None:
-    """Without --endpoint-url it goes to Amazon with the reader's keys and data: releases before 2.13 ignore AWS_ENDPOINT_URL.
+    """Without --endpoint-url, a command would send the reader's keys and data to Amazon.
 
-    A mere name, such as `aws s3api put-bucket-website`, is no command. `aws configure set` only writes a local file.
+    AWS CLI releases before 2.13 ignore AWS_ENDPOINT_URL. A bare name such as `aws s3api put-bucket-website` does not
+    count as a command, and `aws configure set` only writes a local file.
     """
     found = re.findall(
         r"(?:^ *|[`(|] ?|&& )aws ((?:--\S+ \S+ )*[a-z0-9]+ [a-z-]+ [^`\n]+)", text.read_text(), re.MULTILINE
@@ -47,7 +48,7 @@ def test_every_aws_command_names_the_server(text: Path) -> None:
     assert [each for each in found if "--endpoint-url " not in each and not each.startswith("configure set ")] == []
 
 
-# What the README says is not there yet -> an operation that the server refuses until it is.
+# Maps each feature that the README lists as missing to an operation that the server rejects until it is added.
 NOT_THERE = {
     "replication": "PutBucketReplication",
     "notifications": "PutBucketNotificationConfiguration",
@@ -76,7 +77,7 @@ def test_links_lead_to_sections(text: Path) -> None:
 
 
 def _anchor(heading: str) -> str:
-    """As GitHub makes it."""
+    """Return the anchor that GitHub generates for a heading."""
     return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
 
 
@@ -87,7 +88,7 @@ def test_every_spec_is_in_the_index() -> None:
 
 
 def test_what_looks_like_an_error_code_is_one() -> None:
-    """Words of several capitals that begin or end as S3's codes do."""
+    """This checks CamelCase words that begin or end like S3 error codes."""
     looks = re.compile(
         r"\b(?:NoSuch|Invalid|Malformed|Missing|Illegal|AccessDenied|Entity)[A-Z]\w+|\b\w+(?:Mismatch|TooLarge)\b"
     )

@@ -1,4 +1,4 @@
-"""Headers: what writes say about an object, and how reads describe it."""
+"""Object headers: parsing them from writes, and generating them for reads."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def headers(*items: tuple[str, str], **named: str) -> Headers:
     return Headers([*items, *((name.replace("_", "-"), value) for name, value in named.items())])
 
 
-# -- What is stored
+# -- Stored headers
 
 
 def test_an_object_has_a_content_type_in_any_case() -> None:
@@ -223,7 +223,7 @@ def test_an_acl_has_a_hundred_grants() -> None:
         read_acl(("x-amz-grant-read", hundred), ("x-amz-grant-write", "id=bob"))
 
 
-# -- What is sent
+# -- Response headers
 
 
 def version(**fields: Any) -> Version:

@@ -1,4 +1,4 @@
-"""Who a client is behind proxies."""
+"""Determining the client's address behind proxies."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ PROXIES = TrustedProxies(["10.0.0.0/8", "fd00::/8", "192.0.2.7"])
     [
         ("10.1.2.3", "203.0.113.9", "203.0.113.9"),
         ("10.1.2.3", "203.0.113.9, 10.9.9.9", "203.0.113.9"),
-        ("10.1.2.3", "6.6.6.6, 203.0.113.9, 10.9.9.9,192.0.2.7", "203.0.113.9"),  # what stands before it was forged
-        ("10.1.2.3", "10.4.4.4", "10.4.4.4"),  # all of them are proxies: the farthest one asked
-        ("203.0.113.1", "6.6.6.6", "203.0.113.1"),  # nobody believes a stranger
+        ("10.1.2.3", "6.6.6.6, 203.0.113.9, 10.9.9.9,192.0.2.7", "203.0.113.9"),  # the first entry is forged
+        ("10.1.2.3", "10.4.4.4", "10.4.4.4"),  # all are proxies, so the farthest is the client
+        ("203.0.113.1", "6.6.6.6", "203.0.113.1"),  # the header of an untrusted peer is ignored
         ("192.0.2.8", "6.6.6.6", "192.0.2.8"),
         ("fd00::1", "[2001:db8::5]:4711", "2001:db8::5"),
         ("fd00::1", "203.0.113.9:4711", "203.0.113.9"),

@@ -1,4 +1,4 @@
-"""Rates and limits, with a clock of the tests' own."""
+"""Rate counters and request limits, with a simulated clock."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_a_refused_request_does_not_count() -> None:
 
 
 def test_answers_from_memory_are_limited_as_exactly_as_others() -> None:
-    """They are counted in shares of a hundredth."""
+    """Cached responses are counted in batches of one hundredth of the limit."""
     limits, ann = RequestLimits(1_000, 0, str), Principal("a" * 64, "ann", "ann-key")
     assert sum(limits.admits(ann, "203.0.113.1", 50.0) for _ in range(2_000)) == 1_000
     limits = RequestLimits(0, 250, str)
@@ -53,7 +53,7 @@ def test_names_do_not_count_for_each_other() -> None:
 
 def test_processes_that_are_forked_later_count_together() -> None:
     rate = RateCounter(100, 60.0)
-    for _ in range(2):  # one after the other, because two additions at one instant may count as one
+    for _ in range(2):  # sequentially, because two simultaneous increments may count as one
         pid = os.fork()
         if pid == 0:
             os._exit(taken(rate, "ann", 9.0, 30))
@@ -62,11 +62,11 @@ def test_processes_that_are_forked_later_count_together() -> None:
 
 
 def test_more_names_than_slots_evict_those_that_were_quiet_for_longest(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rate_counter, "_MASK", 0x7)  # one neighbourhood for all
+    monkeypatch.setattr(rate_counter, "_MASK", 0x7)  # all names compete for the same slots
     rate = RateCounter(1, 60.0)
     assert all(rate.take(f"name {number}", 10.0 + number) for number in range(8))
     assert not rate.take("name 7", 18.0)
-    assert rate.take("name 8", 18.0)  # in the slot of name 0
+    assert rate.take("name 8", 18.0)  # evicts name 0
     assert not rate.take("name 7", 18.0)
     assert rate.take("name 0", 18.0)
 

@@ -1,4 +1,4 @@
-"""A body on its way out: what it holds is given back once, whoever reads it."""
+"""A response body releases its resources exactly once, however it is consumed."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ def _opened(path: Path, content: bytes) -> int:
 
 
 def test_a_file_that_is_read_in_pieces_is_closed_once(tmp_path: Path) -> None:
-    """Closed twice, the second time would close whatever another request has opened meanwhile."""
+    """A second close would hit a file that another request has since opened with the same descriptor."""
     sent: list[int] = []
     body = SentBody(S3Response(body=FileSpan(_opened(tmp_path / "a", b"0123456789"), 2, 5)), sent.append)
     assert b"".join(body) == b"23456"
-    others = _opened(tmp_path / "b", b"another request's")  # gets the number that has become free
+    others = _opened(tmp_path / "b", b"another request's")  # reuses the freed descriptor
     try:
         body.close()
         assert os.read(others, 100) == b"another request's"

@@ -1,4 +1,4 @@
-"""Our list of sub-resources is AWS's."""
+"""The server's list of sub-resources matches AWS's service model."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import botocore.session
 
 from bleepstore.s3.routing.subresources import ARCHIVE, BUCKET_SUBRESOURCES, OBJECT_SUBRESOURCES, OF_BUCKETS, OF_OBJECTS
 
-# Parameters that the model writes into the request line but that select nothing by themselves: they have a value.
+# Parameters that the model puts in the request line with a value. They do not select a sub-resource by themselves.
 _WITH_VALUES = {"list-type", "select-type"}
 
 

@@ -1,4 +1,4 @@
-"""The query of a presigned URL is read by one expression where it is as signers write it, and is what any query is."""
+"""The regular expression for typical presigned queries gives the same result as the general query parser."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ SIGNATURE = f"&X-Amz-Signature={'0123456789abcdef' * 4}"
 )
 def test_a_usual_query_says_what_it_says_when_read_name_by_name(raw: str) -> None:
     usual = parse_query(raw + SIGNATURE)
-    slowly = parse_query(f"&{raw}")  # an empty parameter, which is none, and no signature behind
+    slowly = parse_query(f"&{raw}")  # an empty parameter and no signature force the general parser
     assert [(name, usual.get(name)) for name in usual] == [(name, slowly.get(name)) for name in slowly]
     assert (usual.is_plain, usual.in_headers) == (slowly.is_plain, slowly.in_headers)
 

@@ -1,4 +1,4 @@
-"""What is answered without Flask, and that Flask is made once and only when it is needed."""
+"""Which requests are served without Flask, and that the Flask application is created once, on first use."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SIGNED = {"HTTP_AUTHORIZATION": "AWS4-HMAC-SHA256 Credential=…"}
 
 
 def front(made: list[Any], *, ok: bool = True, is_watched: bool = True) -> WsgiApp:
-    """One whose Flask answers service paths only, and is noted in `made`."""
+    """Return a WSGI application whose Flask app serves only service paths and is appended to `made` when created."""
     health = HealthChecks({"metadata": lambda: Health(ok=ok)}) if is_watched else None
 
     def make() -> Any:
@@ -34,7 +34,7 @@ def front(made: list[Any], *, ok: bool = True, is_watched: bool = True) -> WsgiA
 
 
 def call(application: Callable[..., Any], path: str, method: str = "GET", **further: str) -> tuple[int, Any, bytes]:
-    """Status code, headers in any order and body, as a server gets them."""
+    """Call the application as a server would, and return the status code, sorted headers and body."""
     environ = {
         "REQUEST_METHOD": method, "PATH_INFO": path, "bleepstore.target": path, "SERVER_NAME": "localhost",
         "SERVER_PORT": "80", "SERVER_PROTOCOL": "HTTP/1.1", "wsgi.url_scheme": "http", **further,
@@ -57,7 +57,7 @@ def test_probes_are_answered_as_flask_would_without_it(path: str, method: str, o
 
 
 def test_what_only_looks_like_a_probe_is_flasks() -> None:
-    """A bucket may be called `healthz`: who signs, writes or names another host means that one."""
+    """A bucket may be called `healthz`. A request that is signed, writes or names another host refers to the bucket."""
     for further in (SIGNED, {"REQUEST_METHOD": "PUT"}, {"HTTP_HOST": "bucket.s3.example.com"}):
         made: list[Any] = []
         call(front(made), "/healthz", **further)

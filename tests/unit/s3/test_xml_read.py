@@ -1,4 +1,4 @@
-"""Request documents: what is read from them, and what cannot be done to the server with them."""
+"""Parsing XML request bodies, including documents crafted to harm the server."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from bleepstore.s3.xml import BucketConfiguration, CompletePart, DeleteItem, tre
 NS = 'xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
 XSI = 'xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"'
 
-# Every reader with the root element it wants and a body that it accepts.
+# Every parser, with its expected root element and a body that it accepts.
 READERS: list[tuple[str, Callable[[bytes], object], str]] = [
     ("CreateBucketConfiguration", xml.read_create_bucket, "<LocationConstraint>eu</LocationConstraint>"),
     ("Tagging", lambda document: xml.read_tagging(document, 10), "<TagSet/>"),
@@ -234,7 +234,7 @@ def test_a_delete_has_one_to_a_thousand_keys() -> None:
 
 
 def test_a_thousand_of_the_longest_keys_fit() -> None:
-    key = "&#1049;" * 512  # 1,024 bytes, each character as a reference
+    key = "&#1049;" * 512  # 1,024 bytes, each character written as a character reference
     assert len(delete(f"<Object><Key>{key}</Key><VersionId>{'v' * 32}</VersionId></Object>" * 1000).items) == 1000
 
 
@@ -290,7 +290,7 @@ LONGEST_PART = (
 
 
 def test_an_element_has_no_more_children_than_the_longest_list() -> None:
-    """However many elements all parts together may have."""
+    """The limit per element applies however many elements the whole document may have."""
     refuse(complete, TOO_MANY_CHILDREN)
     few = b"<a/>" * tree.CHILDREN_MAX
     assert len(tree.parse(b"<a>" + few + b"</a>", "a", 1 << 20, 1 << 20).children) == tree.CHILDREN_MAX
@@ -392,7 +392,7 @@ def test_strangers_in_an_acl_are_named() -> None:
         policy(grant("<EmailAddress>a@example.com</EmailAddress>", type_="AmazonCustomerByEmail"))
 
 
-# -- the small ones
+# -- Small documents
 
 
 def test_a_bucket_configuration_is_optional() -> None:

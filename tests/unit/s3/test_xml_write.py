@@ -39,7 +39,7 @@ MODEL = botocore.session.get_session().get_service_model("s3")
 
 
 class People:
-    """Two people with names, and strangers."""
+    """A user directory with two named users. All other ids have no display name."""
 
     def display_name(self, user_id: str) -> str:
         return {"alice-id": "Alice & Co", "bob-id": "Bob"}.get(user_id, "")
@@ -49,7 +49,7 @@ PEOPLE = People()
 
 
 def as_boto3(operation: str, document: bytes) -> Any:
-    """What boto3 would give its caller for this body."""
+    """Return the result that boto3 would parse from this response body."""
     shape = MODEL.operation_model(operation).output_shape
     parser = botocore.parsers.create_parser("rest-xml")
     parsed = parser.parse({"body": document, "headers": {}, "status_code": 200}, shape)

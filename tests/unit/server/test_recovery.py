@@ -1,4 +1,4 @@
-"""Where the process that recovers a directory keeps SQLite's temporary files."""
+"""Where SQLite's temporary files are stored during the recovery of a data directory."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from bleepstore.server.recovery import use_data_dir_for_temp_files
 
 
 def test_a_migration_sorts_in_the_data_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """There is room for the database, so there is for this; a container may have nowhere else to write."""
-    monkeypatch.setenv("SQLITE_TMPDIR", "")  # so that it is as before afterwards
+    """The data directory already has room for the database, and a container may have nowhere else to write."""
+    monkeypatch.setenv("SQLITE_TMPDIR", "")  # makes monkeypatch restore the variable afterwards
     monkeypatch.delenv("SQLITE_TMPDIR")
     config = load_config({"data_dir": str(tmp_path)}, {})
     use_data_dir_for_temp_files(config)

@@ -1,4 +1,4 @@
-"""A back end whose place was exchanged goes on by itself, also when nobody but the health check asks for it."""
+"""A backend whose storage location was swapped recovers by itself, even if only the health check uses it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.contract.storage_contract import SHORT, put, read_all
 
 
 class KnowsThePlace:
-    """It is there and ours, and gets its mark back."""
+    """An ownership monitor that accepts the storage location and restores its marker."""
 
     below: ObjectStorage
 

@@ -32,7 +32,7 @@ def files_of(groups: Iterable[Group]) -> set[Path]:
 def run(*words: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "tests.groups", "--jobs", "0", *words]
     environ = {"PATH": os.environ["PATH"]}
-    # As in a terminal. A shell starts its background jobs with SIGINT ignored, and children inherit that.
+    # Run as in a terminal. A shell starts background jobs with SIGINT ignored, and their children inherit that.
     as_job = {"start_new_session": True, "preexec_fn": partial(signal.signal, signal.SIGINT, signal.SIG_DFL)}
     return subprocess.run(command, cwd=ROOT, env=environ, capture_output=True, text=True, **as_job)
 
@@ -83,7 +83,7 @@ def test_a_run_without_any_test_fails(tmp_path: Path) -> None:
 
 
 def test_ctrl_c_lets_the_tests_clean_up(tmp_path: Path) -> None:
-    """The fixture cleans up for longer than `subprocess.run` would wait before it kills pytest."""
+    """The fixture's clean-up takes longer than `subprocess.run` would wait before killing pytest."""
     (tmp_path / "test_sample.py").write_text(
         "import os, pathlib, signal, time, pytest\n"
         "@pytest.fixture\n"

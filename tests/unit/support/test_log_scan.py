@@ -1,4 +1,4 @@
-"""The look at logs finds what it is made for."""
+"""The log scanner detects the problems that it is meant to find."""
 
 from __future__ import annotations
 

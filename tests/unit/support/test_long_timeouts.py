@@ -1,4 +1,4 @@
-"""tests/guard/long_timeouts.py reaches every timeout that it names, in a process with a test server's environment."""
+"""tests/guard/long_timeouts.py overrides every timeout that it lists, in a process with a test server's environment."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_default_arguments_are_long_too_and_a_module_can_keep_its_timeouts(tmp_p
 
 @pytest.mark.parametrize("module", TIMEOUTS)
 def test_the_product_has_every_timeout_of_the_table(module: str) -> None:
-    """By the source, because some modules need packages that `make test` does not install."""
+    """The test reads the source, because some modules need packages that `make test` does not install."""
     path = ROOT / "app" / "bleepstore" / module.replace(".", "/")
     source = (path / "__init__.py" if path.is_dir() else path.with_suffix(".py")).read_text()
     assigned = {line.split()[0].removesuffix(":") for line in source.splitlines() if line[:1].isupper()}

@@ -1,4 +1,4 @@
-"""The guard itself: in a test, and in a server that a test starts, nobody gives out the machine's identity."""
+"""Checks the guard that keeps tests, and the servers that they start, from obtaining the machine's cloud identity."""
 
 from __future__ import annotations
 

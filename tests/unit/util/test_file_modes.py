@@ -1,4 +1,4 @@
-"""Who may use the files and directories that the server makes."""
+"""The permissions of the files and directories that the server creates."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from tests.support.components import require_root
     [
         (0o755, 0o022, 0o600),  # an ordinary directory
         (0o700, 0o000, 0o600),
-        (0o770, 0o002, 0o660),  # a group's
-        (0o2775, 0o022, 0o640),  # Kubernetes' fsGroup, and a umask that is stricter than we are
+        (0o770, 0o002, 0o660),  # a directory shared with a group
+        (0o2775, 0o022, 0o640),  # Kubernetes' fsGroup, with a umask stricter than the server's mode
         (0o777, 0o077, 0o600),
         (0o1777, 0o000, 0o600),  # /tmp
     ],

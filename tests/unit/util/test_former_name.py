@@ -20,7 +20,7 @@ Python = Callable[..., subprocess.CompletedProcess[str]]
 
 @pytest.fixture(scope="module")
 def environment(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """It has the wheel's content as its own packages, and borrows the dependencies."""
+    """Create a virtual environment that has the wheel's contents installed and uses this environment's dependencies."""
     require_python("hatchling")
     place = tmp_path_factory.mktemp("environment")
     venv.create(place, symlinks=True)

@@ -1,4 +1,4 @@
-"""The import paths of earlier releases lead to today's modules. Each test has its own process, which imports afresh."""
+"""The import paths of earlier releases resolve to the current modules. Each test imports in a new process."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Everything that a person hands in, in each way of saving it. `admin/test_inputs.py` has what `bleepstore admin` reads."""
+"""Every text input that a user supplies, in every form in which it may be saved.
+
+tests/admin/test_inputs.py covers the inputs of `bleepstore admin`.
+"""
 
 from __future__ import annotations
 
@@ -120,7 +123,7 @@ def test_a_compressed_export_may_be_utf_16_and_its_errors_count_empty_lines(tmp_
 def test_a_pipe_that_only_workers_read_is_read_before_they_are_forked(tmp_path: Path) -> None:
     with saved_as("pipe", SECRET, tmp_path) as path:
         load_config({"encryption.kms_token_file": path}, {})
-        assert Path(path).read_bytes() == b""  # as another worker would have left it
+        assert Path(path).read_bytes() == b""  # the pipe is drained, as another worker would find it
         assert read_secret(path) == SECRET
 
 

@@ -1,4 +1,4 @@
-"""The writers of archives with numbers that no test over HTTP reaches, read back by the standard library and by unzip."""
+"""The archive writers at sizes that no HTTP test reaches. The standard library and unzip read the output back."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ AT_S = 1_700_000_000
 
 
 def test_a_zip_of_files_above_4_gib(tmp_path: Path) -> None:
-    """The large ones are holes in the file. Only what stands around their bytes is written."""
+    """The large members are holes in a sparse file. Only their headers and trailers are written."""
     writer, path = Zip(), tmp_path / "large.zip"
     members = [
         ArchiveMember("known", 5 * GIB, AT_S),
@@ -47,7 +47,7 @@ def test_a_zip_of_files_above_4_gib(tmp_path: Path) -> None:
 
 @pytest.mark.full
 def test_a_zip_of_more_files_than_16_bits_count(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Their directory goes through a temporary file."""
+    """A central directory of this size is spooled to a temporary file."""
     monkeypatch.setattr(archives.tempfile, "tempdir", str(tmp_path))
     writer, packed = Zip(), io.BytesIO()
     for number in range(70_000):

@@ -1,4 +1,4 @@
-"""Tars that are made to exhaust a server."""
+"""Tar archives crafted to exhaust a server's resources."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_wrong_extended_headers(record: bytes) -> None:
 
 
 def test_the_records_and_headers_of_one_file_are_limited() -> None:
-    """R-35. Fails without either limit, and if each header has a count of its own."""
+    """R-35. Fails if either limit is removed, or if records are counted separately for each header."""
     half, file = entry(tarfile.XHDTYPE, b"5 a=\n" * (RECORDS_MAX // 2)), tar([("1", b"")])
     assert names(half * 2 + file) == ["1"]
     with pytest.raises(InvalidRequest, match="extended header records"):
@@ -69,7 +69,7 @@ def test_the_records_and_headers_of_one_file_are_limited() -> None:
 
 
 def test_a_size_beyond_the_limit_is_refused_before_its_bytes() -> None:
-    """Fails if only the bytes that were read are counted."""
+    """Fails if only the bytes already read count towards the limit."""
     with pytest.raises(EntityTooLarge):
         TarReader(entry(tarfile.REGTYPE, size_bytes=1 << 70), MIB).next_file()
 
@@ -77,7 +77,7 @@ def test_a_size_beyond_the_limit_is_refused_before_its_bytes() -> None:
 @pytest.mark.full
 @pytest.mark.parametrize("compress", [gzip.compress, bz2.compress])
 def test_compressed_bytes_that_hold_nothing_are_limited(compress: Callable[[bytes], bytes]) -> None:
-    """R-35. Fails without the limit in `_Raw`: one read then takes any number of empty streams."""
+    """R-35. Fails without the limit in `_Raw`, because one read then consumes any number of empty streams."""
     empty, file = compress(b""), compress(tar([("1", b"")]))
     assert names(empty * 100 + file) == ["1"]
     with pytest.raises(InvalidRequest, match="hold no data"):
@@ -106,7 +106,7 @@ def test_no_turn_holds_a_thread_for_long(kind: str, read: Callable[[_Groups], ob
 
 
 def test_a_large_file_is_given_up_when_the_client_has_left() -> None:
-    """Fails if the client is only looked for between files."""
+    """Fails if the client's connection is checked only between files."""
 
     def require_client() -> None:
         raise IncompleteBody

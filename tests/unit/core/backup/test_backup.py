@@ -1,4 +1,4 @@
-"""Backups: what a snapshot holds while objects come and go, what several runs do to each other, and what is restored."""
+"""Backups: the contents of a snapshot while objects change, concurrent runs, and restores."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ MakeStorage = Callable[[Path], ObjectStorage]
 
 
 def nothing(report: object) -> None:
-    """Nobody watches."""
+    """Ignore a progress report."""
 
 
 def local(place: Path) -> ObjectStorage:
@@ -59,7 +59,7 @@ def engine(place: Path) -> SqliteStore:
 
 
 class Site:
-    """A store on disk, a place for its backups, and what is restored from there."""
+    """A store on disk, its backup repository, and the stores restored from that repository."""
 
     def __init__(self, root: Path, make_storage: MakeStorage = local) -> None:
         self.root = root
@@ -100,14 +100,14 @@ class Site:
         return Sweeper(self.store, "test").run_once().blobs_deleted
 
     def check(self, snapshot: str | None = None) -> None:
-        """Raises: BackupError."""
+        """Verify a snapshot. Raises: BackupError."""
         target = self.target()
         self.scratches += 1
         trial = self.root / f"trial{self.scratches}"
         SnapshotReader(target, find(target, snapshot), nothing).check(engine(trial))
 
     def restore(self, name: str, snapshot: str | None = None, **options: bool) -> World:
-        """The restored store, opened and found whole."""
+        """Restore a snapshot, verify the restored store, and return it opened."""
         place = self.root / name
         place.mkdir(exist_ok=True)
         metadata, storage = engine(place), self.make_storage(place)
@@ -143,7 +143,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
 
 
 class Interrupting(DirectoryRepository):
-    """Calls something once, before any object's bytes are stored."""
+    """A repository that calls `action` once, before the first blob is stored."""
 
     def __init__(self, site: Site, action: Callable[[], object]) -> None:
         super().__init__(str(site.place), makes=True)
@@ -161,12 +161,12 @@ class Interrupting(DirectoryRepository):
         super().put(name, pieces, size_bytes)
 
 
-# -- what a snapshot holds -------------------------------------------------------------------------------------------
+# -- snapshot contents -----------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("make_storage", [local, sqlite, several])
 def test_a_restored_store_has_every_object(tmp_path: Path, make_storage: MakeStorage) -> None:
-    """R-30. Plain objects, copies, parts, open uploads; on one back end and on several."""
+    """R-30. This covers plain objects, copies, multipart objects and open uploads, on one backend and on several."""
     site = Site(tmp_path, make_storage)
     try:
         world = site.world
@@ -193,7 +193,7 @@ def test_a_restored_store_has_every_object(tmp_path: Path, make_storage: MakeSto
 
 
 def test_a_second_backup_copies_only_what_is_new(site: Site) -> None:
-    """R-30. Nothing is copied twice, and pieces of metadata that did not change are shared too."""
+    """R-30. No blob is copied twice, and snapshots also share unchanged metadata chunks."""
     for number in range(20):
         site.world.put(f"k{number}", os.urandom(1_000))
     site.back_up()
@@ -203,11 +203,12 @@ def test_a_second_backup_copies_only_what_is_new(site: Site) -> None:
     assert len(target.objects) == 1
     before = site.files()
     site.back_up()
-    assert len(site.files() - before) == 4  # a manifest, two lists and a piece of metadata: its counters have changed
+    # The new files are a manifest, two lists and one metadata chunk, whose counters have changed.
+    assert len(site.files() - before) == 4
 
 
 def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: Site) -> None:
-    """R-30. The sweep runs with no grace at all."""
+    """R-30. The sweep runs with no grace period."""
     for number in range(30):
         site.world.put(f"k{number}", os.urandom(100))
 
@@ -219,12 +220,15 @@ def test_an_object_deleted_while_it_is_copied_is_in_the_backup(site: Site) -> No
     site.back_up(Interrupting(site, delete_all))
     site.restore("restored")
     assert len(site.restored) == 30
-    assert site.sweep() == 30  # the backup has ended
+    assert site.sweep() == 30  # the backup has finished
 
 
 @pytest.mark.parametrize("why", ["slow target", "mutant"])
 def test_without_the_hold_another_round_is_made(site: Site, monkeypatch: pytest.MonkeyPatch, why: str) -> None:
-    """R-30. A backup that outlasts its hold, and a sweep that asks nobody: the snapshot is of a later moment, and whole."""
+    """R-30. The backup outlasts its GC pin, or the sweep ignores the pin.
+
+    Either way, the result is a complete snapshot of a later point in time.
+    """
     if why == "mutant":
         monkeypatch.setattr("bleepstore.core.gc.garbage.is_pinned", lambda *_: False)
         monkeypatch.setattr("bleepstore.core.gc.pins.GcPin.has_lasted", lambda _: False)
@@ -244,7 +248,7 @@ def test_without_the_hold_another_round_is_made(site: Site, monkeypatch: pytest.
 
 
 def test_the_check_for_deleted_blobs_is_what_keeps_a_backup_whole(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    """R-30. The mutant that takes any outcome for a copy makes a backup that is found damaged."""
+    """R-30. A mutant that treats every outcome as a successful copy produces a backup that fails verification."""
     monkeypatch.setattr("bleepstore.core.gc.garbage.is_pinned", lambda *_: False)
     monkeypatch.setattr("bleepstore.core.backup.create.Backup._save", _careless)
     for number in range(30):
@@ -314,7 +318,7 @@ def test_an_unreadable_object_is_named_and_older_backups_stay(site: Site) -> Non
 
 
 def test_a_backup_is_made_while_the_metadata_take_no_writes(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A full disk is when one wants it most."""
+    """A backup is needed most when the disk is full."""
     site.world.put("k", b"bytes")
 
     def refuse(*_: object) -> bool:
@@ -344,7 +348,7 @@ def test_metadata_alone_hold_no_blobs_and_need_none(site: Site) -> None:
     metadata.close()
 
 
-# -- several runs in one place ---------------------------------------------------------------------------------------
+# -- several runs in one repository ----------------------------------------------------------------------------------
 
 
 def test_only_the_newest_are_kept_and_nothing_that_is_not_ours_is_touched(site: Site) -> None:
@@ -375,7 +379,7 @@ def test_only_the_newest_are_kept_and_nothing_that_is_not_ours_is_touched(site: 
 
 
 def test_metadata_alone_and_whole_backups_are_counted_apart(site: Site) -> None:
-    """And one that lacks objects removes no older one that has them."""
+    """In addition, a snapshot with missing objects never causes an older, complete one to be pruned."""
     blob = site.world.put("k", b"bytes")
     first = site.back_up()
     site.back_up(has_objects=False)
@@ -405,7 +409,7 @@ def test_old_snapshots_stay_while_another_backup_is_at_work(site: Site) -> None:
 
 
 def test_a_backup_waits_for_a_deletion_and_not_for_a_dead_one(site: Site) -> None:
-    """Whoever died while it deleted is passed over once its file is old."""
+    """The lock of a run that died while deleting is ignored once its file is stale."""
     deleting = RepositoryLock(site.target(), "0a-b")
     assert deleting.may_delete()
     waits: list[float] = []
@@ -463,7 +467,7 @@ def test_ids_are_in_order_whatever_the_clock_says() -> None:
     assert backup_format.new_id(0, [first], "0000") == "2027-01-15T080001Z-0000"
 
 
-# -- what is damaged, and what is interrupted ------------------------------------------------------------------------
+# -- damage and interruptions ----------------------------------------------------------------------------------------
 
 
 def flip(path: Path) -> None:
@@ -481,7 +485,7 @@ def shorten(path: Path) -> None:
     "pattern", ["objects/main/*/*", "metadata/*/*", "snapshots/*/objects.txt.gz", "snapshots/*/metadata.txt"]
 )
 def test_damage_is_found_and_not_restored(site: Site, pattern: str, harm: Callable[[Path], None]) -> None:
-    """R-30. One bit, one byte or one file is enough."""
+    """R-30. Damage to a single bit, byte or file is detected."""
     site.world.put("k", os.urandom(1_000))
     site.back_up()
     harm(next(site.place.glob(pattern)))
@@ -497,7 +501,7 @@ def test_what_is_whole_of_a_damaged_backup_can_be_restored(site: Site) -> None:
     blob = site.world.put("bad", b"bad")
     site.back_up()
     (site.place / backup_format.name_of_object(blob)).unlink()
-    with pytest.raises(AssertionError, match="missing"):  # fsck says which object has lost its bytes
+    with pytest.raises(AssertionError, match="missing"):  # fsck reports the object whose blob is missing
         site.restore("restored", skips_damaged=True)
 
 
@@ -521,7 +525,7 @@ def test_a_full_target_ends_the_backup_and_harms_no_other(site: Site, monkeypatc
 
 
 def test_wherever_a_backup_ends_there_is_a_whole_snapshot_or_none(site: Site) -> None:
-    """R-30. The manifest is written last: a mutant that writes it earlier leaves a snapshot here that is not whole."""
+    """R-30. The manifest is written last. A mutant that writes it earlier leaves an incomplete snapshot here."""
     for number in range(5):
         site.world.put(f"k{number}", os.urandom(100))
     found: list[int] = []
@@ -537,13 +541,11 @@ def test_wherever_a_backup_ends_there_is_a_whole_snapshot_or_none(site: Site) ->
         if found[-1]:
             site.check()
             break
-    assert found == [0] * 10 + [
-        1
-    ]  # the place's owner, this run, five blobs, a piece of metadata, two lists, the manifest
+    assert found == [0] * 10 + [1]  # owner file, lock file, five blobs, one metadata chunk, two lists, manifest
 
 
 class Failing(DirectoryRepository):
-    """Takes so many files and no more."""
+    """A repository that accepts `count` files and then fails."""
 
     def __init__(self, site: Site, count: int) -> None:
         super().__init__(str(site.place), makes=True)
@@ -556,7 +558,7 @@ class Failing(DirectoryRepository):
 
 
 def test_a_target_that_is_gone_is_not_made_anew(site: Site) -> None:
-    """A disk that is unmounted during a backup leaves an empty folder behind."""
+    """A disk that is unmounted during a backup leaves an empty directory behind."""
     site.world.put("k", b"bytes")
 
     def unmount() -> None:
@@ -576,7 +578,7 @@ def test_a_folder_is_made_but_none_above_it(tmp_path: Path) -> None:
 
 @pytest.mark.full
 def test_what_root_backs_up_and_restores_belongs_to_the_owner_of_the_place(site: Site) -> None:
-    """A server or a backup that runs as another user must be able to go on with it."""
+    """A server or a backup that runs as the directory's owner must be able to use the files afterwards."""
     require_root()
     site.world.put("k", b"bytes")
     for name in ("backups", "restored"):
@@ -649,7 +651,7 @@ def test_a_back_end_that_is_not_configured_is_named(site: Site, tmp_path: Path) 
 
 
 def test_the_metadata_can_be_put_together_by_hand(site: Site) -> None:
-    """As specs/backup.md describes it, for whoever has no BleepStore at hand."""
+    """This follows the procedure in specs/backup.md for recovery without BleepStore."""
     site.world.put("k", b"bytes")
     manifest = site.back_up()
     names = (site.place / "snapshots" / manifest.id / "metadata.txt").read_text().split()

@@ -1,4 +1,4 @@
-"""R-20: the wall clock jumps, machines sleep and restart; nothing gets older by it than it is, or stays for ever."""
+"""R-20: when the wall clock jumps or machines sleep or restart, nothing expires early and nothing is kept for ever."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def world(metadata: MetadataStore) -> World:
 
 
 def sweep(world: World) -> Sweeper:
-    """As a process that has just started."""
+    """Run one sweep as a newly started process would."""
     sweeper = Sweeper(world.store, "test")
     sweeper.run_once()
     return sweeper
@@ -46,11 +46,11 @@ def is_open(world: World, upload_id: str) -> bool:
     return any(each.upload_id == upload_id for each in world.metadata.stale_uploads(1 << 60, 100))
 
 
-# -- what the sweep must not do when a clock is wrong -----------------------------------------------------------------
+# -- the sweep under a wrong clock ------------------------------------------------------------------------------------
 
 
 def uploads_survive_a_jump(jump_s: float) -> None:
-    """Raises: AssertionError, where an upload ends before its week or does not end after it."""
+    """Check that an upload expires after a week, and no earlier. Raises: AssertionError."""
     world = World(MemoryStore())
     world.later(10 * DAY_S)
     before = world.upload("before", [b"one"])
@@ -91,7 +91,10 @@ def test_no_jump_ends_an_upload_before_its_time(jump_s: float) -> None:
 
 
 def tombstones_survive(passing: Callable[[World], None]) -> None:
-    """Raises: AssertionError or DID NOT RAISE, where a publish that was under way gets a blob that is gone."""
+    """Check that a publish still in progress cannot refer to a deleted blob.
+
+    Raises: AssertionError, or pytest's DID NOT RAISE failure.
+    """
     world = World(MemoryStore())
     orphan = world.blob(b"nobody's")
     world.put("k", b"old")
@@ -115,7 +118,7 @@ def test_no_jump_makes_the_store_forget_what_it_deleted(jump_s: float) -> None:
 
 
 def test_nor_does_a_pause_of_all_processes() -> None:
-    """A container that is paused for days wakes with its copies under way, and with its sweep."""
+    """When a container resumes after days, its unfinished copies resume together with its sweep."""
     tombstones_survive(lambda world: world.unwatched(5 * DAY_S))
 
 
@@ -207,7 +210,7 @@ def test_a_lease_that_a_wrong_clock_wrote_ends_in_time(world: World) -> None:
     assert lease(LEASE, "two", StoreClock(world.store).read().steady_ms, LEASE_TTL_MS)
 
 
-# -- it is this clock that saves them ---------------------------------------------------------------------------------
+# -- the same scenarios fail without the store clock ------------------------------------------------------------------
 
 
 def trusts_the_wall_clock(patch: pytest.MonkeyPatch) -> None:
@@ -260,7 +263,7 @@ def test_without_jumps_an_age_is_what_the_wall_clock_says() -> None:
     assert moment.before(0) == 1_600_000
     assert moment.before(300) == 1_300_000
     assert moment.before(600) == 1_000_000
-    assert moment.before(601) == 0  # nobody knows
+    assert moment.before(601) == 0  # unknown: earlier than the clock's history
 
 
 def test_small_corrections_delay_nothing() -> None:

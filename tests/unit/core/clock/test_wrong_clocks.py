@@ -1,6 +1,6 @@
-"""R-20: no single wrong clock, and no sequence of jumps, expires an object, ends a lock or shortens a grace.
+"""R-20: no single wrong clock or sequence of jumps expires an object, ends a lock or shortens a grace period.
 
-Several machines, each with clocks of its own, share real metadata. Each test names the fault with which it was seen to fail.
+Several simulated machines, each with its own clocks, share real metadata. Each test names the fault that makes it fail.
 """
 
 from __future__ import annotations
@@ -59,7 +59,10 @@ class Site:
         self.true_s += seconds
 
     def later(self, seconds: int) -> None:
-        """Let time pass. The machines look at the clock in turn, as often as a server does; one alone may do it rarely."""
+        """Advance time. The machines read the store clock in rotation, as often as a server does.
+
+        A single machine may read it less often.
+        """
         end_s = self.true_s + seconds
         while self.true_s < end_s:
             for machine in self.running:
@@ -133,7 +136,7 @@ def test_a_server_that_is_ahead_expires_nothing(site: Site) -> None:
 
 
 def test_a_server_that_is_ahead_leaves_the_rules_to_another(site: Site) -> None:
-    """Its garbage would stay for years. Fails if `Moment.is_ahead` is never true."""
+    """Otherwise the garbage that it creates would stay for years. Fails if `Moment.is_ahead` is never true."""
     right = site.boot()
     right.put("k")
     site.expire_after(1)
@@ -147,7 +150,7 @@ def test_a_server_that_is_ahead_leaves_the_rules_to_another(site: Site) -> None:
 
 
 def test_many_jumps_and_restarts_expire_nothing(site: Site) -> None:
-    """Fails if a machine's earlier boot counts as a witness."""
+    """Fails if an earlier boot of the same machine counts as an independent witness of the time."""
     machine = site.boot()
     machine.put("k")
     site.expire_after(14)
@@ -164,7 +167,7 @@ def test_many_jumps_and_restarts_expire_nothing(site: Site) -> None:
 
 
 def test_containers_of_one_machine_are_one_clock(site: Site) -> None:
-    """Fails if they count as witnesses of each other."""
+    """Fails if containers on one machine count as independent witnesses of the time."""
     site.boot(kernel="one").put("k")
     site.expire_after(14)
     site.boot(kernel="one")
@@ -228,13 +231,16 @@ def test_a_process_that_has_not_read_the_stores_clock_ends_no_lock() -> None:
     assert LocalClock(lambda: START_MS).date_ms() == 0
 
 
-# -- graces -----------------------------------------------------------------------------------------------------------
+# -- grace periods ----------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("wrong_s", [600, -600, -15])
 @pytest.mark.parametrize("deleter", [0, 1])
 def test_skew_shortens_no_grace(site: Site, wrong_s: int, deleter: int) -> None:
-    """Fails if the wall clocks count as time between two machines, and without LAG_MAX_MS in `State.wall_ms`."""
+    """Fails if the difference between two machines' wall clocks counts as elapsed time.
+
+    It also fails if `State.wall_ms` does not use LAG_MAX_MS.
+    """
     site.boot()
     site.later(HOUR_S + 50)
     site.running[0].clock.read()
@@ -249,7 +255,7 @@ def test_skew_shortens_no_grace(site: Site, wrong_s: int, deleter: int) -> None:
 
 
 def test_a_restart_with_a_wrong_clock_shortens_no_grace(site: Site) -> None:
-    """Fails if a restart counts as what the wall clock says, up to an hour."""
+    """Fails if the downtime of a restart is taken from the wall clock, even when capped at an hour."""
     machine = site.boot()
     machine.put("k")
     machine.delete("k")
@@ -321,7 +327,10 @@ def test_one_machine_that_was_off_for_a_month_asks_the_operator(site: Site, capl
 
 
 def test_the_clock_of_an_earlier_release_goes_on(site: Site) -> None:
-    """Its leases and condemned blobs bear its steady time. Its own note stays, for the servers that still use it."""
+    """The leases and condemned blobs of an earlier release are stamped with that release's steady time.
+
+    Its system property is kept for servers that still use it.
+    """
     former = json.dumps([5_000, ["boot", 7, START_MS], [[5_000, START_MS, True]]])
     assert site.metadata.put_note(FORMER_NOTE, former, None)
     moment = site.boot(20 * DAY_S).clock.read()

@@ -1,4 +1,4 @@
-"""Check values of master keys, also in stores that were written without them."""
+"""Key check values of master keys, including stores that were written without them."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def written_with(key: bytes) -> Encryption:
 
 
 def test_a_name_belongs_to_its_first_key_even_without_objects(scene: Scene) -> None:
-    """Two servers that begin with different keys have no objects yet. Fails if check values are not recorded."""
+    """Two servers may start with different keys before any object exists. Fails if check values are not recorded."""
     check(scene.store, KeyRing({"main": ONE}))
     check(scene.store, KeyRing({"other": TWO}))
     with pytest.raises(WrongMasterKey, match="the key named main is not"):
@@ -42,7 +42,7 @@ def test_a_name_belongs_to_its_first_key_even_without_objects(scene: Scene) -> N
 
 
 def test_a_wrong_key_is_not_recorded_for_objects_without_check_values(scene: Scene) -> None:
-    """Fails if new names are recorded without a look at the objects."""
+    """Fails if a new key name is recorded without testing the key against existing objects."""
     put(scene, written_with(ONE))
     with pytest.raises(WrongMasterKey):
         check(scene.store, KeyRing({"main": TWO}))
@@ -51,7 +51,7 @@ def test_a_wrong_key_is_not_recorded_for_objects_without_check_values(scene: Sce
 
 
 def test_objects_beyond_the_sample_prove_their_key(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Fails if the search ends with the sample although a key is contradicted."""
+    """Fails if the search stops after the sample even though a sampled object contradicts a key."""
     monkeypatch.setattr(key_checks, "SAMPLE_ROWS", 2)
     monkeypatch.setattr(key_checks, "PAGE", 2)
     for described in (None, None, None, None, written_with(ONE)):
@@ -67,7 +67,7 @@ def test_objects_beyond_the_sample_prove_their_key(scene: Scene, monkeypatch: py
 def test_two_keys_of_one_name_are_reported_and_both_can_be_given(
     scene: Scene, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Fails if the ring tries only the key that an object names."""
+    """Fails if the key ring tries only the key that an object names."""
     made = [Keys(KeyRing({"main": key})).make(EncryptionSpec(SSE_S3)) for key in (ONE, TWO)]
     for each in made:
         put(scene, each.encryption)

@@ -1,4 +1,4 @@
-"""Which buckets an export has. Its lines are tested for every engine by tests/contract/metadata/exchange.py."""
+"""Which buckets an export includes. tests/contract/metadata/exchange.py tests the exported lines for every engine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where the custody refuses, nothing is condemned or deleted; everything else is swept as always."""
+"""Nothing is condemned or deleted on a backend whose deletes are suspended. Other backends are swept as usual."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ REASON = "The metadata are older than its blobs."
 
 
 class Doubts:
-    """A custody that refuses what a test names, with a reason of its own or as a service that does not answer."""
+    """A delete gate that blocks the named backends, either with a reason or by raising as an unavailable service."""
 
     def __init__(self, *names: str) -> None:
         self.names = set(names)
@@ -50,7 +50,7 @@ def doubtful(town: Town, *names: str) -> Doubts:
 
 
 def fill(town: Town) -> None:
-    """Leave one of each kind of garbage and an orphan on both back ends."""
+    """Create each kind of garbage and one orphan on both backends."""
     for name in (MAIN, "cold"):
         put(town.storage.members()[name], b"orphan")
         town.put_at(name, f"gone-{name}")
@@ -69,7 +69,7 @@ def counts(town: Town) -> tuple[int, int]:
 
 
 def nothing_goes_where_it_is_refused(metadata: MetadataStore) -> None:
-    """Raises: AssertionError, where the sweep deletes anything on a refused back end, or less elsewhere."""
+    """Check that the sweep deletes nothing on a blocked backend and everything due elsewhere. Raises: AssertionError."""
     town = Town(metadata)
     fill(town)
     before = counts(town)
@@ -81,7 +81,7 @@ def nothing_goes_where_it_is_refused(metadata: MetadataStore) -> None:
         town.later(100)
     assert counts(town) == (0, before[1])
     assert sweeper.report.uploads_expired == 1
-    for blob in town.blobs():  # nothing was condemned either: the operator may find that all of it is needed
+    for blob in town.blobs():  # Nothing was condemned either, because the operator may find that all of it is needed.
         town.publish(f"again-{blob}", Content(blob=blob), 1, "e")
         town.delete(f"again-{blob}")
     custody.names.clear()
@@ -230,11 +230,11 @@ def test_the_report_counts_what_was_done_elsewhere(metadata: MetadataStore) -> N
     assert sweeper.report == SweepReport(blobs_deleted=1)
 
 
-# -- metadata that lack rows -----------------------------------------------------------------------------------------
+# -- metadata with missing rows --------------------------------------------------------------------------------------
 
 
 class Damaged:
-    """Metadata that say what is wrong with them when they are asked."""
+    """A metadata store whose integrity check reports `problems`."""
 
     def __init__(self, metadata: MetadataStore) -> None:
         self.problems = ["an index lacks 3 rows"]
@@ -250,7 +250,7 @@ class Damaged:
 
 
 def orphans_stay_in_damaged_metadata(metadata: MetadataStore) -> Damaged:
-    """Raises: AssertionError, where a blob goes whose row may only be missing."""
+    """Check that the sweep keeps blobs whose rows may merely be missing. Raises: AssertionError."""
     town = Town(metadata)
     for name in (MAIN, "cold"):
         put(town.storage.members()[name], b"its row is lost")
@@ -263,7 +263,7 @@ def orphans_stay_in_damaged_metadata(metadata: MetadataStore) -> Damaged:
         with pytest.raises(ServiceUnavailable, match="bleepstore fsck.*an index lacks 3 rows"):
             sweeper.run_once()
     assert counts(town) == (1, 1)
-    assert sweeper.report.blobs_deleted == 1  # what rows say to be garbage is
+    assert sweeper.report.blobs_deleted == 1  # garbage that rows record is still deleted
     damaged.problems = []
     town.later(4_000)
     sweeper.run_once()
@@ -282,7 +282,7 @@ def test_it_is_the_check_of_the_metadata_that_saves_them(monkeypatch: pytest.Mon
 
 
 def test_the_lease_is_kept_while_the_metadata_are_checked(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Or each worker would begin a check of its own, all of them at once."""
+    """Otherwise every worker would start its own check, and all checks would run at once."""
     monkeypatch.setattr("bleepstore.core.background.LEASE_EVERY_S", 0.005)
     world = World()
     loop = Loop(world, "one")
@@ -294,7 +294,8 @@ def test_the_lease_is_kept_while_the_metadata_are_checked(monkeypatch: pytest.Mo
         for _ in range(12):
             world.unwatched(10)
             renewals.clear()
-            # The first may have read the clock before it moved. The second has ended when the third begins.
+            # The first renewal may have read the clock before it advanced. The second has finished when the third
+            # begins.
             wait_until(lambda: len(renewals) >= 3, "the lease to be renewed")
         is_lost.append(world.metadata.lease(LEASE, "two", StoreClock(world.store).read().steady_ms, LEASE_TTL_MS))
         return []

@@ -1,6 +1,6 @@
-"""Garbage that a live row needs is kept, logged and counted.
+"""Garbage that a live row still needs is kept, logged and counted.
 
-The records are made wrong on purpose. With `no_safety_net` the same tests show that the bytes are lost then.
+The tests corrupt the records on purpose. With `no_safety_net`, the same tests show that the blobs would be lost.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ Check = Callable[[World], None]
 
 @pytest.fixture(params=["with the check", "without the check"])
 def check(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> Check:
-    """Sweeps a world whose blobs are all needed, and checks the outcome."""
+    """Return a function that sweeps a store whose blobs are all needed, and checks the outcome."""
     is_on = request.param == "with the check"
     if not is_on:
         no_safety_net.install(monkeypatch.setattr)
@@ -97,7 +97,7 @@ def test_a_blob_stays_if_its_hold_counts_only_the_part_that_shares_it(check: Che
 
 @pytest.mark.parametrize("sample_s", [3_600, 0])
 def test_a_large_bucket_is_sampled_in_bounded_pages(monkeypatch: pytest.MonkeyPatch, sample_s: int) -> None:
-    """One sample serves all garbage of its time, and the next one begins where it ended."""
+    """One sample is reused for all garbage within SAMPLE_S. The next sample starts where the previous one ended."""
     monkeypatch.setattr(garbage_check, "SAMPLE_ROWS_MAX", 10)
     monkeypatch.setattr(garbage_check, "SAMPLE_S", sample_s)
     metadata = MemoryStore()

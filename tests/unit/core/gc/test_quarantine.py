@@ -1,4 +1,4 @@
-"""Orphans stay for seven days after they were found, and many at once wait for the operator."""
+"""Orphans are kept for seven days after they are found. Deleting many at once needs the operator's confirmation."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def town(metadata: MetadataStore) -> Town:
 
 
 def orphans(town: Town, count: int, name: str = MAIN) -> list[BlobRef]:
-    """Leave blobs without a row, and let them become older than the grace."""
+    """Create blobs that no row refers to, and age them past the grace period."""
     blobs = [put(town.storage.members()[name], b"orphan") for _ in range(count)]
     town.later(GRACE_S)
     return blobs
@@ -73,7 +73,7 @@ def test_each_orphan_stays_for_a_week_after_it_was_found_however_old_it_is(town:
 
 @pytest.mark.parametrize("loses_clock", [False, True])
 def test_a_clock_that_jumps_does_not_end_a_quarantine(town: Town, loses_clock: bool) -> None:
-    """Fails if `Census.conclude` trusts times from before the clock began."""
+    """Fails if `Census.conclude` trusts timestamps from before the store clock started."""
     blobs = orphans(town, 1)
     sweep(town.store)
     census = quarantine.Census(town.store, MAIN, store_clock.StoreClock(town.store).read())
@@ -111,7 +111,7 @@ def test_orphans_beyond_the_list_wait_for_room_and_then_for_their_week(
 
 
 def test_a_deletion_that_failed_is_repeated_and_raises_no_alarm(town: Town) -> None:
-    """Fails if the hunt keeps its census after concluding it."""
+    """Fails if the orphan scan keeps its census after concluding it."""
     orphans(town, 120)
     assert_suspended(town.store)
     quarantine.confirm(town.store)
@@ -159,7 +159,7 @@ def test_what_kills_leave_now_and_then_suspends_nothing(town: Town) -> None:
 
 
 def test_many_orphans_suspend_all_back_ends_until_they_are_confirmed(town: Town) -> None:
-    """Fails if `OrphanHunt._delete` does not ask for suspensions. Each sweep is a new process."""
+    """Fails if the orphan scan's `_delete` does not check for suspensions. Each sweep acts as a new process."""
     orphans(town, 1)
     orphans(town, 2, "cold")
     assert_suspended(town.store)

@@ -1,4 +1,4 @@
-"""The sweep deletes what is given up, all of it and nothing else, wherever it is killed."""
+"""The sweep deletes all garbage and nothing else, at whatever point it is killed."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def world(metadata: MetadataStore) -> World:
 
 
 def sweep(world: World, store: Store | None = None) -> SweepReport:
-    """As a process that has just started."""
+    """Run one sweep as a newly started process would."""
     return Sweeper(store or world.store, "test").run_once()
 
 
@@ -91,7 +91,7 @@ def test_shared_bytes_stay_until_the_last_copy_is_gone(world: World) -> None:
 
 
 def test_a_copy_of_what_is_being_swept_is_refused_or_keeps_its_bytes(world: World) -> None:
-    """I3: at every step of the sweep a copy of the source's old row is tried; never a row without bytes."""
+    """I3: a copy from the source's old row is attempted at every step of the sweep. No row may end up without bytes."""
     outcomes = set()
     for step in range(1, 8):
         world.put("source", b"precious")
@@ -235,11 +235,11 @@ def test_an_upload_that_a_client_ends_meanwhile_is_no_error(world: World) -> Non
 
 
 def test_a_thousand_orphans_go_and_a_hundred_slow_writers_lose_nothing(metadata: MetadataStore, tmp_path: Path) -> None:
-    """R-27. Writers stop twice on their way: half written, and written but not published."""
+    """R-27. Each writer pauses twice: when its blob is half written, and when it is written but not published."""
     storage = LocalStorage(str(tmp_path / "objects"), reserve_bytes=0)
     world = World(metadata, storage)
     world.clock_ms = time.time_ns() // 1_000_000 - 3_700_000
-    world.later(3_700)  # now it is the file system's time, which these blobs have
+    world.later(3_700)  # the store's clock has reached the file system's time
     before = world.put("before", b"published long ago")
     for ref in [before, *(put(storage, b"orphan %d" % number) for number in range(1_000))]:
         os.utime(tmp_path / "objects" / "blobs" / ref[0] / ref[1] / ref, (1, 1))
@@ -269,7 +269,7 @@ def test_a_thousand_orphans_go_and_a_hundred_slow_writers_lose_nothing(metadata:
     assert sweep(world).orphans_deleted == 1_000
     go_on.set()
     written.wait(PATIENCE_S)
-    world.later(3_000)  # as old as a writer between its two steps may be
+    world.later(3_000)  # close to the longest time allowed between writing and publishing
     assert sweep(world).orphans_deleted == 0
     publish.set()
     for thread in threads:
@@ -285,7 +285,7 @@ def test_a_thousand_orphans_go_and_a_hundred_slow_writers_lose_nothing(metadata:
 
 
 def test_a_writer_that_was_too_slow_is_refused_and_not_robbed(world: World) -> None:
-    """I3: the orphan sweep and the publish of one blob never both succeed, in whatever order they come."""
+    """I3: deleting a blob as an orphan and publishing it never both succeed, in either order."""
     late = world.blob(b"too slow")
     in_time = world.blob(b"just in time")
     world.later(3_601)

@@ -1,4 +1,7 @@
-"""The sweep and fsck over several back ends: one that is away keeps nobody waiting, and a wrong name deletes nothing."""
+"""The sweep and fsck with several backends.
+
+An unavailable backend does not delay the others, and nothing is deleted from a backend that has the wrong name.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ from tests.unit.core.world import World, md5
 
 
 class Service(MemoryStorage):
-    """One that may be away, and counts who asks it meanwhile."""
+    """A backend that can be made unavailable, and counts the calls that it receives meanwhile."""
 
     is_away = False
     asked = 0
@@ -143,7 +146,7 @@ def test_in_the_loop_the_others_go_on_at_their_pace(town: Town, caplog: pytest.L
 
 @pytest.mark.parametrize("engine", ["renamed", "main now", "exchanged"])
 def test_a_back_end_that_was_renamed_is_not_taken_for_orphans(town: Town, engine: str) -> None:
-    """Whoever moves everything to "cold" and makes that the main one would lose all of it."""
+    """Otherwise an operator who moves everything to "cold" and makes it the main backend would lose all data."""
     town.put_at("cold", "c")
     town.put_at(MAIN, "m")
     sweep(town.store)

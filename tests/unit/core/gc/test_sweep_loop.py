@@ -1,4 +1,4 @@
-"""The sweep's loop in a worker: one at a time, paced, and not to be stopped by what fails."""
+"""The sweep loop in a worker: only one runs at a time, it is paced, and failures do not stop it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.unit.core.world import World
 
 
 class Loop:
-    """A sweeper whose sleep is what makes time pass; `run(seconds)` runs it for so long."""
+    """A sweeper whose sleep advances the simulated time. `run(seconds)` runs it for that long."""
 
     def __init__(
         self,
@@ -100,7 +100,7 @@ def test_only_the_holder_of_the_lease_sweeps_and_another_takes_over_when_it_dies
     world.metadata.lease("sweep", "one", world.clock_ms, LEASE_TTL_MS)
     second.run(30)
     assert len(world.blobs()) == 1
-    second.run(60)  # nobody renewed it
+    second.run(60)  # the lease was not renewed and expires
     assert world.blobs() == set()
 
 

@@ -1,4 +1,4 @@
-"""A sweep that stood still between condemning and deleting: what it knew may be true no longer."""
+"""A sweep that is suspended between condemning and deleting must not act on stale information when it resumes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.unit.core.world import BUCKET, World
 
 
 class Stopping:
-    """A storage whose caller is stopped for an hour in its first deletion; `meanwhile` is called then."""
+    """A backend that suspends its caller for an hour during the first deletion, and calls `meanwhile` in that time."""
 
     def __init__(self, world: World, patch: pytest.MonkeyPatch, meanwhile: Callable[[], None]) -> None:
         self._storage = world.storage
@@ -45,7 +45,7 @@ class Stopping:
 
 
 def what_an_older_backup_needs_stays(kind: str, patch: pytest.MonkeyPatch) -> None:
-    """Raises: AssertionError, where more is deleted than the one blob with which the process was stopped."""
+    """Check that only the blob being deleted when the process was suspended is lost. Raises: AssertionError."""
     world = World(MemoryStore())
     if kind == "garbage":
         upload_id = world.upload("k", [b"part %d" % number for number in range(5)])

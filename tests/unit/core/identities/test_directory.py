@@ -1,4 +1,4 @@
-"""What a process remembers of access keys."""
+"""The per-process cache of access keys."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Counting(MemoryStore):
 
 
 def test_an_unknown_key_costs_one_read_and_is_known_as_soon_as_somebody_makes_it() -> None:
-    """S-22: so the time of an answer does not tell unknown keys from others, and a stale client costs little."""
+    """S-22: unknown keys are cached, so response times do not reveal them and a client with an old key costs little."""
     metadata = Counting()
     identities = Identities(metadata, IdentityKey(metadata, "text"), Principal("r" * 64, "root", "root-key"), {}, {})
     assert identities.credential("ann-key", 1.0) is None

@@ -1,4 +1,4 @@
-"""The identity key while the root user's secret changes on one server after the other."""
+"""The identity key while the root user's secret is changed on one server after another."""
 
 from __future__ import annotations
 
@@ -20,25 +20,26 @@ def shared(monkeypatch: pytest.MonkeyPatch) -> MetadataStore:
 
 
 def started(metadata: MetadataStore, secret: str, former: str = "") -> IdentityKey:
-    """Return the key of a worker, after its server's recovery."""
+    """Return the identity key as a worker sees it after the server's start-up recovery."""
     IdentityKey(metadata, secret, former).check()
     return IdentityKey(metadata, secret, former)
 
 
 def test_with_the_former_secret_old_and_new_servers_read_each_other(shared: MetadataStore) -> None:
-    """Fails if a process takes a key that was only encrypted again for another one."""
+    """Fails if a process mistakes a re-encrypted key for a different key."""
     old = started(shared, "old")
     before = old.seal("before", "")
     new = started(shared, "new", former="old")
     assert new.unseal(old.seal("meanwhile", ""), "") == "meanwhile"
     assert old.unseal(new.seal("meanwhile", ""), "") == "meanwhile"
     assert started(shared, "new").unseal(before, "") == "before"
-    with pytest.raises(IdentityKeyUnknown):  # the former secret, which may have leaked, opens nothing any more
+    # The former secret may have leaked, so it must not decrypt the key any more.
+    with pytest.raises(IdentityKeyUnknown):
         IdentityKey(shared, "old").open()
 
 
 def test_a_server_whose_key_was_replaced_encrypts_nothing_more(shared: MetadataStore) -> None:
-    """Fails if `seal` uses the key in memory without reading the note."""
+    """Fails if `seal` uses the key in memory without reading the system property."""
     old = started(shared, "old")
     session = old.seal("session", "")
     started(shared, "new")
@@ -48,7 +49,7 @@ def test_a_server_whose_key_was_replaced_encrypts_nothing_more(shared: MetadataS
 
 
 def test_the_former_secret_brings_back_what_a_replaced_key_encrypted(shared: MetadataStore) -> None:
-    """Also on servers that are running. Fails if `check` drops the key that it replaces."""
+    """This also applies to servers that are already running. Fails if `check` discards the key that it replaces."""
     early = started(shared, "old").seal("early", "")
     running = started(shared, "new")
     late = running.seal("late", "")

@@ -1,4 +1,7 @@
-"""A key changes between a rule's verdict and its commit. All deletions here happen if the runner names no `Premise`."""
+"""A key changes between the evaluation of a lifecycle rule and the commit of its action.
+
+Each test would wrongly delete data if the runner passed no `Premise`.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +39,7 @@ def before_first(patch: pytest.MonkeyPatch, owner: object, name: str, change: Ca
 
 
 def run_with(world: World, patch: pytest.MonkeyPatch, change: Callable[[], object]) -> None:
-    """Let three days pass, and carry out the rules with a change just before their first deletion."""
+    """Advance three days and apply the rules, making a change just before their first deletion."""
     world.later(3 * DAY_S)
     before_first(patch, world.metadata, "remove_all", change)
     run(world)
@@ -78,7 +81,7 @@ def test_rules_that_are_deleted_delete_nothing_more(world: World, monkeypatch: p
 def test_what_was_refused_and_is_still_due_goes_in_the_next_round(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Fails without `_judge_again`."""
+    """Fails if a key is not evaluated again after its deletion was rejected."""
     rules(world, expire(1))
     world.put_inline("k", b"x")
     run_with(world, monkeypatch, lambda: world.metadata.put_document(BUCKET, "tagging", "[]", world.op()))
@@ -90,7 +93,7 @@ def test_what_was_refused_and_is_still_due_goes_in_the_next_round(
 
 @pytest.mark.parametrize("body", [b"in a blob", None])
 def test_an_object_that_changed_since_its_verdict_is_not_moved(body: bytes | None) -> None:
-    """Fails if `_is_as_judged` is always true."""
+    """Fails if a transition does not check that the object is unchanged since the rule was evaluated."""
     cold = MemoryStorage()
     places = MultiBackend(MemoryStorage(), {"cold": cold})
     world = World(storage=places)

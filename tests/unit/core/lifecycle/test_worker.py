@@ -1,4 +1,4 @@
-"""Lifecycle rules over real metadata, with a clock that the tests hold."""
+"""Lifecycle rules on real metadata, with a clock that the tests control."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.core.world import BUCKET, OWNER, START_MS, World
 
 DAY_S = 86_400.0
-NOON_S = (DAY_MS - START_MS % DAY_MS) / 1_000 + DAY_S / 2  # from the world's first moment to a noon
+NOON_S = (DAY_MS - START_MS % DAY_MS) / 1_000 + DAY_S / 2  # seconds from the start time to a noon
 
 
 @pytest.fixture(params=["memory", "sqlite"])
@@ -44,7 +44,7 @@ def expire(days: int = 1, prefix: str = "", **more: object) -> Rule:
 
 
 def run(world: World, runner: LifecycleRunner | None = None) -> LifecycleRunner:
-    """Carry out what is due, to the end."""
+    """Apply all lifecycle actions that are due."""
     runner = runner or LifecycleRunner(world.store, "test", monotonic=lambda: world.seconds)
     while runner.run(runner._clock.read()):
         pass
@@ -94,7 +94,7 @@ def test_each_version_is_looked_at_once(world: World, monkeypatch: pytest.Monkey
     assert len(looked) == 30
     world.put_inline("due/1", b"d")
     world.later(2 * DAY_S)
-    run(world)  # as another process
+    run(world)  # a new runner, as in another process
     assert len(looked) == 31
     assert "due/1" not in keys(world)
     world.later(DAY_S)
@@ -150,7 +150,7 @@ def test_a_clock_that_leaps_deletes_nothing(world: World) -> None:
     world.jump(3_650 * DAY_S)
     run(world, runner)
     assert keys(world) == ["k"]
-    world.jump(-3_650 * DAY_S)  # somebody has noticed
+    world.jump(-3_650 * DAY_S)  # the clock is corrected
     world.later(2 * DAY_S)
     run(world, runner)
     assert keys(world) == ["k"]
@@ -183,7 +183,10 @@ def test_unfinished_uploads_are_aborted(world: World) -> None:
 
 
 def test_without_days_versions_go_as_soon_as_there_are_too_many(world: World) -> None:
-    """As MinIO documents `mc ilm rule add --noncurrent-expire-newer`. The current version is not one of the number."""
+    """This follows MinIO's documentation of `mc ilm rule add --noncurrent-expire-newer`.
+
+    The current version does not count towards the number.
+    """
 
     def ids(key: str) -> list[str]:
         return [each.version_id for each in rows(world) if each.key == key]
@@ -255,7 +258,7 @@ def test_all_that_is_due_goes_and_nothing_else(world: World, versioning: Version
         world.later(dice.choice((60.0, DAY_S / 5, DAY_S / 2)))
         touched, before = {each.key for each in due().values()}, {each.sequence: each for each in rows(world)}
         run(world, runner)
-        run(world, runner)  # a delete marker whose last version has gone goes in the next round
+        run(world, runner)  # a delete marker that has lost its last version is removed in the next round
         assert due() == {}
         gone = before.keys() - {each.sequence for each in rows(world)}
         assert {before[sequence].key for sequence in gone} <= touched

@@ -1,4 +1,4 @@
-"""fsck finds every row without its bytes and all bytes without a row, and invents nothing on a live store."""
+"""fsck finds every row without a blob and every blob without a row, and reports no false errors on a live store."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ LARGE = os.urandom(1 << 16) * 20
 
 @pytest.fixture
 def world(metadata: MetadataStore, tmp_path: Path) -> World:
-    """Files, so that a test can harm them; every kind of object once."""
+    """Return a store with one object of each kind. Its blobs are files, so that a test can damage them."""
     world = World(metadata, LocalStorage(str(tmp_path), reserve_bytes=0))
     world.clock_ms = max(int(tmp_path.stat().st_mtime * 1_000), 0) + 60_000
-    world.later(1)  # the store's clock sees the jump, so that garbage ages from now on
+    world.later(1)  # lets the store clock see the jump, so that garbage ages from here
     world.put("plain", LARGE, Checksum("CRC32", checksum_of("CRC32", LARGE)))
     world.put("empty blob", b"")
     world.put_inline("inline", b"in the row")
@@ -159,7 +159,8 @@ def test_inline_bytes_are_compared_too(world: World) -> None:
     world.publish("length", Content(is_inline=True, inline=b"short"), 6, md5(b"short"))
     world.publish("digest", Content(is_inline=True, inline=b"short"), 5, md5(b"other"))
     world.publish("sum", Content(is_inline=True, inline=b"short"), 5, md5(b"short"), Checksum("CRC32", "AAAAAA=="))
-    by_fsck = [each for each in found(fsck(world.store)) if each[0] != "metadata"]  # an engine may see lengths itself
+    # The engine's own check may also report wrong lengths.
+    by_fsck = [each for each in found(fsck(world.store)) if each[0] != "metadata"]
     assert by_fsck == [
         ("checksum", f"{BUCKET}/sum"),
         ("digest", f"{BUCKET}/digest"),
@@ -185,7 +186,7 @@ def test_garbage_is_no_orphan(world: World) -> None:
 
 
 def test_parts_that_are_deleted_and_not_yet_forgotten_are_no_errors(world: World, tmp_path: Path) -> None:
-    """Some engines keep part rows until `forget`; their garbage says why the bytes are gone."""
+    """Some engines keep part rows until `forget` is called. The garbage record explains the missing blobs."""
     blob = part_blob(world, "multipart", 2)
     for key in ("multipart", "multipart copy"):
         world.delete(key)
@@ -219,7 +220,7 @@ def test_wherever_a_sweep_is_killed_fsck_finds_no_error(world: World, after: boo
 
 
 def test_objects_that_go_while_fsck_looks_are_no_errors(world: World) -> None:
-    """The row was read, then its object was deleted and swept."""
+    """The object is deleted and swept after fsck has read its row."""
 
     def going(call: Callable[..., Any], key: str) -> Callable[..., Any]:
         def run(*args: Any, **options: Any) -> Any:

@@ -1,4 +1,4 @@
-"""Moving a bucket's bytes: all of them and nothing else, wherever it is killed, whatever changes meanwhile."""
+"""Moving a bucket's blobs moves all of them and nothing else, despite kills and concurrent changes."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ OTHER = "other"
 
 
 class Town(World):
-    """A world with two places: the main one and "cold". Nothing that is streamed becomes inline."""
+    """A test store with two backends, the main one and "cold". Streamed objects are never stored inline."""
 
     def __init__(self, metadata: MetadataStore) -> None:
         self.main, self.cold = MemoryStorage(now_ms=self.now_ms), MemoryStorage(now_ms=self.now_ms)
@@ -42,7 +42,7 @@ class Town(World):
         self.metadata.create_bucket(NewBucket(OTHER, OWNER, "us-east-1", self.clock_ms), self.op())
 
     def use(self, storage: ObjectStorage, metadata: MetadataStore | None = None) -> Store:
-        """The store over these engines."""
+        """Rebuild the store with this backend and engine, and return it."""
         self.store = dataclasses.replace(
             self.store, storage=storage, metadata=metadata or self.metadata, limits=Limits(inline_max_bytes=0),
             placement=Placement(storage, [Rule("cold", location="cold")]),
@@ -50,11 +50,11 @@ class Town(World):
         return self.store
 
     def move(self, backend: str = "cold", store: Store | None = None, *, is_dry: bool = False) -> MoveReport:
-        """As a process that has just started."""
+        """Move the bucket as a newly started process would."""
         return Mover(store or self.store, BUCKET, backend, is_dry=is_dry, sleep=self.pauses.append).run()
 
     def places(self, bucket: str = BUCKET) -> set[str]:
-        """Where the bytes of a bucket's versions are."""
+        """Return the names of the backends that hold the blobs of a bucket's versions."""
         rows = self.metadata.list_versions(VersionQuery(bucket)).entries
         found = {name_in(row.content.blob) for row in rows if row.content.blob is not None}
         for manifest in (row.content.manifest for row in rows):
@@ -66,7 +66,7 @@ class Town(World):
         return found
 
     def sweep(self) -> None:
-        """Far enough in the future for everything that may go."""
+        """Advance time past all grace periods, and sweep."""
         self.later(4_000)
         Sweeper(self.store, "test").run_once()
 
@@ -80,7 +80,7 @@ def town(metadata: MetadataStore) -> Town:
 
 
 def fill(town: Town) -> dict[str, bytes]:
-    """One of each kind, all in the main place: what reading them gives."""
+    """Create one object of each kind on the main backend, and return the expected contents by key."""
     town.put("blob", b"one blob")
     town.put("shared", b"many rows")
     town.copy("shared", "shared-2")
@@ -163,7 +163,7 @@ def test_a_dry_run_says_what_it_would_do_and_does_nothing(town: Town) -> None:
 
 
 def test_other_buckets_keep_what_they_share_but_for_parts(town: Town) -> None:
-    """Parts belong to their upload: moved for one object they are moved for all."""
+    """Parts belong to their upload, so moving them for one object moves them for every object that shares them."""
     fill(town)
     for key in ("blob", "parts"):
         version = town.version(key)
@@ -211,7 +211,7 @@ def test_a_row_that_goes_meanwhile_is_no_loss_and_leaves_nothing(town: Town) -> 
     fill(town)
 
     class Overwriting(MemoryStorage):
-        """Somebody overwrites the object while its copy is being made."""
+        """A backend that overwrites the object while the move is copying it."""
 
         def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
             body = super().read(ref, start, length)
@@ -225,7 +225,7 @@ def test_a_row_that_goes_meanwhile_is_no_loss_and_leaves_nothing(town: Town) -> 
     town.storage = MultiBackend(busy, {"cold": town.cold})
     report = town.move(store=town.use(town.storage))
     assert (report.gone, report.wrong) == (1, 0)
-    assert town.places() == {"cold"}  # the newer one by the next pass
+    assert town.places() == {"cold"}  # the next pass moved the newer object
     assert town.read("blob") == b"newer"
     town.sweep()
     assert town.counts() == (0, 4)
@@ -310,7 +310,7 @@ def test_a_reader_who_comes_late_to_a_moved_part_finds_it(town: Town) -> None:
     body = open_content(town.store, version, 0, version.size_bytes)
     assert not isinstance(body, bytes)
     chunks = iter(body)  # type: ignore[arg-type]
-    assert next(chunks) == b"first"  # the rows of all three are read by now
+    assert next(chunks) == b"first"  # the rows of all three parts have been read
     town.move()
     town.sweep()
     assert town.counts() == (0, 3)
@@ -321,14 +321,17 @@ def test_a_reader_who_comes_late_to_a_moved_part_finds_it(town: Town) -> None:
 
 
 def a_day_passes(town: Town) -> None:
-    """Sweep what may go, then forget that it was condemned."""
+    """Sweep all garbage, then advance time until the records of condemned blobs are dropped."""
     town.sweep()
     town.later(2 * 86_400)
     town.sweep()
 
 
 def second_object_survives_the_first(town: Town) -> None:
-    """Raises: AssertionError, where an object gets the copy that was made for another one and swept with it."""
+    """Check that an object is not given a copy that was made for another object and swept with it.
+
+    Raises: AssertionError.
+    """
     town.put("a", b"precious")
     town.copy("a", "z")
     events = iter([lambda: town.delete("a"), lambda: a_day_passes(town)])
@@ -344,9 +347,9 @@ def test_a_copy_that_was_made_for_another_object_is_taken_only_while_that_one_li
 
 
 def test_a_command_that_stood_still_for_days_copies_once_more(town: Town, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Between a copy and its exchange: Ctrl-Z on a Friday, `fg` on a Monday."""
+    """The command is suspended between copying a blob and switching to the copy: Ctrl-Z on Friday, `fg` on Monday."""
     town.put("k", b"precious")
-    clock = [-SURE_S - 1]  # the real clock is past zero
+    clock = [-SURE_S - 1]  # the real clock is never negative
 
     class Stopped(MemoryStorage):
         def create(self, size_hint: int | None = None) -> MemoryWriter:
@@ -376,14 +379,14 @@ def test_a_command_that_stood_still_for_days_copies_once_more(town: Town, monkey
 def test_it_is_the_doubt_that_saves_them(engine: type[MemoryStore] | None, monkeypatch: pytest.MonkeyPatch) -> None:
     if engine is None:
         monkeypatch.setattr(MemoryStore, "doubts_copies", False)
-        second_object_survives_the_first(Town(MemoryStore()))  # it gets a copy of its own
+        second_object_survives_the_first(Town(MemoryStore()))  # the second object gets its own copy
         return
     monkeypatch.setattr("bleepstore.core.maintenance.move_bucket.NOT_SURE", math.inf)
     with pytest.raises((AssertionError, BlobMissing, InternalError)):
         second_object_survives_the_first(Town(engine()))
 
 
-# -- copies between places -------------------------------------------------------------------------------------------
+# -- copies between backends -----------------------------------------------------------------------------------------
 
 
 def copy(town: Town, source: str, bucket: str = OTHER) -> Version:
@@ -401,7 +404,7 @@ def test_a_copy_within_a_place_shares_and_between_places_streams(town: Town) -> 
     Mover(town.store, OTHER, "cold").run()
     made = copy(town, "blob")
     assert (name_in(made.content.blob or BlobRef("")), made.etag) == ("cold", md5(b"one blob"))
-    # A part of the source is on another back end than the rest.
+    # One part of the source is on a different backend from the rest.
     upload_id = town.upload("mixed", [b"here", b"there"])
     part = town.metadata.parts(upload_id, *ALL_PARTS)[1]
     assert town.metadata.move_part(upload_id, part, put(town.storage.members()["cold"], b"there"), town.clock_ms)

@@ -1,4 +1,4 @@
-"""Moving a bucket whose objects list different parts of one upload, as appends leave them."""
+"""Moving a bucket whose objects list different parts of the same upload, which happens after appends."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.unit.core.maintenance.test_move_bucket import Town
 
 
 def test_the_parts_of_every_manifest_are_moved_once(metadata: MetadataStore) -> None:
-    """Seen to fail when only the first manifest of an upload is walked."""
+    """Fails if only the first manifest of an upload is processed."""
     town = Town(metadata)
     upload_id = town.upload("c", [b"1", b"2", b"3", b"4"])
     town.complete("c", upload_id)

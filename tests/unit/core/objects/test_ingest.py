@@ -1,4 +1,4 @@
-"""Bodies on their way into storage: whole, verified, or gone without a trace."""
+"""Receiving a request body: it is either stored complete and verified, or leaves nothing behind."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ DATA = random.Random(8).randbytes(YIELD_AFTER_BYTES + 3 * MIB + 7)
 
 
 class Arriving:
-    """A payload of which pieces of these sizes arrive, one at each wait; the connection may end early."""
+    """A payload that delivers one chunk of the given sizes at each wait. The connection may end early."""
 
     def __init__(self, data: bytes, pieces: list[int], expected: Expected, *, declares: bool = True) -> None:
         self.size_bytes = len(data) if declares else None
@@ -143,7 +143,7 @@ def test_a_client_that_asks_first_is_refused_before_it_sends() -> None:
 
 @pytest.mark.parametrize("fail_at", range(1, 4))
 def test_a_writer_that_fails_leaves_nothing(world: World, fail_at: int, tmp_path: Path) -> None:
-    """It is begun, filled and committed in a thread; whichever of these fails, the client is told so."""
+    """The blob is created, written and committed in a thread. A failure in any step must reach the client."""
     countdown = Countdown(fail_at, error=SlowDown)
     create = world.storage.create
 
@@ -163,7 +163,7 @@ def test_a_writer_that_fails_leaves_nothing(world: World, fail_at: int, tmp_path
 
 
 def test_whoever_gave_up_before_a_thread_was_free_is_not_read_for() -> None:
-    """Its socket is closed by then, and the descriptor another client's."""
+    """By then the client's socket is closed, and its file descriptor may belong to another client."""
     printed = in_gevent("""
 from bleepstore.core.objects.ingest import receive_body
 from tests.unit.core.objects.test_ingest import MIB, World, arriving, blobs

@@ -1,4 +1,4 @@
-"""What comes from a back end that is not ours to trust is compared with its row."""
+"""Data read from an untrusted backend is verified against its metadata row."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ REF = BlobRef("some blob")
 
 
 class Upstream(MemoryStorage):
-    """Gives what it was told to give, in chunks, as a service does."""
+    """A backend that returns the given data in chunks, like a remote service."""
 
     verifies_reads = True
 

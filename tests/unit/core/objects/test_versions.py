@@ -1,4 +1,4 @@
-"""Changes of a version whose name another object takes meanwhile."""
+"""Changing a version while another object concurrently takes over its name."""
 
 from __future__ import annotations
 

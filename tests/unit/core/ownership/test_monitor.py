@@ -1,4 +1,4 @@
-"""R-34: whose blobs a place holds is known before anything is deleted there."""
+"""R-34: the server verifies which store owns a storage location before it deletes anything there."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ numbers = itertools.count(1)
 
 
 class Server:
-    """One start of a server: metadata, a folder of blobs, and the clock by which its beats are due."""
+    """One run of a server: its metadata, a directory of blobs, and the clock that schedules its heartbeats."""
 
     def __init__(self, metadata: MetadataStore, folder: Path, *, home: str = "here", adopt: str = "", name: str = MAIN):
         self.metadata, self.folder, self.name = metadata, folder, name
@@ -49,7 +49,7 @@ class Server:
         return self.custodian.start().get(self.name)
 
     def put(self, *, is_known: bool = True) -> BlobRef:
-        """A blob, with the object that has it or without one."""
+        """Store a blob. With `is_known`, also publish an object that refers to it."""
         self.storage.open()
         with self.storage.create() as writer:
             writer.write(b"bytes")
@@ -67,7 +67,7 @@ class Server:
             self.custodian.heartbeat()
 
     def refusal(self) -> str | None:
-        self.now_s += 60  # no earlier answer holds
+        self.now_s += 60  # expires any cached result
         return self.custodian.refusal(self.name)
 
     def mark(self) -> dict[str, object]:
@@ -82,7 +82,7 @@ def token_in(refusal: PlaceUnavailable | None) -> str:
 
 @pytest.fixture
 def databases(tmp_path: Path):
-    """Opens a database file, again after the file was exchanged."""
+    """Yield a function that opens a database file, or reopens it after the file has been replaced."""
     opened: dict[str, SqliteStore] = {}
 
     def database(name: str) -> SqliteStore:
@@ -129,7 +129,7 @@ def test_empty_metadata_over_a_filled_place_are_refused(databases, blobs: Path, 
     assert isinstance(refusal, PlaceForeign)
     assert str(before["metadata"]) in refusal.advice
     assert str(blobs) in refusal.advice
-    assert str(blobs) not in refusal.message  # which clients see
+    assert str(blobs) not in refusal.message  # clients see the message
     assert second.refusal() is not None
     assert first.mark() == before
     assert (first.start(), first.refusal()) == (None, None)
@@ -145,14 +145,14 @@ def test_a_token_takes_a_place_over_and_another_one_lets_its_blobs_go(databases,
     adopting = Server(second, blobs, adopt=token)
     assert adopting.start() is None
     assert "does not know" in str(adopting.refusal())
-    again = Server(second, blobs, adopt=token)  # it was left in the configuration
+    again = Server(second, blobs, adopt=token)  # the token was left in the configuration
     assert again.start() is None
     reason = str(again.refusal())
     assert "does not know" in reason
     settling = Server(second, blobs, adopt=reason.rpartition(" ")[2])
     assert (settling.start(), settling.refusal()) == (None, None)
     settling.put()
-    # Who comes back finds out, and does no harm.
+    # If the former owner returns, it detects the takeover and deletes nothing.
     former = Server(databases("a.db"), blobs)
     assert former.start() is None
     assert "other metadata has used the location" in str(former.refusal())
@@ -191,7 +191,7 @@ def test_a_missing_place_is_not_an_empty_one(databases, blobs: Path, tmp_path: P
     blobs.rename(elsewhere)
     assert isinstance(Server(databases("a.db"), blobs).start(), PlaceMissing)
     assert not blobs.exists()
-    blobs.mkdir()  # the mount point
+    blobs.mkdir()  # an empty mount point
     again = Server(databases("a.db"), blobs)
     refusal = again.start()
     assert isinstance(refusal, PlaceMissing)
@@ -201,7 +201,7 @@ def test_a_missing_place_is_not_an_empty_one(databases, blobs: Path, tmp_path: P
     elsewhere.rename(blobs)
     again.later()
     assert again.refusal() is None
-    # The operator may decide that it starts empty.
+    # The operator may decide to start with an empty location.
     shutil.rmtree(blobs)
     token = token_in(Server(databases("a.db"), blobs).start())
     fresh = Server(databases("a.db"), blobs, adopt=token)
@@ -244,13 +244,13 @@ def test_a_place_that_was_filled_from_a_backup_is_ours_whoever_had_it_before(dat
     server.start()
     server.put()
     other = blobs.with_name("other")
-    Server(databases("b.db"), other).start()  # somebody has tried the place
+    Server(databases("b.db"), other).start()  # another store has marked the location
     shutil.copytree(blobs / "blobs", other / "blobs", dirs_exist_ok=True)
     restored = Server(databases("a.db"), other)
     assert (restored.start(), restored.refusal()) == (None, None)
 
 
-# -- metadata that have gone back --------------------------------------------------------------------------------------
+# -- metadata that was rolled back -------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("restarts", [0, 1])
@@ -267,7 +267,7 @@ def test_metadata_restored_from_a_backup_delete_nothing(databases, blobs: Path, 
     server.later()
     databases.close("a.db")
     shutil.copy(tmp_path / "backup.db", tmp_path / "a.db")
-    for _ in range(2):  # it stays so until somebody decides
+    for _ in range(2):  # deletes stay suspended until the operator decides
         restored = Server(databases("a.db"), blobs)
         assert restored.start() is None
         reason = str(restored.refusal())
@@ -277,7 +277,7 @@ def test_metadata_restored_from_a_backup_delete_nothing(databases, blobs: Path, 
 
 
 def test_metadata_from_before_the_first_mark_delete_nothing(databases, blobs: Path, tmp_path: Path) -> None:
-    """An upgrade, a way back with the metadata from before it, and another upgrade."""
+    """The server is upgraded, rolled back together with its metadata, and upgraded again."""
     server = Server(databases("a.db"), blobs)
     server.put()
     databases.close("a.db")
@@ -306,7 +306,7 @@ def test_two_copies_of_one_database_find_each_other_before_either_deletes(
     databases.close("a.db")
     shutil.copy(tmp_path / "a.db", tmp_path / "copy.db")
     first.metadata = databases("a.db")
-    first.custodian._metadata = first.custodian._markers._metadata = first.metadata  # the same process goes on
+    first.custodian._metadata = first.custodian._markers._metadata = first.metadata  # the same process continues
     second = Server(databases("copy.db"), blobs, home="two")
     assert second.start() is None
     assert "may still be running" in str(second.refusal())
@@ -387,7 +387,7 @@ SCENES = (over_a_foreign_place, with_metadata_in_memory, with_older_metadata, be
 @pytest.mark.parametrize("scene", SCENES)
 @pytest.mark.parametrize("is_trusting", [False, True])
 def test_the_custodian_is_what_saves_the_blob(databases, blobs: Path, tmp_path: Path, scene, is_trusting: bool) -> None:
-    """The mutant trusts every place: there the sweep takes the blob for an orphan."""
+    """The mutant trusts every storage location, so its sweep mistakes the blob for an orphan."""
     server, blob = scene(databases, blobs, tmp_path)
     server.start()
     custody = OpenDeleteGate() if is_trusting else server.custodian
@@ -395,7 +395,7 @@ def test_the_custodian_is_what_saves_the_blob(databases, blobs: Path, tmp_path: 
     store = Store(server.metadata, server.storage, lambda: now_ms, Limits(), custody=custody)
     store = dataclasses.replace(store, monotonic=lambda: now_ms / 1_000)
     for _ in range(4):
-        with contextlib.suppress(S3Error):  # where nothing may be deleted the sweep says so
+        with contextlib.suppress(S3Error):  # the sweep raises if deletes are suspended
             Sweeper(store, "test").run_once()
         now_ms += 3_000_000
     assert [each.ref for each in server.storage.scan(1 << 60)] == ([] if is_trusting else [blob])

@@ -1,6 +1,6 @@
-"""R-34: metadata that went back in time are noticed in an engine that reports no progress, and only then.
+"""R-34: a rollback of the metadata is detected, without false alarms, in an engine that reports no progress.
 
-The engine is the one of JSON Lines, whose files are copied as a dump. It plays a database server where a test says so.
+The tests use the JSON Lines engine and copy its files to make a dump. In some tests it stands in for a database server.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from tests.unit.core.ownership.test_monitor import OWNER, Server, token_in
 
 
 class Database:
-    """A keyspace that can be dumped and restored below the stores that use it."""
+    """A keyspace that can be dumped and restored while stores are using it."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -36,7 +36,7 @@ class Database:
         self.keyspace = self._open()
 
     def connect(self) -> KeyValueStore:
-        """Return the store of one more process."""
+        """Return a store for another simulated process."""
         store = KeyValueStore(self.keyspace, inline_max_bytes=100)
         store.is_remote = True
         self._stores.append(store)
@@ -46,7 +46,7 @@ class Database:
         shutil.copytree(self._folder / "live", self._folder / name)
 
     def restore(self, name: str | None) -> None:
-        """None empties the database."""
+        """Restore the named dump, or empty the database if `name` is None."""
         self.keyspace.close()
         shutil.rmtree(self._folder / "live")
         if name is not None:
@@ -80,7 +80,7 @@ def started(database: Database, blobs: Path, **options: str) -> Server:
 
 
 def test_a_start_notices_a_restored_dump_until_the_operator_decides(database: Database, blobs: Path) -> None:
-    """Fails if marks carry no count."""
+    """Fails if ownership markers carry no counter."""
     server = started(database, blobs)
     server.later(HEARTBEATS_MIN + 1)
     database.dump("night")
@@ -94,7 +94,7 @@ def test_a_start_notices_a_restored_dump_until_the_operator_decides(database: Da
 
 
 def test_restored_metadata_do_not_catch_up_with_a_place_that_was_away(database: Database, blobs: Path) -> None:
-    """Fails with one count for all sessions."""
+    """Fails if all sessions share one counter."""
     server = started(database, blobs)
     server.put()
     database.dump("night")
@@ -112,7 +112,7 @@ def test_restored_metadata_do_not_catch_up_with_a_place_that_was_away(database: 
 
 
 def test_running_servers_notice_a_loss_that_no_mark_has_seen(database: Database, blobs: Path) -> None:
-    """Fails if a permission to delete outlasts the restore, or if processes do not remember the count."""
+    """Fails if a permission to delete survives the restore, or if processes do not keep the counter in memory."""
     servers = [started(database, blobs) for _ in range(2)]
     database.dump("replica")
     for server in servers * 2:
@@ -127,7 +127,7 @@ def test_running_servers_notice_a_loss_that_no_mark_has_seen(database: Database,
 
 
 def test_a_new_worker_notices_a_restore_by_the_mark(database: Database, blobs: Path) -> None:
-    """Fails if a beat overwrites the mark without comparing it."""
+    """Fails if a heartbeat overwrites the ownership marker without comparing it."""
     server = started(database, blobs)
     database.dump("night")
     server.later()
@@ -139,7 +139,7 @@ def test_a_new_worker_notices_a_restore_by_the_mark(database: Database, blobs: P
 
 
 def test_a_second_restore_is_noticed_although_its_dump_is_newer(database: Database, blobs: Path) -> None:
-    """What was written between the two is lost too. Fails if the first restore begins no session."""
+    """The writes between the two restores are lost too. Fails if the first restore does not start a new session."""
     server = started(database, blobs)
     database.dump("night")
     server.later(10)
@@ -153,7 +153,7 @@ def test_a_second_restore_is_noticed_although_its_dump_is_newer(database: Databa
 
 
 def test_servers_that_come_and_go_raise_no_alarm(database: Database, blobs: Path) -> None:
-    """Fails if a session that has made room for others is taken for a lost one."""
+    """Fails if a session that was evicted to make room for others is mistaken for a lost one."""
     first = started(database, blobs)
     first.custodian.tick()
     for number in range(SESSIONS_MAX + 1):
@@ -192,7 +192,7 @@ def test_imported_metadata_may_delete_if_they_know_every_blob(
     assert (new.refusal() is None) == is_complete
 
 
-# -- ids that are given out again --------------------------------------------------------------------------------------
+# -- reused ids --------------------------------------------------------------------------------------------------------
 
 
 def put(store: MetadataStore, bucket: str, key: str) -> None:
@@ -217,7 +217,10 @@ def test_a_remembered_id_does_not_lead_into_another_bucket(database: Database, u
 
 
 def test_sequences_of_a_lost_bucket_are_not_used_in_its_successor(database: Database) -> None:
-    """Two versions with one sequence would share their inline bytes. Fails if a block does not name its bucket."""
+    """Two versions with the same sequence number would share their inline data.
+
+    Fails if a reserved block of sequence numbers does not name its bucket.
+    """
     one, other = database.connect(), database.connect()
     one.create_bucket(NewBucket("scratch", OWNER, "", 0), "1")
     put(one, "scratch", "k")
@@ -228,13 +231,16 @@ def test_sequences_of_a_lost_bucket_are_not_used_in_its_successor(database: Data
     assert other.look_up("payroll", "b", inline=True).version.content.inline == b"payroll/b"
 
 
-# -- a disk each -------------------------------------------------------------------------------------------------------
+# -- one disk per server -----------------------------------------------------------------------------------------------
 
 
 def beside(
     running: Server | None, database: Database, folder: Path, location: Path, adopt: str = ""
 ) -> OwnershipMonitor:
-    """Return the custodian of a starting server. Whenever it waits, the running server does its background work."""
+    """Return the ownership monitor of a starting server.
+
+    Whenever the monitor waits, the running server does its background work.
+    """
     custodian = OwnershipMonitor(database.connect(), adopt=adopt, sleep=lambda _: running and running.custodian.tick())
     custodian.add(MAIN, LocalStorage(str(folder)), str(location))
     return custodian
@@ -245,7 +251,7 @@ def beside(
 def test_a_disk_of_its_own_is_refused_beside_a_running_server(
     database: Database, blobs: Path, has_blobs: bool, is_same_path: bool
 ) -> None:
-    """Fails if a start does not look for running servers."""
+    """Fails if a starting server does not check for running servers."""
     first, own = started(database, blobs), blobs.with_name("own")
     if has_blobs:
         first.put()
@@ -278,7 +284,7 @@ def test_a_lost_folder_is_replaced_with_the_token_while_other_servers_wait_for_i
 
 
 def test_servers_start_one_after_the_other(database: Database, blobs: Path) -> None:
-    """Fails without the lease: then each of two first starts takes its own disk."""
+    """Fails without the lease, because two servers that start for the first time would each claim their own disk."""
     waits = []
     second = OwnershipMonitor(database.connect(), now_ms=lambda: 0, sleep=waits.append)
     with peers.Peers(database.connect(), lambda: 0, waits.append):

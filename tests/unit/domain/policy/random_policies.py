@@ -1,4 +1,4 @@
-"""Policies and requests at random, from few words, so that they often have something to do with each other."""
+"""Random policies and requests, drawn from a small vocabulary so that they often match each other."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ STRINGS = [
     "StringNotLike", "ArnLike", "ArnNotEquals", "BinaryEquals",
 ]  # fmt: skip
 COMPARISONS = [*COMPARED, "NotEquals"]
-# (operators, keys, values of the policy, values of a request)
+# (operators, keys, values in the policy, values in a request)
 CONDITIONS: list[tuple[list[str], list[str], list[Any], list[str]]] = [
     (STRINGS, ["aws:Referer", "s3:RequestObjectTagKeys", "s3:prefix"], WORDS, WORDS),
     (["IpAddress", "NotIpAddress"], ["aws:SourceIp"], NETWORKS, ADDRESSES),
@@ -46,7 +46,7 @@ def document(random: Random) -> dict[str, Any]:
 
 
 def values(random: Random) -> dict[str, tuple[str, ...]]:
-    """Of a request: by the condition keys in lower case."""
+    """Return random condition values for a request, keyed by the lower-case condition key."""
     known = {"aws:username": random.choice([("alice",), ("*",), ("a", "b")])}
     for _, keys, _, given in CONDITIONS:
         known |= {key.lower(): tuple(random.choices(given, k=1 + ("Keys" in key))) for key in keys}

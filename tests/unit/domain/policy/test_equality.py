@@ -1,7 +1,11 @@
-"""Compiled policies say what their text says, whoever asks for what; and of many keys together what they say of each.
+"""Compiled policies agree with the reference evaluator, and give the same results for a batch of keys as for each key.
 
-Seen to fail: with a star that matches one character at least, with networks of one address, with a negated operator that one
-value satisfies, and with a permission to read an object that is not there.
+The tests fail with each of these faults:
+
+* A star matches at least one character.
+* A network contains only one address.
+* A single value satisfies a negated operator.
+* Permission is granted to read an object that does not exist.
 """
 
 from __future__ import annotations
@@ -23,7 +27,7 @@ some_policies = pytest.mark.parametrize("policies", [500, pytest.param(3_000, ma
 
 
 class Asked(dict[str, tuple[str, ...]]):
-    """A request's values of condition keys."""
+    """The values of a request's condition keys."""
 
     def policy_value(self, name: str, version: Version | None = None) -> tuple[str, ...] | None:
         return self.get(name.lower())

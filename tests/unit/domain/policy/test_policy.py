@@ -1,4 +1,4 @@
-"""Bucket policies: what is refused as not understood, and what the rest says to a request."""
+"""Bucket policies: which documents are rejected as invalid, and how valid ones decide a request."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def verdict(
 
 
 def allowed(**changes: Any) -> Verdict:
-    """What the statement that allows reading says, with other elements."""
+    """Return the verdict of the statement that allows reading, with some of its elements replaced."""
     asked = {name: changes.pop(name) for name in ("who", "action", "resource", "values", "version") if name in changes}
     return verdict({**ALLOW, **changes}, **asked)
 
@@ -57,7 +57,7 @@ def holds(condition: dict[str, Any], **values: str | tuple[str, ...]) -> bool:
     return allowed(Condition=condition, values=keyed) is Verdict.ALLOWED
 
 
-# -- what is refused ---------------------------------------------------------------------------------------------
+# -- rejected policies -------------------------------------------------------------------------------------------
 
 
 def without(name: str) -> dict[str, Any]:
@@ -148,7 +148,7 @@ def test_what_is_understood_is_kept_as_it_was_written(changes: dict[str, Any]) -
 
 
 def test_every_action_of_the_server_can_be_named() -> None:
-    """An operation that no policy could name could not be given to anybody."""
+    """An operation that no policy can name could not be granted to anyone."""
     rules = [rule for blueprint in BLUEPRINTS for rule in blueprint.rules if rule.level is not Level.SERVICE]
     actions = {action for rule in rules for action in (rule.action, rule.version_action) if action}
     assert actions <= ON_BUCKETS | ON_OBJECTS
@@ -161,7 +161,7 @@ def test_every_action_of_the_server_can_be_named() -> None:
     assert named == {("DeleteObjects", False), ("PostObject", False), ("DownloadListedObjects", False)}
 
 
-# -- what is said ------------------------------------------------------------------------------------------------
+# -- verdicts ----------------------------------------------------------------------------------------------------
 
 
 def test_a_statement_that_denies_wins_in_any_order() -> None:
@@ -194,7 +194,7 @@ def test_who_is_meant(principal: Any, covered: set[Principal]) -> None:
     "arn", ["arn:aws:iam::123456789012:role/bob", "arn:aws:sts::123456789012:assumed-role/Admin/bob"]
 )
 def test_a_role_in_a_stored_policy_is_nobody(arn: str) -> None:
-    """New policies that name one are refused."""
+    """New policies that name a role are rejected."""
     stored = load(document({**ALLOW, "Principal": {"AWS": arn}}))
     assert {stored.verdict(who, "s3:GetObject", "b/k", no_values) for who in (BOB, ROOT, ANONYMOUS)} == {Verdict.SILENT}
 
@@ -227,7 +227,7 @@ def test_variables_are_values_and_no_wildcards() -> None:
     assert allowed(**home, resource="b/home/alice/k", values={"aws:username": "*"}) is Verdict.SILENT
     assert allowed(**home, resource="b/home//k") is Verdict.SILENT
     assert allowed(**home, resource="b/home/bob/k", values={"aws:username": ("bob", "alice")}) is Verdict.SILENT
-    # The older version of the language has none.
+    # The older version of the policy language has no variables.
     assert (
         allowed(**home, resource="b/home/bob/k", values={"aws:username": "bob"}, version="2008-10-17") is Verdict.SILENT
     )
@@ -243,7 +243,7 @@ def test_patterns_match_as_regular_expressions_would() -> None:
         text = "".join(random.choices("ab.", k=random.randrange(7)))
         expected = re.fullmatch(re.escape(pattern).replace(r"\*", ".*").replace(r"\?", "."), text) is not None
         assert Pattern(pattern).matches(text, lambda _: None) == expected, (pattern, text)
-        # A long text is searched in another way.
+        # Long strings are matched by a different algorithm.
         assert Pattern(f"-*{pattern}").matches("-" * SEARCHED_MAX_CHARS + text, lambda _: None) == (
             re.search(re.escape(pattern).replace(r"\*", ".*").replace(r"\?", ".") + "$", "-" * 9 + text) is not None
         ), (pattern, text)
@@ -281,7 +281,7 @@ def test_the_longest_policies_answer_a_long_key_and_a_long_header(changes: dict[
 
 
 def test_policies_are_kept_by_their_length(monkeypatch: pytest.MonkeyPatch) -> None:
-    """As many as there is room for, those that were asked for last."""
+    """The cache keeps as many of the most recently used policies as fit."""
     texts = [document({**ALLOW, "Sid": f"{number}" * 4_000}) for number in range(6)]
     monkeypatch.setattr(policy_reading, "LOADED_MAX_BYTES", 3 * len(texts[0]))
     first = load(texts[0])

@@ -1,4 +1,4 @@
-"""Cosmos DB's rules: a procedure conflicts only in documents that it writes, and requests are throttled and limited."""
+"""Cosmos DB's rules: a procedure conflicts only on documents that it writes, and requests are throttled and limited."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ Control = Callable[[str], bool]
 
 @pytest.fixture
 def service(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Keyspace, Control]]:
-    """The engine, and a function that sends a command to the double."""
+    """Yield the engine, and a function that sends a command to the test double."""
     with emulators.cosmos() as place:
         url = place.partition("/;")[0].removeprefix("AccountEndpoint=")
         with closing(cosmos(url)) as keyspace:

@@ -1,4 +1,4 @@
-"""Engines whose database is killed, away, frozen, or loses what it acknowledges."""
+"""Engines whose database server is killed, unavailable or frozen, or loses acknowledged writes."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def keyspace_of(server: Database, place: str = "", *, requires_persistence: bool
 
 @pytest.mark.usefixtures("patient")
 def test_each_commit_happens_once_while_the_database_is_killed(server: Database) -> None:
-    """R-02: the answers of some commits are lost, and what became of them is found out."""
+    """R-02: the replies to some commits are lost, and the engine determines whether those commits were applied."""
     keyspace, done, is_over = keyspace_of(server), [0], threading.Event()
     keyspace.prepare()
 
@@ -67,7 +67,8 @@ def test_each_commit_happens_once_while_the_database_is_killed(server: Database)
         while not is_over.is_set():
             try:
                 count()
-            except (MetadataUnavailable, Conflict):  # a conflict: the commit whose answer was lost has not happened
+            # A conflict means that the commit whose reply was lost was not applied.
+            except (MetadataUnavailable, Conflict):
                 let_pass(0.001)
 
     thread = threading.Thread(target=count_on, daemon=True)
@@ -113,7 +114,7 @@ def test_a_database_that_is_away_is_said_at_once_and_used_again(server: Database
 @pytest.mark.full
 @pytest.mark.parametrize("server", [Redis, Postgres], indirect=True)
 def test_a_frozen_database_is_not_waited_for_without_end(server: Database) -> None:
-    """The commit is in the database's socket and may still happen, so it must not be called refused (I9)."""
+    """The commit is in the database's socket and may still be applied, so it must not be reported as rejected (I9)."""
     with closing(keyspace_of(server)) as writer, closing(keyspace_of(server)) as reader, ThreadPoolExecutor(3) as pool:
         writer.prepare()
         writer.commit(S, Batch({}, {b"a": b"1"}))
@@ -156,7 +157,7 @@ def test_a_connection_in_use_is_closed_when_it_returns_to_a_closed_pool(server: 
 @pytest.mark.parametrize("server", [POSTGRES], indirect=True)
 @pytest.mark.usefixtures("patient")
 def test_a_server_starts_while_pg_dump_reads_the_table(server: Database) -> None:
-    """A start that waited for this lock would also hold up all running servers, which queue behind it."""
+    """If a starting server waited for this lock, all running servers would queue behind it."""
     with closing(keyspace_of(server)) as keyspace, ThreadPoolExecutor(1) as pool:
         keyspace.prepare()
         with require_python("psycopg").connect(server.url) as dump:
@@ -167,7 +168,7 @@ def test_a_server_starts_while_pg_dump_reads_the_table(server: Database) -> None
 @pytest.mark.parametrize("server", [POSTGRES], indirect=True)
 @pytest.mark.usefixtures("patient")
 def test_a_bucket_that_the_statistics_do_not_know_is_not_scanned_for_a_key(server: Database) -> None:
-    """The planner takes such a bucket for empty, until a tenth of the whole table has changed."""
+    """The planner assumes that such a bucket is empty until a tenth of the whole table has changed."""
     from bleepstore.metadata.engines.postgres import PostgresKeyspace
 
     fill = "INSERT INTO bleepstore.rows SELECT %s, ('k' || n)::bytea, '', 1 FROM generate_series(1, %s::int) AS n"
@@ -175,7 +176,7 @@ def test_a_bucket_that_the_statistics_do_not_know_is_not_scanned_for_a_key(serve
     with closing(PostgresKeyspace(server.url, connections_max=1)) as keyspace:
         keyspace.prepare()
         with keyspace._pool.connection() as connection:
-            session = connection.raw  # the only one, so the keyspace goes on using it
+            session = connection.raw  # the pool's only connection, so the keyspace keeps using it
         session.execute(fill, (b"known", 50_000))
         session.execute("ANALYZE bleepstore.rows")
         with session.transaction():

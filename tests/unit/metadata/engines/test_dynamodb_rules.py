@@ -35,7 +35,7 @@ _tables = count()
 
 
 class Table:
-    """A fresh table, and what a test does to the record of the bucket in scope S."""
+    """A new table, with helpers that manipulate the record of the bucket in scope S."""
 
     def __init__(self, url: str) -> None:
         self.keyspace = DynamoKeyspace(f"table-{next(_tables)}", "us-east-1", url)
@@ -54,7 +54,7 @@ class Table:
 
     @contextmanager
     def running(self, change: Callable[[], object]) -> Iterator[None]:
-        """Keep the first transaction of a change from ending."""
+        """Start a change, and keep its first transaction in progress for the duration of the block."""
         self.control("hold")
         with ThreadPoolExecutor(1) as pool:
             held = pool.submit(change)
@@ -99,7 +99,8 @@ def table(url: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Table]:
 
 
 def test_puts_with_different_counters_do_not_cancel_each_other(table: Table, monkeypatch: pytest.MonkeyPatch) -> None:
-    lift(monkeypatch, plumbing, "SEQUENCES_S")  # so the transaction that is held is no reservation
+    # Ensure that the held transaction is not a reservation of sequence numbers.
+    lift(monkeypatch, plumbing, "SEQUENCES_S")
     scene = table.scene
     bucket = scene.bucket()
     scene.put(bucket, "first", inline(b""))
@@ -112,7 +113,7 @@ def test_puts_with_different_counters_do_not_cancel_each_other(table: Table, mon
 
 @pytest.mark.parametrize("record", [b"changed", None])
 def test_a_change_of_the_record_fails_the_commits_that_have_read_it(table: Table, record: bytes | None) -> None:
-    """I3, whichever guard they check."""
+    """I3: this applies whichever guard item a commit checks."""
     table.begun(BUCKET).commit()
     late = [table.begun(b"k%d" % number) for number in range(len(guards.GUARDS))]
     table.begun(BUCKET, record).commit()

@@ -1,6 +1,6 @@
-"""I9: only errors on an engine's list mean that a commit was refused, because the bytes of a refused write are deleted.
+"""I9: a commit counts as rejected only for errors on the engine's list, because a rejected write's blob is deleted.
 
-The services of the clouds have their cases in test_lost_replies.py, and SQLite in tests/unit/metadata/sqlite/test_group_commit.py.
+test_lost_replies.py covers the cloud services, and tests/unit/metadata/sqlite/test_group_commit.py covers SQLite.
 """
 
 from __future__ import annotations
@@ -40,9 +40,10 @@ ONE = Batch({}, {b"key": b"value"})
 class TestPostgres:
     @pytest.mark.parametrize("error", ["EIO", "ENOSPC"])
     def test_a_commit_that_recovery_replays_is_not_refused(self, server: Database, error: str) -> None:  # noqa: F811
-        """A failed fsync of the log is a PANIC with the code 58030 or 53100, after the commit was written to it.
+        """A failed fsync of the log causes a PANIC with code 58030 or 53100, after the commit was written to the log.
 
-        Fails if every error but a lost connection counts as a refusal, and with ENOSPC if the severity is ignored.
+        Fails if every error other than a lost connection counts as a rejection. The ENOSPC case also fails if the
+        severity is ignored.
         """
         with closing(keyspace_of(server)) as keyspace, require_python(Postgres.package).connect(server.url) as admin:
             keyspace.prepare()
@@ -78,7 +79,10 @@ class TestPostgres:
 @pytest.mark.parametrize("server", [Redis], indirect=True)
 class TestRedis:
     def test_a_script_that_fails_after_a_write_is_unknown(self, server: Database) -> None:  # noqa: F811
-        """Redis does not undo it. Fails if every error that Redis sends counts as a refusal, or without the mark "begun"."""
+        """Redis does not roll back the script's earlier writes.
+
+        Fails if every error from Redis counts as a rejection, or if the "begun" marker is removed.
+        """
         with closing(keyspace_of(server)) as keyspace, require_python(Redis.package).from_url(server.url) as admin:
             admin.execute_command("ACL", "SETUSER", "default", "-hdel")
             with pytest.raises(OutcomeUnknown):
@@ -101,13 +105,14 @@ class TestRqlite:
         lift(monkeypatch, rqlite_client, "DEADLINE_S")
         set_default(monkeypatch, RqliteClient._send, "wait_max_s", NEVER_S)
         with Rqlite.running(tmp_path) as node, FaultProxy(node.url) as proxy:
-            proxy.add(Fault(answer(503), contains=("/nodes",), times=ALWAYS))  # it would tell the way around the proxy
+            # Node discovery would let the client bypass the proxy.
+            proxy.add(Fault(answer(503), contains=("/nodes",), times=ALWAYS))
             with closing(RqliteStore(RqliteClient([proxy.url]))) as store:
                 store.migrate()
                 yield Scene(store), proxy
 
     def test_a_refusal_after_an_attempt_without_answer_is_unknown(self, behind: tuple[Scene, FaultProxy]) -> None:
-        """The first attempt may arrive later, when its condition holds. Fails if `is_in_doubt` is ignored."""
+        """The first attempt may arrive later, when its condition is true. Fails if `is_in_doubt` is ignored."""
         scene, proxy = behind
         bucket, if_absent = scene.bucket(), Condition(if_none_match_any=True)
         scene.put(bucket, "k")
@@ -118,7 +123,7 @@ class TestRqlite:
             scene.put(bucket, "k", condition=if_absent)
 
     def test_an_error_that_proves_no_rollback_is_unknown(self, behind: tuple[Scene, FaultProxy]) -> None:
-        """Fails if every error of a statement counts as a refusal."""
+        """Fails if every error from a statement counts as a rejection."""
         scene, proxy = behind
         bucket = scene.bucket()
         only_on_this_node = [{}, {"error": "database or disk is full"}]

@@ -1,4 +1,4 @@
-"""The local engine's files: torn ends, damage, compaction, full disks, and a second process."""
+"""The local engine's files: torn last lines, damage, compaction, full disks, and a second process."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def files(folder: Path) -> list[Path]:
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    """A folder with three commits."""
+    """Return a directory that contains three commits."""
     keyspace = opened(tmp_path / "lines")
     for name in ("a", "b", "c"):
         put(keyspace, **{name: b"\x00\xff\n" + name.encode()})
@@ -49,7 +49,7 @@ def folder(tmp_path: Path) -> Path:
 
 @pytest.mark.parametrize("cut_bytes", [2, 20, 40])
 def test_a_torn_last_line_is_cut_off_and_writing_goes_on(folder: Path, cut_bytes: int) -> None:
-    """R-02: the commit of a line that is not whole was never acknowledged."""
+    """R-02: an incomplete line belongs to a commit that was never acknowledged."""
     (file,) = files(folder)
     os.truncate(file, file.stat().st_size - cut_bytes)
     keyspace = opened(folder)
@@ -117,7 +117,10 @@ def test_compaction_keeps_what_is_there_and_drops_the_rest(tmp_path: Path) -> No
 
 
 def test_files_stay_in_order_when_the_newest_commits_were_deletions(tmp_path: Path) -> None:
-    """What is left after a compaction may be older than the file's name. New files have to come behind it all the same."""
+    """The rows that survive a compaction may be older than the file's name implies.
+
+    New files must still sort after the compacted file.
+    """
     for number in range(12):
         keyspace = opened(tmp_path, compact_min_bytes=1_000)
         put(keyspace, **{f"keep{number}": b"x"})
@@ -160,7 +163,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 def fill(keyspace: LinesKeyspace) -> set[bytes]:
-    """Write until a refusal; the keys that were acknowledged."""
+    """Write until a write is rejected, and return the acknowledged keys."""
     acknowledged: set[bytes] = set()
     for number in range(1_000):
         try:
@@ -173,7 +176,7 @@ def fill(keyspace: LinesKeyspace) -> set[bytes]:
 
 @pytest.mark.full
 def test_a_full_disk_refuses_writes_until_there_is_room(small_disk: Path) -> None:
-    """R-11: what was acknowledged is there, reads go on, and no restart is needed."""
+    """R-11: acknowledged writes survive, reads continue, and no restart is needed."""
     keyspace = opened(small_disk / "lines")
     (small_disk / "others").write_bytes(bytes(300_000))
     acknowledged = fill(keyspace)

@@ -1,4 +1,4 @@
-"""Engines that are services, where some answers are lost and some requests never arrive."""
+"""Engines backed by a network service, when some replies are lost and some requests never arrive."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ UNLISTED = {
 
 
 def done_but(status: int, body: bytes) -> Action:
-    """The service does it, and this is the answer."""
+    """Return a proxy action that forwards the request to the service but replaces its response with this one."""
 
     def act(exchange: Exchange) -> None:
         exchange.rest = exchange.body()
@@ -77,14 +77,14 @@ def done_but(status: int, body: bytes) -> Action:
 
 @pytest.fixture(scope="module", params=[pytest.param(name, marks=pytest.mark.full) for name in ENGINES])
 def service(request: pytest.FixtureRequest) -> Iterator[tuple[str, str]]:
-    """The name of an engine, and the URL of its emulator."""
+    """Yield the name of an engine and the URL of its emulator."""
     with getattr(emulators, request.param)() as place:
         yield request.param, place.partition(";")[0].removeprefix("AccountEndpoint=").rstrip("/")
 
 
 @pytest.fixture
 def behind(service: tuple[str, str]) -> Iterator[tuple[Keyspace, FaultProxy]]:
-    """An engine, and the proxy between it and its service."""
+    """Yield an engine and the proxy between it and its service."""
     name, url = service
     with FaultProxy(url) as proxy:
         keyspace = ENGINES[name](proxy.url)
@@ -104,7 +104,7 @@ def test_each_commit_happens_once(behind: tuple[Keyspace, FaultProxy]) -> None:
             assert int(entry.value if entry else 0) == done
             keyspace.commit(S, Batch({b"n": entry.token if entry else None}, {b"n": b"%d" % (done + 1)}))
         except (Conflict, MetadataUnavailable):
-            continue  # it has not happened
+            continue  # the commit was not applied
         done += 1
     assert fault.met > COMMITS
 
@@ -116,7 +116,7 @@ def test_a_service_that_does_not_answer_is_reported(behind: tuple[Keyspace, Faul
 
 
 def test_a_refusal_after_a_lost_answer_is_not_taken_for_the_outcome(behind: tuple[Keyspace, FaultProxy]) -> None:
-    """I9: the bytes of a refused write are deleted, and this one has happened."""
+    """I9: the blob of a rejected write is deleted, but this write was applied."""
     keyspace, proxy = behind
     proxy.add(Fault(swallow, method="POST"))
     throttled = proxy.add(Fault(THROTTLED[keyspace.name], method="POST", times=5))
@@ -126,7 +126,7 @@ def test_a_refusal_after_a_lost_answer_is_not_taken_for_the_outcome(behind: tupl
 
 
 def test_an_error_that_is_not_listed_is_no_refusal(behind: tuple[Keyspace, FaultProxy]) -> None:
-    """I9. Fails on DynamoDB and Firestore if every status below 500 counts as a refusal."""
+    """I9. Fails on DynamoDB and Firestore if every status below 500 counts as a rejection."""
     keyspace, proxy = behind
     proxy.add(Fault(done_but(*UNLISTED[keyspace.name]), method="POST"))
     keyspace.commit(S, Batch({b"unlisted": None}, {b"unlisted": b"1"}))
@@ -134,7 +134,7 @@ def test_an_error_that_is_not_listed_is_no_refusal(behind: tuple[Keyspace, Fault
 
 
 def test_a_refusal_of_the_drivers_own_retry_is_not_the_outcome(behind: tuple[Keyspace, FaultProxy]) -> None:
-    """I9: the SDK of Cosmos DB sends a write again after 503. Fails there if `_Attempts` is not asked."""
+    """I9: the Cosmos DB SDK resends a write after a 503. Fails on Cosmos DB if `_Attempts` is not consulted."""
     keyspace, proxy = behind
     proxy.add(Fault(done_but(503, b"{}"), method="POST"))
     proxy.add(Fault(answer(403, b"{}", JSON), method="POST"))
@@ -147,7 +147,10 @@ def test_a_refusal_of_the_drivers_own_retry_is_not_the_outcome(behind: tuple[Key
 def test_only_a_changed_token_proves_that_dynamodb_will_not_apply_a_lost_commit(
     token: str | None, raised: type[Exception]
 ) -> None:
-    """A key that is in the way may be deleted before the first attempt arrives. Fails if any failed check counts."""
+    """A conflicting key may be deleted before the first attempt arrives.
+
+    Fails if any failed check counts as proof.
+    """
     failed = {"__type": "TransactionCanceledException", "CancellationReasons": [{"Code": "ConditionalCheckFailed"}]}
     with FaultProxy(f"http://127.0.0.1:{free_port()}") as proxy, closing(dynamodb(proxy.url)) as keyspace:
         proxy.add(Fault(answer(504)))
@@ -182,7 +185,8 @@ def test_rqlite_never_calls_a_commit_refused_whose_answer_was_lost(tmp_path: Pat
         scene = Scene(RqliteStore(RqliteClient([proxy.url])))
         scene.store.migrate()
         bucket = scene.bucket()
-        proxy.add(Fault(answer(503), contains=("/nodes",), times=ALWAYS))  # it would tell the way around the proxy
+        # Node discovery would let the client bypass the proxy.
+        proxy.add(Fault(answer(503), contains=("/nodes",), times=ALWAYS))
         proxy.add(Fault(swallow, contains=("/db/execute",)))
         proxy.add(Fault(answer(401), contains=(refused,)))
         with pytest.raises(OutcomeUnknown):

@@ -1,4 +1,4 @@
-"""What deleted buckets leave of their annotations in a keyspace."""
+"""Cleaning up the annotations of deleted buckets in a keyspace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""PostgreSQL while its synchronous standby is away: commits wait in the server, whatever their clients do."""
+"""PostgreSQL with an unavailable synchronous standby: commits wait in the server, whatever their clients do."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ CONNECTIONS_MAX, WRITERS_MAX = 4, 3
 
 
 class Admin:
-    """Each statement has a connection of its own, which has the newest settings."""
+    """Runs each statement on a new connection, so that it sees the latest settings."""
 
     def __init__(self, url: str) -> None:
         self.url = url
@@ -43,10 +43,10 @@ class Admin:
         self.run(f"ALTER SYSTEM SET synchronous_standby_names = '{name}'")
         self.run("SELECT pg_reload_conf()")
         wait_until(lambda: self.run("SHOW synchronous_standby_names") == [(name,)], "the setting")
-        self.run("CHECKPOINT")  # the process that does it also puts the setting into force
+        self.run("CHECKPOINT")  # the checkpointer process also applies the setting
 
     def waiting(self) -> dict[int, int]:
-        """Return the client's port of each backend that waits for the standby, by process id."""
+        """Return the client port of each PostgreSQL process that waits for the standby, keyed by process id."""
         return dict(self.run("SELECT pid, client_port FROM pg_stat_activity WHERE wait_event = 'SyncRep'"))
 
     def connections(self) -> int:
@@ -76,7 +76,7 @@ def keyspace(admin: Admin) -> Iterator[Keyspace]:
 
 
 def cut(port: int) -> None:
-    """End this process's connection from a port, as its timeout would."""
+    """Shut down this process's connection from the given port, as a timeout would."""
     for name in os.listdir("/proc/self/fd"):
         with suppress(OSError):
             if os.readlink(f"/proc/self/fd/{name}").startswith("socket:"):
@@ -88,7 +88,7 @@ def cut(port: int) -> None:
 def test_abandoned_commits_count_as_connections_and_reads_go_on(
     admin: Admin, keyspace: Keyspace, threads: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The second round fails if the backends of the first still count after they have ended."""
+    """The second round fails if the first round's PostgreSQL processes still count after they have exited."""
     monkeypatch.setattr(f"{ENGINE}.UNKNOWN_MAX_S", 0.2)
     for _ in range(2):
         admin.require_standby("away")
@@ -137,7 +137,7 @@ def test_another_server_adds_no_commit_to_those_that_wait(
 def test_a_commit_whose_wait_was_ended_is_acknowledged_only_with_the_standby(
     admin: Admin, keyspace: Keyspace, threads: ThreadPoolExecutor, function: str
 ) -> None:
-    """I9: the primary shows such a commit at once, and a failover would lose it."""
+    """I9: such a commit is visible on the primary at once, but a failover would lose it."""
     admin.require_standby("away")
     commit = threads.submit(keyspace.commit, S, Batch({b"key": None}, {b"key": b""}))
     (pid,) = wait_until(admin.waiting, "the commit to wait")

@@ -1,4 +1,4 @@
-"""Redis after FAILOVER: the old primary keeps its connections, and the address leads to the new one."""
+"""Redis after FAILOVER: the old primary keeps its connections, while the address points to the new primary."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ S = b"scope"
 
 
 class Pair:
-    """A primary and its replica. `address` is a link to the socket of one, and moves as a DNS name would."""
+    """A primary and its replica. `address` is a symlink to the socket of either, and is repointed like a DNS name."""
 
     def __init__(self, folder: Path, stack: ExitStack) -> None:
         self.address = folder / "address"
@@ -37,7 +37,7 @@ class Pair:
         self.address.symlink_to(f"{name}/socket")
 
     def fail_over(self) -> None:
-        """Afterwards the old primary gets no more changes, as a replica that lags."""
+        """Fail over to the replica. The old primary then receives no more changes, like a lagging replica."""
         self.old.execute_command("FAILOVER")
         wait_until(lambda: self.old.info()["master_failover_state"] == "no-failover", "the failover")
         assert self.new.info()["role"] == "master"
@@ -68,7 +68,7 @@ def pair(monkeypatch: pytest.MonkeyPatch) -> Iterator[Pair]:
 
 @pytest.fixture
 def keyspace(pair: Pair) -> Iterator[Keyspace]:
-    """One whose connections lead to the old primary."""
+    """Yield a keyspace that is still connected to the old primary."""
     with closing(pair.keyspace()) as keyspace:
         keyspace.commit(S, Batch({}, {b"key": b"old"}))
         assert keyspace.check().ok

@@ -1,4 +1,4 @@
-"""Users of Redis' ACL: the commands that the manual lists are enough."""
+"""Redis ACL users: the commands listed in the manual are sufficient for the engine."""
 
 from __future__ import annotations
 

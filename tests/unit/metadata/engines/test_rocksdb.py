@@ -36,7 +36,7 @@ def opened(folder: Path) -> Keyspace:
 
 @pytest.fixture
 def crashed(tmp_path: Path) -> Path:
-    """The folder of a process that was killed: all commits are in the log."""
+    """Return the directory as a killed process would leave it, with all commits still in the log."""
     with closing(opened(tmp_path / "running")) as keyspace:
         for key in KEYS:
             keyspace.commit(S, Batch({}, {key: os.urandom(1_000)}))
@@ -67,7 +67,7 @@ def test_a_damaged_log_is_refused_and_left_as_it_is(crashed: Path) -> None:
 
 
 def test_a_damaged_table_is_an_error_and_not_a_short_listing(crashed: Path) -> None:
-    opened(crashed).close()  # writes the log into a table
+    opened(crashed).close()  # flushes the log to a table
     (table,) = crashed.glob("*.sst")
     damage(table)
     with closing(opened(crashed)) as keyspace:
@@ -93,7 +93,7 @@ def syncs_with(fault: str) -> Iterator[IO[bytes]]:
 
 @pytest.mark.full
 def test_only_reads_of_its_keys_wait_for_a_sync(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """I8: with the GIL held, this thread would go on only after the sync. I9: nobody sees what is not durable."""
+    """I8: if the sync held the GIL, this thread could not continue. I9: no reader sees data that is not durable."""
     with closing(opened(tmp_path)) as keyspace, ThreadPoolExecutor(2) as threads:
         keyspace.commit(S, Batch({}, {b"changed": b"old", b"deleted": b"old", b"other": b"old"}))
         with syncs_with(f"delay_enter={PATIENCE_S:.0f}s") as trace:
@@ -128,7 +128,10 @@ def test_a_commit_whose_sync_failed_is_unknown_and_never_read(tmp_path: Path) ->
 
 
 def test_a_write_that_rocksdb_holds_back_is_refused_in_the_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """RocksDB's own wait would hold the GIL. Here one table stops all writes, and starts no compaction."""
+    """RocksDB's own write stall would hold the GIL.
+
+    The test configures a single table to stop all writes without triggering a compaction.
+    """
     keyspace: Any = opened(tmp_path)
     with closing(keyspace):
         keyspace.commit(S, Batch({}, {b"first": b""}))

@@ -1,4 +1,4 @@
-"""The raft engine on three nodes: leaders that are killed or frozen, and what `cluster.read_consistency` promises."""
+"""The raft engine on three nodes: killed or frozen leaders, and the guarantees of `cluster.read_consistency`."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ KILLS = 3
 
 @pytest.fixture(autouse=True)
 def patient_client(monkeypatch: pytest.MonkeyPatch) -> None:
-    """An election may take long on a busy machine."""
+    """Lengthen the client's deadline, because an election can be slow on a busy machine."""
     monkeypatch.setattr(rqlite_client, "DEADLINE_S", PATIENCE_S)
 
 
@@ -44,7 +44,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RqliteCluster]
 
 
 def from_a_follower(cluster: RqliteCluster) -> list[str]:
-    """The URLs, one that does not lead first: the nearest node is the first."""
+    """Return the nodes' URLs with a follower first. The client treats the first node as the nearest."""
     leader = cluster.leader().url
     return sorted(cluster.urls, key=lambda url: url == leader)
 
@@ -53,7 +53,7 @@ def from_a_follower(cluster: RqliteCluster) -> list[str]:
 def test_a_read_sees_the_write_before_it(cluster: RqliteCluster, consistency: str) -> None:
     store = RqliteStore(RqliteClient(from_a_follower(cluster)), consistency)
     scene = Scene(store)
-    scene._numbers = count(secrets.randbits(64))  # the cluster remembers the op ids of other scenes
+    scene._numbers = count(secrets.randbits(64))  # the cluster still has the op ids of other scenes
     bucket = scene.bucket(name=f"bucket-{consistency}")
     for _ in range(30):
         published = scene.put(bucket, "k")
@@ -122,7 +122,7 @@ def test_reads_go_on_without_a_write_after_a_node_has_joined_or_left(tmp_path: P
     with closing(RqliteClient([first.url])) as client:
         try:
             first.start()
-            assert client.query("SELECT 1", {}) == [[1]]  # rqlite makes a leader's first read a strong one
+            assert client.query("SELECT 1", {}) == [[1]]  # rqlite upgrades a leader's first read to a strong read
             second.start("-join", raft)
             assert client.query("SELECT 2", {}) == [[2]]
             removal = urllib.request.Request(
@@ -170,7 +170,8 @@ def test_one_node_of_three_serves_only_those_who_take_old_rows(tmp_path: Path, m
         scene.put(bucket, "k")
         leader = cluster.leader()
         last, other = [node for node in cluster.nodes if node is not leader]
-        client = RqliteClient([last.url])  # a client of several asks the next one while this has no tables
+        # With several URLs, the client would try the next node while this one has no tables.
+        client = RqliteClient([last.url])
         assert eventually(
             lambda: client.query_nearby([("SELECT count(*) FROM versions", {})], is_fresh=False) == [[[1]]]
         )

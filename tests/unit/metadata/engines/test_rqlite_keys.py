@@ -1,4 +1,4 @@
-"""Keys that rqlite holds as bytes, because an earlier release sent x'ab' as it was."""
+"""Keys that rqlite stored as blobs, because an earlier release sent keys such as x'ab' unescaped."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def scene(client: RqliteClient) -> Scene:
 
 
 def store_as_released(client: RqliteClient, key: str, sent: str) -> None:
-    """Give the rows of `key` the key that rqlite makes of the parameter `sent`."""
+    """Set the key of `key`'s rows to the value that rqlite derives from the parameter `sent`."""
     named = {"key": key, "sent": sent}
     client.execute([(f"UPDATE {table} SET key = :sent WHERE key = :key", named) for table in ("versions", "uploads")])
 
@@ -78,7 +78,7 @@ def test_an_object_that_has_the_key_already_is_kept(scene: Scene, client: Rqlite
 
 
 def test_a_start_ends_although_such_a_key_comes_back(scene: Scene, client: RqliteClient) -> None:
-    """The trigger stands for a server of the earlier release that writes the key again and again."""
+    """The trigger simulates a server of the earlier release that keeps writing the key."""
     bucket = scene.bucket()
     scene.put(bucket, "older")
     store_as_released(client, "older", "x'ab'")

@@ -1,4 +1,4 @@
-"""A database that is slow, and races that are always lost: each call ends."""
+"""Every call terminates, even if the database is slow or the call loses every race."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def test_a_put_needs_one_reservation_however_slow_the_database_is(distant: Dista
 
 
 def test_an_old_block_is_given_up(distant: Distant) -> None:
-    """Otherwise a version could appear behind the mark up to which lifecycle rules have looked."""
+    """Otherwise a version could appear at a sequence number that the lifecycle scan cursor has already passed."""
     one, other = process(distant), process(distant)
     bucket = one.bucket()
     one.put(bucket, "first", inline(b""))
@@ -93,7 +93,7 @@ def test_a_new_version_follows_the_last_although_a_restore_has_lost_its_reservat
 
 
 class Raced(MemoryKeyspace):
-    """Another process acts before each read of a key that begins with `tag`."""
+    """A keyspace in which a rival process acts before each read of a key that begins with `tag`."""
 
     def __init__(self, tag: bytes) -> None:
         super().__init__()

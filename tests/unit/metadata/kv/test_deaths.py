@@ -1,4 +1,4 @@
-"""A process of the key-value store that dies at any of its commits, and answers that get lost."""
+"""The key-value store when its process dies at any commit, or when replies are lost."""
 
 from __future__ import annotations
 
@@ -32,11 +32,14 @@ Action = Callable[[], object]
 
 
 class Died(BaseException):
-    """The process is gone: nobody catches this."""
+    """Simulates the death of the process. No handler catches it."""
 
 
 def story(scene: Scene) -> Iterator[Action]:
-    """A history with everything in it that spans scopes. Each step may be repeated with the same arguments."""
+    """Yield the steps of a scenario that has every kind of cross-scope operation.
+
+    Each step can be repeated with the same arguments.
+    """
     store = scene.store
     one, two = NewBucket("one", OWNER, REGION, START_MS), NewBucket("two", OWNER, REGION, START_MS)
     blobs = [BlobRef(f"b{number}") for number in range(9)]
@@ -78,7 +81,7 @@ def story(scene: Scene) -> Iterator[Action]:
 
 @pytest.mark.parametrize("is_applied", [False, True], ids=["before the commit", "after the commit"])
 def test_a_death_at_any_commit_leaves_a_sound_store(is_applied: bool) -> None:
-    """R-04: the step is repeated by the next process, and the story ends as if nothing had happened."""
+    """R-04: the next process repeats the step, and the scenario ends as if no process had died."""
 
     class Mortal(MemoryKeyspace):
         lives = COMMITS_MAX
@@ -99,7 +102,7 @@ def test_a_death_at_any_commit_leaves_a_sound_store(is_applied: bool) -> None:
             try:
                 step()
             except Died:
-                # The next process: it knows nothing of what the last one had reserved.
+                # Start the next process, which knows nothing of the previous one's reservations.
                 scene.store.__init__(keyspace, inline_max_bytes=1_000, sleep=lambda _: None)  # type: ignore[misc]
                 outcome(step)
         scene.sweep()
@@ -109,7 +112,7 @@ def test_a_death_at_any_commit_leaves_a_sound_store(is_applied: bool) -> None:
         assert (row.key, row.content.blob) == ("k", "b1")
         assert scene.store.list_uploads(UploadQuery("two")).entries == ()
         assert list(scene.store.garbage(scene.now_ms + 1, 10)) == []
-        # Nothing refers to any of the other blobs, whether the sweep has had them or never heard of them.
+        # No row refers to the other blobs, whether they were swept or never recorded.
         others = [BlobRef(f"b{number}") for number in (0, 2, 3, 4, 6, 7, 8)]
         assert list(scene.store.unreferenced([*others, BlobRef("b1")])) == others
         if keyspace.lives > 0:
@@ -132,7 +135,7 @@ def test_the_fences_of_a_dead_sweep_are_lifted_when_a_row_has_turned_up_since() 
     blob = scene.put_blob(bucket, "k")
     scene.delete(bucket, "k")
     (row,) = scene.store.garbage(scene.later(), 10)
-    keyspace.refuses = b"c"  # the content's record: the last commit of a sweep, behind all fences
+    keyspace.refuses = b"c"  # The content's record is the last commit of a sweep, after all fences.
     with pytest.raises(Died):
         scene.store.condemn(row.id, scene.now_ms)
     keyspace.refuses = b"?"

@@ -1,6 +1,6 @@
-"""Steps over several scopes, cut in two at every point: another process acts in between.
+"""Operations that span several scopes, interrupted at every point by another process.
 
-Each pair of actions is run once for every call that the first makes to its keyspace.
+Each pair of actions is run once for every keyspace call that the first action makes.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ Action = Callable[[], object]
 
 
 class Interrupted(MemoryKeyspace):
-    """Calls `interrupt` once, before its call number `at`."""
+    """A keyspace that calls `interrupt` once, just before call number `at`."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -68,17 +68,17 @@ class Interrupted(MemoryKeyspace):
 
 
 class Case:
-    """One cut: a fresh store for the first process, and a second one over the same keyspace."""
+    """One interleaving: a new store for the first process, and a second store on the same keyspace."""
 
     def __init__(self, at: int) -> None:
         self.at = at
-        self.was_cut = False  # the first action made enough calls
+        self.was_cut = False  # true if the first action reached call number `at`
         self.keyspace = Interrupted()
         self.scene = Scene(KeyValueStore(self.keyspace, inline_max_bytes=1_000, sleep=lambda _: None))
         self.other = KeyValueStore(self.keyspace, inline_max_bytes=1_000, sleep=lambda _: None)
 
     def run(self, first: Action, second: Action) -> tuple[object, object]:
-        """What the two gave, or the errors that they raised."""
+        """Run `first`, interrupted by `second`, and return the result or error of each."""
         answers: list[object] = []
         self.keyspace.calls, self.keyspace.at = 0, self.at
         self.keyspace.interrupt = lambda: answers.append(outcome(second))
@@ -89,7 +89,7 @@ class Case:
 
 
 def outcome(action: Action) -> object:
-    """The answer, or the refusal."""
+    """Return the action's result, or the S3 error that it raised."""
     try:
         return action()
     except S3Error as error:
@@ -97,7 +97,7 @@ def outcome(action: Action) -> object:
 
 
 def cuts(run: Callable[[Case], None]) -> None:
-    """Run a case for every point of its first action, and see that the store is sound after each."""
+    """Run a case for every interruption point of its first action, and verify the store after each."""
     for at in count(1):
         case = Case(at)
         run(case)
@@ -111,7 +111,7 @@ def cuts(run: Callable[[Case], None]) -> None:
 @pytest.mark.parametrize("place", ["same bucket", "holder", "new bucket"])
 @pytest.mark.parametrize("kind", ["blob", "manifest"])
 def test_a_copy_within_condemn(place: str, kind: str) -> None:
-    """I3: published or condemned, never both; and if condemned, it comes to its end."""
+    """I3: the content is either published or condemned, never both. Condemned content is swept to completion."""
 
     def run(case: Case) -> None:
         scene = case.scene
@@ -179,7 +179,7 @@ def test_condemn_orphans_within_a_publish() -> None:
 
 
 def test_a_part_uploaded_anew_within_its_move() -> None:
-    """Reads before and after the upload do not fit together: the move is tried again, and finds another part."""
+    """Reads from before and after the upload are inconsistent, so the move is retried and finds a different part."""
 
     def run(case: Case) -> None:
         scene = case.scene
@@ -363,7 +363,7 @@ def test_two_buckets_do_not_share_the_last_byte_of_a_user(has_claims: bool, is_p
 
 
 def test_a_copy_with_annotations_is_refused_only_if_it_was_not_published() -> None:
-    """I9: the engine goes away at each point. The bytes of a refused copy are deleted."""
+    """I9: the engine becomes unavailable at each point in turn. The blob of a rejected copy is deleted."""
 
     def go_away() -> None:
         raise MetadataUnavailable("away")

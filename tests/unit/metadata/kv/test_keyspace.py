@@ -106,7 +106,7 @@ def test_a_change_that_meets_conflicts_without_end_is_slow_down() -> None:
 
 @pytest.mark.parametrize("keys", [2_000, pytest.param(20_000, marks=pytest.mark.full)])
 def test_a_listing_with_a_delimiter_seeks_over_whole_prefixes(keys: int) -> None:
-    """R-26 in numbers of rows: 20 prefixes over many keys."""
+    """R-26, measured in rows read: the listing has 20 prefixes that cover many keys."""
 
     class Counting(MemoryKeyspace):
         rows = 0

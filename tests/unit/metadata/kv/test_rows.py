@@ -1,4 +1,4 @@
-"""Rows of key-value engines that an earlier version has written."""
+"""Reading key-value rows that an earlier release wrote."""
 
 from __future__ import annotations
 

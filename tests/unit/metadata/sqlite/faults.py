@@ -1,4 +1,4 @@
-"""A file layer below SQLite that fails when told to: for errors that a healthy disk does not give."""
+"""A SQLite VFS that fails on demand, to produce errors that a healthy disk does not."""
 
 from __future__ import annotations
 
@@ -17,10 +17,13 @@ _numbers = itertools.count(1)
 
 
 class FaultyDisk(apsw.VFS):
-    """`failing` maps a method ("write", "sync") to the error it raises for the WAL, and for the database where `everywhere`;
-    "database write" one for the database alone.
+    """A VFS that injects errors and can block writes.
 
-    While `held`, writes into the database wait: a checkpoint that does not end. The first one sets `is_waiting`.
+    `failing` maps a method ("write" or "sync") to the error that it raises for the WAL, and also for the database if
+    `everywhere` is set. The key "database write" affects only the database.
+
+    Inside `held`, writes to the database block, which simulates a checkpoint that never finishes. The first blocked
+    write sets `is_waiting`.
     """
 
     def __init__(self) -> None:
@@ -55,7 +58,7 @@ class FaultyDisk(apsw.VFS):
 
 @contextmanager
 def impatient(store: sqlite.SqliteStore, wait_max_s: float) -> Iterator[None]:
-    """Let the writes and checks of an open store give up after so long. For a block in which they cannot succeed."""
+    """Make an open store's writes and checks time out after `wait_max_s`. Use it where they cannot succeed."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(store._writer, "_wait_max_s", wait_max_s)
         patch.setattr(sqlite, "CHECK_WAIT_MAX_S", wait_max_s)

@@ -1,4 +1,4 @@
-"""Requests and writers for tests of the writer alone."""
+"""Requests and writers for testing the SQLite writer in isolation."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ BUCKET = "bucket"
 
 
 def made_store(directory: Path, **options: object) -> SqliteStore:
-    """A migrated store with one bucket, not open."""
+    """Return a closed, migrated store with one bucket."""
     store = SqliteStore(str(directory / "metadata.db"), **options)  # type: ignore[arg-type]
     store.migrate()
     store.open()

@@ -1,4 +1,4 @@
-"""The payloads of annotations in SQLite: stored once, and gone with the last annotation that refers to them."""
+"""SQLite stores each annotation payload once, and deletes it with the last annotation that refers to it."""
 
 from __future__ import annotations
 

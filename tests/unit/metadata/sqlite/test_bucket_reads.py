@@ -1,4 +1,7 @@
-"""A version is answered with the bucket as it was in the version's snapshot, or as both were at one later moment."""
+"""A lookup returns a version and its bucket as they both were at a single point in time.
+
+That is either the snapshot in which the version was read, or one later moment.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ def test_a_bucket_that_changes_between_the_two_reads_is_read_with_the_version_ag
         asked: list[str] = []
 
         def interfere(_cursor: object, sql: str, _bindings: Any) -> bool:
-            """Somebody sets a document just before the bucket is read for the first time."""
+            """Set a bucket configuration document just before the bucket is first read."""
             asked.append(sql)
             if "bucket_documents" in sql and len(asked) == 2:
                 store.put_document(BUCKET, "policy", "new", "op-2")
@@ -60,7 +63,7 @@ def test_a_bucket_not_seen_before_costs_one_statement_more(tmp_path: Path) -> No
 
 
 def watch(store: SqliteStore, trace: apsw.ExecTracer) -> None:
-    """Of the connection that reads points."""
+    """Trace the statements of the connection that serves point reads."""
     assert store._reader is not None
     connection = store._reader.points.borrow()
     connection.exec_trace = trace

@@ -1,4 +1,4 @@
-"""What is remembered of point reads: how much, and until when."""
+"""The cache of point reads: its size limits and its invalidation."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 from tests.unit.metadata.sqlite.faults import FaultyDisk
 from tests.unit.metadata.sqlite.scenarios import BUCKET, OWNER, made_store, new_version, put, running_writer
 
-OF_UPLOADS = {"create_upload", "put_part", "abort_upload"}  # what is not yet an object is not cached
+OF_UPLOADS = {"create_upload", "put_part", "abort_upload"}  # incomplete uploads are not cached
 
 
 @pytest.fixture
@@ -78,7 +78,7 @@ def test_nothing_counts_while_somebody_commits(slots: Slots) -> None:
     keep(cache, "k")
     slots.begin([slot])
     assert cache.get(BUCKET, "k", inline=True) is None
-    keep(cache, "k")  # read between the two, so nobody knows of which side
+    keep(cache, "k")  # read during the change, so it may be the old or the new value
     assert cache.get(BUCKET, "k", inline=True) is None
     slots.end([slot])
     assert cache.get(BUCKET, "k", inline=True) is None
@@ -128,7 +128,8 @@ def test_processes_share_one_map(slots: Slots, tmp_path: Path) -> None:
     change(other, slot_of_key(BUCKET, "k"))
     assert cache.get(BUCKET, "k", inline=True) is None
     other.close()
-    assert os.stat(tmp_path / "db.slots").st_blocks * 512 >= SLOTS * 8  # a hole would be a SIGBUS on a full disk
+    # A hole in the file would cause SIGBUS on a full disk.
+    assert os.stat(tmp_path / "db.slots").st_blocks * 512 >= SLOTS * 8
 
 
 @pytest.mark.parametrize("module", [buckets, changes, garbage, objects, uploads])
@@ -198,7 +199,7 @@ def test_a_bucket_of_the_same_name_is_another_one(store: SqliteStore) -> None:
 
 
 def test_where_nobody_knows_the_outcome_nothing_is_remembered(tmp_path: Path) -> None:
-    """A commit that failed leaves its slots odd, until the next change of the key."""
+    """A failed commit leaves its generation counters odd until the key next changes."""
     path = made_store(tmp_path).path
     slots = Slots(path)
     slot = slot_of_key(BUCKET, "k")

@@ -1,4 +1,4 @@
-"""How long the WAL may get, and what happens when readers hold it."""
+"""The limits on the WAL's size, and the behaviour when readers prevent a checkpoint."""
 
 from __future__ import annotations
 
@@ -30,9 +30,7 @@ BOUNDS = Bounds(
     reserve_bytes=0, ballast_bytes=0, wal_checkpoint_bytes=MIB, wal_restart_bytes=4 * MIB, wal_limit_bytes=8 * MIB
 )
 BODY = bytes(60_000)
-DUE_BYTES = MIB - 2 * len(
-    BODY
-)  # of bodies: with all else that goes with them a checkpoint is due, and nobody waits for it
+DUE_BYTES = MIB - 2 * len(BODY)  # body bytes that, with their overhead, make a checkpoint due without blocking writers
 
 
 @pytest.fixture
@@ -102,7 +100,7 @@ def test_a_checkpoint_that_fails_is_counted_and_the_next_one_works(path: str) ->
         disk.failing["database write"] = apsw.IOError("the disk is broken")
 
         def is_failing() -> bool:
-            write(writer, MIB, "k")  # a checkpoint goes on when more is written
+            write(writer, MIB, "k")  # checkpoints progress only when more is written
             return writer.health().detail == "checkpoints of the write-ahead log fail"
 
         assert eventually(is_failing)
@@ -138,7 +136,7 @@ def test_a_reader_that_stays_makes_the_wal_grow_and_then_writes_are_refused(writ
     try:
         writer.submit(put("now"))
     except SlowDown:
-        writer.submit(put("after"))  # the refused turn ended with the checkpoint that empties the log
+        writer.submit(put("after"))  # The rejected write ended with the checkpoint that empties the log.
     assert wal_bytes(path) < MIB
     assert writer.health().ok
     reader.close()
@@ -177,7 +175,7 @@ def test_a_page_of_a_listing_keeps_no_snapshot(tmp_path: Path) -> None:
     page = store.list_current(ListQuery(BUCKET, limit=3))
     look = store.look_up(BUCKET, "k1")
     other = apsw.Connection(store.path)
-    other.set_busy_timeout(int(PATIENCE_S * 1_000))  # the store's upkeep may be reading for a moment
+    other.set_busy_timeout(int(PATIENCE_S * 1_000))  # the store's housekeeping may be reading briefly
     other.execute("SELECT count(*) FROM versions").fetchall()
     frames, done = other.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE)
     assert (frames, done) == (0, 0)

@@ -1,4 +1,4 @@
-"""R-15: flipped bits in the database file. An error, always; a wrong answer, never."""
+"""R-15: a flipped bit in the database file always causes an error, and never a wrong result."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ KEYS = 60
 
 
 def filled(directory: Path) -> tuple[SqliteStore, dict[str, bytes]]:
-    """A closed store of small, middling and many-page bodies, and what they are."""
+    """Return a closed store with small, medium and multi-page bodies, and the bodies by key."""
     choose = random.Random(1)
     bodies = {f"k{number:03}": choose.randbytes(choose.choice([10, 1_000, 20_000])) for number in range(KEYS)}
     store = made_store(directory)
@@ -31,7 +31,7 @@ def filled(directory: Path) -> tuple[SqliteStore, dict[str, bytes]]:
 
 
 def is_noticed(store: SqliteStore, bodies: dict[str, bytes]) -> bool:
-    """Whether opening, reading or checking the store fails. Every read that succeeds is compared."""
+    """Return whether opening, reading or checking the store fails. Every successful read must return the right data."""
     failures = 0
     try:
         store.open()
@@ -81,7 +81,7 @@ def test_an_undamaged_file_has_nothing_to_notice(tmp_path: Path) -> None:
 
 
 def test_a_file_with_checksums_is_not_opened_without_them(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Pages written without would look damaged ever after."""
+    """Pages written without checksums would appear damaged from then on."""
     store, _ = filled(tmp_path)
     monkeypatch.setattr(apsw, "vfs_names", lambda: ["unix"])
     monkeypatch.setattr(checksums, "load", lambda: False)

@@ -1,4 +1,4 @@
-"""R-11: a disk that gets full. Reads go on, deletes work, uploads are told to slow down, nothing acknowledged is lost."""
+"""R-11: on a full disk, reads and deletes work, uploads get SlowDown, and no acknowledged write is lost."""
 
 from __future__ import annotations
 
@@ -33,7 +33,10 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
 
 
 def fill(store: SqliteStore, name: str) -> list[str]:
-    """Publish until a refusal stands; the keys that were acknowledged. A refused turn may still find some space."""
+    """Publish until writes are rejected repeatedly, and return the acknowledged keys.
+
+    A write may still find some space after a single rejection.
+    """
     keys: list[str] = []
     refusals = 0
     for number in range(DISK_MIB * 40):
@@ -50,7 +53,7 @@ def fill(store: SqliteStore, name: str) -> list[str]:
 
 
 def fill_up(directory: Path) -> Path:
-    """Take what is left of the disk, as another program would."""
+    """Fill the rest of the disk, as another program might."""
     path = directory / "others"
     with path.open("wb", buffering=0) as file:
         try:
@@ -97,7 +100,7 @@ def test_uploads_stop_at_the_reserve_and_go_on_when_there_is_room(small_disk: Pa
 @pytest.mark.parametrize("reserve", ["auto", 0])
 @pytest.mark.full
 def test_deletes_and_reads_work_on_a_disk_that_somebody_else_has_filled(small_disk: Path, reserve: int | str) -> None:
-    """R-11: on the ballast."""
+    """R-11: deletes use the space reserved by the ballast."""
     store = made_store(small_disk, reserve_bytes=reserve)
     store.open()
     keys = [f"k{number:03}" for number in range(100)]
@@ -119,7 +122,7 @@ def test_deletes_and_reads_work_on_a_disk_that_somebody_else_has_filled(small_di
 
 
 def test_the_reserve_fits_the_disk() -> None:
-    """Half of it is the WAL's limit; a container's small volume is not all reserve."""
+    """The WAL may use up to half of the reserve. On a container's small volume, the reserve must leave room for data."""
     gib = 1 << 30
     reserves = {
         size: bounds_for(size, "auto").reserve_bytes for size in (64 * MIB, gib, 10 * gib, 100 * gib, 4000 * gib)

@@ -1,4 +1,4 @@
-"""An end in good order: the database file alone has everything."""
+"""After a clean shutdown, the database file alone contains all data."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ KEYS = {f"k{number}" for number in range(50)}
 
 @pytest.fixture
 def ended(tmp_path: Path) -> SqliteStore:
-    """What workers leave behind, who end without closing anything."""
+    """Return a store in the state left by workers, which exit without closing it."""
     store = made_store(tmp_path / "running")
     store.open()
     publish(store, *KEYS)
@@ -51,7 +51,7 @@ def test_nothing_is_made_where_there_is_no_database(tmp_path: Path) -> None:
 
 
 class InterruptsAtOnce:
-    """A timer whose time is over while the first page is copied."""
+    """A timer that expires while the first page is being copied."""
 
     def __init__(self, seconds: float, interrupt: object) -> None:
         self._interrupt = interrupt

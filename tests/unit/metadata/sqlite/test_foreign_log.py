@@ -1,4 +1,4 @@
-"""A write-ahead log is replayed onto the database that it continues, and onto no other."""
+"""A write-ahead log is replayed only onto the database that it belongs to."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def publish(store: SqliteStore, *keys: str) -> None:
 
 
 def killed(store: SqliteStore, directory: Path) -> SqliteStore:
-    """The store as a kill would leave it now, log and all."""
+    """Return a copy of the store as a kill would leave it, including its log."""
     shutil.copytree(os.path.dirname(store.path), directory)
     return SqliteStore(str(directory / "metadata.db"))
 
@@ -38,7 +38,7 @@ def keys_of(store: SqliteStore) -> set[str]:
 
 @pytest.fixture
 def backup(tmp_path: Path) -> Path:
-    """A copy of the one file, made while the server was stopped in good order; it has the object "old"."""
+    """Return a copy of the database file, made after a clean shutdown. It contains the object "old"."""
     store = made_store(tmp_path / "one")
     store.open()
     publish(store, "old")
@@ -48,7 +48,7 @@ def backup(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def victim(tmp_path: Path, backup: Path) -> SqliteStore:
-    """The same store, killed after it has gone on to the object "new"."""
+    """Return the backed-up store, killed after it has also published the object "new"."""
     store = SqliteStore(str(tmp_path / "one" / "metadata.db"))
     store.migrate()
     store.open()
@@ -123,7 +123,7 @@ def test_a_copy_from_before_the_last_checkpoint_of_the_same_run_is_refused(tmp_p
 
 
 def test_a_copy_with_its_pages_in_another_order_is_refused(tmp_path: Path) -> None:
-    """VACUUM INTO: as new as the log, and yet the log's pages have no place in it."""
+    """A copy made by VACUUM INTO is as recent as the log, but the log's pages do not fit its layout."""
     store = made_store(tmp_path / "one")
     store.migrate()
     store.open()
@@ -152,7 +152,7 @@ def test_rows_are_checked_after_a_kill_and_not_after_an_end_in_good_order(
     connection = apsw.Connection(victim.path)
     connection.execute("DELETE FROM inline_data")
     assert any("inline bytes" in problem for problem in victim.recheck())
-    assert victim.recheck()  # until all is well
+    assert victim.recheck()  # reported until the problem is fixed
     connection.execute("DELETE FROM versions")
     connection.close()
     assert not victim.recheck()
@@ -183,9 +183,9 @@ def is_due(store: SqliteStore) -> bool:
 
 
 def checkpoint(store: SqliteStore) -> None:
-    """As the writer does it when one is due."""
+    """Run a checkpoint in the way that the writer does."""
     connection = apsw.Connection(store.path)
-    connection.set_busy_timeout(int(PATIENCE_S * 1_000))  # the store's upkeep may be reading for a moment
+    connection.set_busy_timeout(int(PATIENCE_S * 1_000))  # the store's housekeeping may be reading briefly
     state = StateFile(store.path)
     connection.execute("SELECT * FROM plan").fetchall()
     assert connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_TRUNCATE) == (0, 0)

@@ -1,4 +1,4 @@
-"""The writer thread: what a group shares, what it does not, and the three ways to fail."""
+"""Group commit in the writer thread: what the requests of a group share, and the three kinds of failure."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ FREEING = {"id": 1, "blobs": "[]", "numbers": "[]", "upload_id": "u", "bucket_id
 
 @pytest.fixture
 def store(tmp_path: Path) -> Iterator[SqliteStore]:
-    """Reads what the writers under test have written."""
+    """Yield a store for reading the data that the writers under test have written."""
     store = made_store(tmp_path)
     store.open()
     yield store
@@ -53,7 +53,10 @@ def disk() -> FaultyDisk:
 
 
 def as_one_group(path: str, writer: Writer, requests: list[Request]) -> list[Outcome | Exception]:
-    """Submit all while the turn is somebody else's, so that they share a transaction; each one's answer in order."""
+    """Submit the requests as one transaction, and return their results in order.
+
+    The function holds the write lock while it submits them, so that they form one group.
+    """
     write_lock = FairWriteLock(path)
     write_lock.enter()
     answers: list[Outcome | Exception] = [RuntimeError("no answer")] * len(requests)
@@ -76,7 +79,7 @@ def as_one_group(path: str, writer: Writer, requests: list[Request]) -> list[Out
 
 
 def _until(writer: Writer, depth: int) -> None:
-    """Wait until so many are queued. The writer takes none of them before it has the turn."""
+    """Wait until `depth` requests are queued. The writer dequeues none before it has the write lock."""
     assert any(writer.depth() >= depth for _ in attempts(pause_s=0.0005))
 
 
@@ -127,7 +130,7 @@ def test_a_value_that_cannot_be_bound_is_its_submitters_problem_alone(store: Sql
 def test_a_request_that_ends_the_transaction_fails_its_whole_group_and_nothing_is_acknowledged(
     store: SqliteStore,
 ) -> None:
-    """What SQLite does by itself on some errors: seeded here by a statement that rolls back everything."""
+    """SQLite rolls back the whole transaction on some errors. The test simulates that with a ROLLBACK statement."""
     good = put("x")
     ending = Mutation("publish", good.mutation.plan, (Step("ROLLBACK"), Step("SELECT * FROM no_such_table")))
     with running_writer(store.path) as writer:
@@ -155,7 +158,7 @@ def test_a_failed_sync_at_commit_is_unknown_to_the_whole_group(store: SqliteStor
 
 
 def test_a_full_disk_at_commit_is_refused_with_slow_down(store: SqliteStore, disk: FaultyDisk) -> None:
-    """R-11: the page that makes the commit was not written."""
+    """R-11: the page that marks the commit was not written."""
     with running_writer(store.path, vfs=disk.vfs_name) as writer:
         writer.submit(put("before"))
         disk.failing["write"] = apsw.FullError("injected")
@@ -169,7 +172,7 @@ def test_a_full_disk_at_commit_is_refused_with_slow_down(store: SqliteStore, dis
 def test_a_database_that_another_program_holds_is_refused_and_then_served(
     store: SqliteStore, still_writer_clock: SimpleNamespace
 ) -> None:
-    """A failed BEGIN is a refusal, not unknown."""
+    """A failed BEGIN is a rejection, not an unknown outcome."""
     other = apsw.Connection(store.path)
     other.execute("BEGIN IMMEDIATE")
     still_writer_clock.monotonic = itertools.count(step=NEVER_S).__next__  # the first failure uses up the wait
@@ -208,9 +211,9 @@ def test_a_delete_that_changes_nothing_writes_nothing(tmp_path: Path, disk: Faul
 def test_without_syncs_of_commits_one_follows_what_bytes_are_deleted_after(
     store: SqliteStore, disk: FaultyDisk
 ) -> None:
-    """`synchronous: normal` (I4): the row that replaced a blob is on the disk before the blob goes."""
+    """I4: even with `synchronous: normal`, the row that replaced a blob is on disk before the blob is deleted."""
     with running_writer(store.path, vfs=disk.vfs_name, synchronous="normal") as writer:
-        writer.submit(put("k"))  # the first write syncs the log's head
+        writer.submit(put("k"))  # the first write syncs the log's header
         for mutation in (CONDEMN_BLOB, CONDEMN_MANIFEST, CONDEMN_UNLISTED, CONDEMN_PENDING, CONDEMN_ORPHANS):
             before = disk.syncs
             writer.submit(Request(mutation, FREEING))

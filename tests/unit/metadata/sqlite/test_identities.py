@@ -1,6 +1,7 @@
-"""A process is killed while it commits a change of users: others find out, and remember users again after the next write.
+"""A process is killed while it commits a change to users.
 
-Seen to fail: without the lines in `Writer._commit` that look at the slot of identities.
+Other processes detect the change, and resume caching users after the next write. The tests fail if `Writer._commit`
+does not check the generation counter of identities.
 """
 
 from __future__ import annotations
@@ -51,7 +52,7 @@ def test_users_are_remembered_again_after_a_kill_in_a_commit(
         code = DIES.format(step=step, when=when)
         killed = subprocess.run([sys.executable, "-c", code, store.path], cwd=ROOT, check=False, timeout=60)
         assert killed.returncode == -signal.SIGKILL
-        assert store.identities_generation() & 1  # nothing that is read now is remembered
+        assert store.identities_generation() & 1  # an odd generation disables caching
         assert store.identity("user", "ann") == left
         publish(store, "any")
         after = store.identities_generation()

@@ -1,4 +1,4 @@
-"""R-02 for the engine alone: processes that write are killed, and everything they were told is committed is there."""
+"""R-02 for the engine alone: every acknowledged commit survives when the writing processes are killed."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ store.close()
 
 
 def write_until_killed(path: str, cycle: int, writes: int, checkpoint_bytes: int) -> list[str]:
-    """Kill the writers when each has acknowledged so many writes. Return all keys that were acknowledged."""
+    """Kill the writers once each has acknowledged `writes` writes. Return all acknowledged keys."""
     reading, writing = os.pipe()
     names = [f"{cycle}.{number}" for number in range(WRITERS)]
     writers = [
@@ -92,7 +92,7 @@ def write_until_killed(path: str, cycle: int, writes: int, checkpoint_bytes: int
 def test_what_was_acknowledged_survives_the_death_of_its_writers(
     checkpoint_bytes: int, cycles: int, writes: int, tmp_path: Path
 ) -> None:
-    """R-02: 2 processes of 8 threads, killed together while they write, again and again over the same file."""
+    """R-02: two processes with 8 threads each are killed together while writing, repeatedly, on the same file."""
     path = made_store(tmp_path).path
     acknowledged: list[str] = []
     for cycle in range(cycles):
@@ -109,7 +109,10 @@ def test_what_was_acknowledged_survives_the_death_of_its_writers(
 
 
 def test_a_store_made_before_fork_is_opened_by_each_child(tmp_path: Path) -> None:
-    """As the master does it: it migrates, opens nothing, and forks. A connection that crossed would corrupt the file."""
+    """Like the master process, the parent migrates and forks without opening the store.
+
+    A connection inherited across the fork would corrupt the file.
+    """
     done = subprocess.run(
         [sys.executable, "-c", FORK, str(tmp_path)],
         cwd=ROOT,

@@ -1,4 +1,4 @@
-"""A kill while a start or an end puts the files in order: the next start finds everything, and takes no file for a foreign one."""
+"""A kill during start-up or shutdown loses no data, and the next start does not mistake any file for a foreign one."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.full
 
 KEYS = {f"k{number}" for number in range(30)}
 CALLS = "pwrite64,fsync,fdatasync,ftruncate,unlink"
-EVERY = 2  # how many of these calls lie between two kills
+EVERY = 2  # number of these system calls between two kill points
 CALLS_MAX = 600
 
 STEPS = {
@@ -49,7 +49,7 @@ def test_a_kill_anywhere_loses_nothing_and_refuses_nothing(tmp_path: Path, step:
 
 
 def is_killed(path: str, step: str, call: int) -> bool:
-    """Do the step in a process that is killed at its so-and-so-manieth call; false where it has ended before."""
+    """Run the step in a process that is killed at system call number `call`. Return False if it finished earlier."""
     code = f"import sys; from bleepstore.metadata.sqlite.store import SqliteStore; store = SqliteStore(sys.argv[1]); {step}"
     inject = ["-e", f"trace={CALLS}", "-e", f"inject={CALLS}:signal=SIGKILL:when={call}"]
     done = subprocess.run(

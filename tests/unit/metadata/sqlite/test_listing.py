@@ -1,4 +1,4 @@
-"""What a page of a listing reads of the file, and what the index that it is read from does not hold SQLite to."""
+"""How many database pages a listing reads, and the constraint that the listing index does not enforce."""
 
 from __future__ import annotations
 
@@ -20,11 +20,14 @@ from tests.unit.metadata.sqlite.scenarios import BUCKET, OWNER, made_store
 
 KEYS = 6_000
 PAGE_KEYS = 1_000
-PAGES_READ_MAX = 75  # of the file, for a page of so many keys: some twenty to thirty keys lie on each
+PAGES_READ_MAX = 75  # database pages per listing of PAGE_KEYS keys; each holds about 20 to 30 keys
 
 
 def scattered(number: int) -> NewVersion:
-    """Neighbours by key are written far apart. One in six under a common prefix of its own; one in a hundred is not root's."""
+    """Return a version whose neighbours in key order are written far apart.
+
+    One in six has its own common prefix, and one in a hundred is not owned by root.
+    """
     digest = hashlib.md5(b"%d" % number, usedforsecurity=False).hexdigest()
     key = f"{digest[:4]}/{digest}" if number % 6 == 0 else digest
     attributes = Attributes((("Content-Type", "application/octet-stream"),))
@@ -56,7 +59,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SqliteStore]:
 
 @pytest.mark.parametrize("statement", ["_FLAT_SHOWN_BARE", "_WALK_SHOWN_BARE", "_FLAT_SHOWN", "_WALK_SHOWN"])
 def test_a_page_reads_no_rows_but_of_owners_beside_root(store: SqliteStore, statement: str) -> None:
-    """Else it would read a page of the file for each key."""
+    """Reading every row would cost one database page per key."""
     connection = open_reader(store.path, OTHER_CACHE_KIB)
     delimiter = "/" if "WALK" in statement else ""
     query = ListQuery(BUCKET, delimiter=delimiter, after="2", limit=PAGE_KEYS)
@@ -84,7 +87,7 @@ def test_the_index_knows_root_by_its_id() -> None:
 
 
 def test_a_key_with_two_current_rows_is_a_problem_that_verify_finds(tmp_path: Path) -> None:
-    """The index by which current objects are found has more than the key, and so is not unique."""
+    """The index of current objects has more columns than the key, so it cannot enforce uniqueness."""
     store = made_store(tmp_path)
     store.open()
     for number in (1, 2):

@@ -1,4 +1,7 @@
-"""R-13: another program holds the database. Reads go on, the hub goes on, writes wait, and then are told to slow down."""
+"""R-13: while another program locks the database, reads and the gevent hub keep running.
+
+Writes wait, and eventually fail with SlowDown.
+"""
 
 from __future__ import annotations
 
@@ -57,9 +60,9 @@ print(json.dumps({"stalls_s": stalls_s, "reads_s": reads_s, "waiting": waiting, 
 
 
 def serve_beside_a_lock(folder: Path, *, held_s: float = 0, reads: int = 0) -> dict[str, Any]:
-    """Lock the database while a worker begins 8 writes and goes on reading. Return the worker's report.
+    """Lock the database while a worker starts 8 writes and keeps reading. Return the worker's report.
 
-    The lock is released when `held_s` have passed and the worker has done so many reads.
+    The lock is released once `held_s` seconds have passed and the worker has completed `reads` reads.
     """
     path = made_store(folder).path
     command = [sys.executable, "-c", SERVE, path, str(held_s), str(reads)]
@@ -81,7 +84,7 @@ def test_a_lock_stops_writes_and_nothing_else(tmp_path: Path) -> None:
 
 
 def test_a_lock_that_stays_is_answered_with_slow_down_and_readiness_says_so(tmp_path: Path) -> None:
-    """R-13, with a shorter wait than ten seconds."""
+    """R-13. The test shortens the usual wait of ten seconds."""
     store = made_store(tmp_path)
     store.open()
     store.publish(new_version("k", b"body"), None, "op")

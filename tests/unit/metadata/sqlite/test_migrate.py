@@ -1,4 +1,4 @@
-"""R-31: making and migrating the file."""
+"""R-31: creating and migrating the database file."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ migrate.apsw.Connection = Connection
 migrate.migrate(sys.argv[1], (*migrate.MIGRATIONS, statements))
 """
 
-# As KILLED, in the midst of building the index of the third schema: after so many steps of a thousand.
+# Like KILLED, but dies while building the index of schema version 3, after the given number of 1,000-step intervals.
 KILLED_IN_INDEX = """
 import os, signal, sys
 from bleepstore.metadata.sqlite import migrate
@@ -58,7 +58,7 @@ class Connection(real):
 migrate.apsw.Connection = Connection
 migrate.migrate(sys.argv[1])
 """
-# ETags, checksums and attributes of all kinds: what an index says in other words must come back as it was.
+# ETags, checksums and attributes of all kinds. The index encodes them differently, and must return them unchanged.
 ETAGS = ("0123456789abcdef" * 2, "0123456789abcdef" * 2 + "-12", "ABCDEF", "abc", "", "x" * 32)
 CHECKSUMS = (
     (None, None),
@@ -146,7 +146,7 @@ def test_a_start_waits_for_no_lease_of_a_server_that_was_killed(tmp_path: Path) 
 
 @pytest.mark.parametrize("stop_at", [0, 1, 2, 3])
 def test_a_migration_killed_anywhere_is_not_begun_and_is_done_next_time(tmp_path: Path, stop_at: int) -> None:
-    """Also the very first one, which makes the file."""
+    """This includes the first migration, which creates the file."""
     path = made_store(tmp_path).path
     done = subprocess.run(
         [sys.executable, "-c", KILLED, path, repr(NEXT), str(stop_at)], cwd=ROOT, capture_output=True, check=False
@@ -203,14 +203,15 @@ def test_rows_of_the_first_schema_are_found_by_the_indexes_of_the_second(tmp_pat
 
 
 def made_second(path: str, rows: int = 0) -> None:
-    """A file of the second schema: each kind of row, and so many more."""
+    """Create a database of schema version 2 with every kind of row, plus `rows` more."""
     migrating.migrate(path, MIGRATIONS[:2])
     connection = apsw.Connection(path)
     connection.execute("INSERT INTO buckets VALUES (1, 'bucket', 'o', 'r', 1, 'Enabled', 1)")
     kinds = [*itertools.product(ETAGS, CHECKSUMS, ATTRIBUTES), *[(ETAGS[0], CHECKSUMS[1], None)] * rows]
     with connection:
         for sequence, (etag, (algorithm, type_), attributes) in enumerate(kinds, 2):
-            # A hash scatters the keys; one in seven has an older row, one in eleven a marker as the newest.
+            # A hash scatters the keys. One key in seven has an older row, and one in eleven has a delete marker as its
+            # newest.
             key = hashlib.md5(b"%d" % (sequence - (sequence % 7 == 0)), usedforsecurity=False).hexdigest()
             if sequence % 7 == 0:
                 connection.execute("UPDATE versions SET is_current = 0 WHERE key = ?", (key,))
@@ -246,7 +247,7 @@ def shown(row: Listed) -> tuple[object, ...]:
 
 
 def is_right(path: str) -> bool:
-    """Whether the migrated file verifies, and its index shows of each current object what the object's row says."""
+    """Return whether the migrated file passes verification and its index matches the row of each current object."""
     store = SqliteStore.from_path(path)
     store.migrate()
     store.open()

@@ -1,4 +1,4 @@
-"""Nobody but the server's user reads small objects in the database's files."""
+"""Only the server's user can read the database files, which contain small objects."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.unit.util.test_file_modes import umask_of
 
 
 def modes_of(directory: Path, umask: int) -> dict[str, int]:
-    """Of all files while a store is open there."""
+    """Return the modes of all files in the directory while a store is open there."""
     with umask_of(umask):
         store = SqliteStore(str(directory / "metadata.db"))
         store.migrate()

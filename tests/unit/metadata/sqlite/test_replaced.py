@@ -1,4 +1,4 @@
-"""Files deleted or replaced while a process has them open: nothing is acknowledged that the next start would not find."""
+"""If open database files are deleted or replaced, no write is acknowledged that the next start would not find."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ FILES = (*SQLITE_SUFFIXES, *OWN_SUFFIXES)
 
 @pytest.fixture
 def store(tmp_path: Path) -> Iterator[SqliteStore]:
-    """With the object "before"."""
+    """Yield an open store that contains the object "before"."""
     store = made_store(tmp_path)
     store.open()
     publish(store, "before")
@@ -93,7 +93,7 @@ def test_what_was_in_a_deleted_log_is_saved(store: SqliteStore, tmp_path: Path, 
         os.unlink(store.path + end)
     with pytest.raises(ServiceUnavailable):
         publish(store, "after")
-    store.check()  # goes through the writer once more, so that its last turn has ended
+    store.check()  # goes through the writer, so that its previous transaction has finished
     alone = tmp_path / "copy"
     alone.mkdir()
     shutil.copy(store.path, alone / "metadata.db")
@@ -101,7 +101,7 @@ def test_what_was_in_a_deleted_log_is_saved(store: SqliteStore, tmp_path: Path, 
 
 
 def test_a_backup_that_is_copied_over_the_open_file_stays_as_it_is(store: SqliteStore, tmp_path: Path) -> None:
-    """The inode is the same; what the file says of itself is not."""
+    """The inode stays the same, but the file's contents identify a different database."""
     backup = tmp_path / "backup"
     other = made_store(backup)
     shutil.copyfile(other.path, store.path)
@@ -113,7 +113,10 @@ def test_a_backup_that_is_copied_over_the_open_file_stays_as_it_is(store: Sqlite
 
 
 def test_a_process_that_comes_later_knows_that_its_files_are_others(store: SqliteStore) -> None:
-    """As a worker that takes the place of one that died: both groups would write one log without seeing each other."""
+    """This happens when a new worker replaces a dead one.
+
+    The old and new processes would write to the same log without seeing each other.
+    """
     os.unlink(f"{store.path}-shm")
     late = SqliteStore(store.path)
     late.open()
@@ -132,7 +135,7 @@ def test_processes_that_come_and_go_do_not_disturb_each_other(store: SqliteStore
         publish(with_it, f"with {number}")
         with_it.close()
         publish(store, f"without {number}")
-    store.close()  # the last one out removes the log; the next one has files of its own
+    store.close()  # the last connection removes the log, and the next one creates new files
     store.open()
     publish(store, "after")
     assert store.check().ok
@@ -159,7 +162,7 @@ def test_a_change_between_the_commit_and_its_answer_is_no_success(
 
 
 def test_two_changes_within_one_tick_of_the_clock_are_seen(store: SqliteStore) -> None:
-    """Older kernels give both one time."""
+    """Older kernels give both changes the same timestamp."""
     directory = os.path.dirname(store.path)
     publish(store, "after")
     was = os.stat(directory)
@@ -170,7 +173,7 @@ def test_two_changes_within_one_tick_of_the_clock_are_seen(store: SqliteStore) -
 
 
 def test_looking_at_the_file_leaves_no_descriptors_behind(store: SqliteStore) -> None:
-    """SQLite keeps a descriptor open where closing it would drop its locks, and must use it again."""
+    """SQLite keeps a descriptor open if closing it would drop its locks, so that descriptor must be reused."""
     open_before = len(os.listdir("/proc/self/fd"))
     state = StateFile(store.path)
     for number in range(20):

@@ -1,4 +1,4 @@
-"""A database that another program has read or copied can still be used: such programs know nothing of its checksums."""
+"""A database stays usable after it is read or copied by a program that does not know about its checksums."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 
 
 def objects_in(path: Path) -> int:
-    """As a start finds them, and with a clean bill of health."""
+    """Open the database as a starting server would, verify it, and return the number of objects."""
     store = SqliteStore.from_path(path)
     store.migrate()
     store.open()
@@ -44,7 +44,7 @@ def objects_in(path: Path) -> int:
 
 @pytest.fixture
 def killed(tmp_path: Path) -> Path:
-    """The database of a server that was killed: its last changes are in the log."""
+    """Return the database of a killed server, whose last changes are still in the log."""
     subprocess.run([sys.executable, "-c", KILLED, str(tmp_path)], cwd=ROOT, check=False)
     (path,) = tmp_path.glob("*.db")
     assert os.path.getsize(f"{path}-wal")
@@ -78,7 +78,7 @@ def test_a_copy_without_a_history_is_accepted_when_the_operator_says_so(killed: 
 
 
 def test_damage_is_not_taken_for_another_programs_work(tmp_path: Path) -> None:
-    """R-15: a file that was closed in good order has all its checksums."""
+    """R-15: in a file that was closed cleanly, every page has a valid checksum."""
     store = made_store(tmp_path)
     store.open()
     for number in range(200):

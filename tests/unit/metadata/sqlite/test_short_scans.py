@@ -1,4 +1,4 @@
-"""Which listings run on the hub, and when they are left to a thread."""
+"""Which listings run on the gevent hub, and which are handed to a thread."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bleepstore.metadata.sqlite.short_scans import ShortScans
 from tests.unit.metadata.sqlite.scenarios import BUCKET, made_store, put
 
 KEYS = 3_000
-# Reads each object's row. Neighbours by key were written far apart.
+# This query reads each object's row. Neighbours in key order were written far apart.
 ROWS = f"SELECT owner_id FROM versions WHERE bucket_id = :bucket_id AND key < :end AND {LISTED} ORDER BY key LIMIT 100"
 
 
@@ -45,7 +45,7 @@ def readers(path: str) -> Iterator[Readers]:
 
 
 def page(scans: ShortScans, limit: int) -> list[str] | None:
-    """The page's keys, or None if it was left to a thread."""
+    """Return the page's keys, or None if the listing was handed to a thread."""
 
     class Left(Exception):
         pass
@@ -79,7 +79,7 @@ def test_after_a_long_one_others_like_it_are_left_to_a_thread_for_a_while(reader
 
 
 def test_one_that_reads_many_pages_of_the_file_is_left_to_a_thread(readers: Readers, path: str) -> None:
-    """It takes few steps, but a disk may take ten milliseconds for each page."""
+    """The query takes few steps, but a disk may need ten milliseconds for each page."""
     params = {"bucket_id": 1, "end": listing.AFTER_ALL_KEYS}
     assert ShortScans(readers).rows(ROWS, params) is None
     with readers.long() as connection:

@@ -1,4 +1,4 @@
-"""The short way of plain.py: it leaves the same rows and gives the same answers as the statements that say what is right."""
+"""Simple writes (simple_writes.py) produce the same rows and results as the general SQL statements."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class LongRemove(RemoveRequest):
 
 
 class LongStore(SqliteStore):
-    """Takes every request the long way."""
+    """A store that never uses simple writes."""
 
     def submit(self, request: Request) -> object:
         if isinstance(request, PublishRequest):
@@ -62,7 +62,10 @@ def store(tmp_path: Path) -> Iterator[SqliteStore]:
 
 
 def rows_of(path: str) -> dict[str, list[object]]:
-    """All rows; of `plan` the counter, for the rest of that row is the last decision, which nobody reads again."""
+    """Return all rows by table.
+
+    For `plan`, only the counter is returned. The rest of that row is the last decision, which is never read again.
+    """
     connection = apsw.Connection(path)
     found = {table: list(connection.execute(f"SELECT * FROM {table} ORDER BY 1")) for table in TABLES}
     connection.close()
@@ -71,7 +74,7 @@ def rows_of(path: str) -> dict[str, list[object]]:
 
 
 def do_anything(store: SqliteStore, seed: int) -> list[object]:
-    """Some hundred changes of few keys in buckets in all states; their answers."""
+    """Make a few hundred random changes to a few keys, in buckets of every state, and return the results."""
     chance = random.Random(seed)
     answers: list[object] = []
     now = iter(range(1, 10_000))
@@ -147,7 +150,7 @@ def test_what_goes_the_short_way(store: SqliteStore) -> None:
 
 
 def test_a_request_that_breaks_on_the_short_way_undoes_itself_and_no_neighbour(store: SqliteStore) -> None:
-    """It has dropped the row that it replaces when its own turns out not to be one."""
+    """The request fails on its own row after it has already deleted the row that it replaces."""
     broken = PublishRequest(new_version("a", b"new")._replace(size_bytes=1 << 70), None, "op")
     with running_writer(store.path) as writer:
         writer.submit(plain("a", b"old"))
@@ -163,7 +166,7 @@ def test_a_request_that_breaks_on_the_short_way_undoes_itself_and_no_neighbour(s
 
 
 def test_both_ways_share_a_group_and_its_order(store: SqliteStore) -> None:
-    """Sequences are given out in the order of the queue; each request sees what its neighbours before it have done."""
+    """Sequence numbers are assigned in queue order, and each request sees the effects of those before it."""
     only_new = [PublishRequest(new_version(key, b"x"), Condition(if_none_match_any=True), "op") for key in "abc"]
     group = [plain("a"), only_new[0], only_new[1], plain("b"), removal("b"), only_new[1], removal("c"), only_new[2]]
     with running_writer(store.path) as writer:

@@ -1,4 +1,4 @@
-"""A copy of the database beside its writers, and what is restored from it."""
+"""Copying the database while it is being written, and restoring from the copy."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ OWNER = "a" * 64
 
 
 def nothing(share: float) -> None:
-    """Nobody wants to know how far it is."""
+    """Ignore a progress report."""
 
 
 def opened(path: Path) -> SqliteStore:
@@ -56,7 +56,7 @@ def keys(store: SqliteStore) -> list[str]:
 
 
 def test_a_copy_made_under_load_is_of_one_moment(store: SqliteStore, tmp_path: Path) -> None:
-    """R-30. What was published before the copy began is in it, and of what came later a beginning without gaps."""
+    """R-30. The copy has everything published before it began, plus a gap-free prefix of the later writes."""
     for number in range(300):
         publish(store, f"{number:05}")
     copied_at: list[float] = []
@@ -77,7 +77,7 @@ def test_a_copy_made_under_load_is_of_one_moment(store: SqliteStore, tmp_path: P
         is_done.set()
         writer.join()
     assert copied_at[-1] == 1
-    assert os.listdir(tmp_path) == ["live"]  # nothing of the copy is left
+    assert os.listdir(tmp_path) == ["live"]  # the copy leaves no files behind
     SqliteStore(str(tmp_path / "restored" / "metadata.db")).restore(pieces)
     restored = opened(tmp_path / "restored" / "metadata.db")
     try:
@@ -123,8 +123,8 @@ def test_a_copy_that_holds_the_log_for_too_long_is_given_up(store: SqliteStore, 
 
 @pytest.mark.parametrize("is_patient", [True, False], ids=["in turns", "mutant"])
 def test_a_copy_keeps_pace_with_writers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_patient: bool) -> None:
-    """The log must not grow to its limit, whatever is written; the mutant never takes the turn to write."""
-    store = SqliteStore(str(tmp_path / "metadata.db"))  # whose own limit is far away
+    """The log must not grow to its limit, however much is written. The mutant never takes the write lock."""
+    store = SqliteStore(str(tmp_path / "metadata.db"))  # its own WAL limit is far higher
     store.migrate()
     store.open()
     store.create_bucket(NewBucket("bucket", OWNER, "us-east-1", 1), "op")

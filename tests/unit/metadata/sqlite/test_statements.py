@@ -1,4 +1,4 @@
-"""The texts of the statements: how SQLite means to run them, and what must not be in them."""
+"""The engine's SQL statements: their query plans, and constructs that they must not contain."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def mutations() -> dict[str, Mutation]:
 
 @cache
 def statements() -> dict[str, str]:
-    """Every statement of the engine by a name."""
+    """Return every statement of the engine, keyed by name."""
     found = {"LOG_CHANGE": LOG_CHANGE}
     for name, mutation in mutations().items():
         texts = [mutation.plan, *(step.sql for step in mutation.steps), mutation.answer, mutation.recall]
@@ -93,7 +93,7 @@ def connection(tmp_path: Path) -> Iterator[apsw.Connection]:
 
 @pytest.fixture(scope="module")
 def planner(tmp_path_factory: pytest.TempPathFactory) -> Iterator[apsw.Connection]:
-    """A connection for the tests that change nothing."""
+    """Yield a connection for tests that change nothing."""
     opened = connections.open_writer(made_store(tmp_path_factory.mktemp("plans")).path, "full")
     yield opened
     opened.close()
@@ -106,12 +106,12 @@ def test_there_are_statements() -> None:
 
 @pytest.mark.parametrize("name", sorted(statements()))
 def test_every_statement_finds_its_rows_by_an_index(planner: apsw.Connection, name: str) -> None:
-    """I5: nothing goes over a whole table."""
+    """I5: no statement scans a whole table."""
     plan = [row[3] for row in planner.execute(f"EXPLAIN QUERY PLAN {statements()[name]}", _Any())]
     for line in plan:
         scanned = re.match(r"SCAN (\w+)(?! VIRTUAL)", line)
         has_limit = "LIMIT" in statements()[name]
-        in_order = " USING " in line and has_limit  # the first rows of an index, in its order
+        in_order = " USING " in line and has_limit  # reads only the first rows of an index, in order
         assert scanned is None or scanned[1] not in LARGE or in_order or _first_row(line, name), plan
 
 
@@ -122,14 +122,14 @@ def test_listings_take_their_order_from_an_index(planner: apsw.Connection, name:
 
 
 class _Any(dict[str, object]):
-    """Binds every name to NULL: the plan does not depend on values (and the engine holds SQLite to that)."""
+    """Binds every parameter to NULL. The engine configures SQLite so that plans do not depend on values."""
 
     def __missing__(self, key: str) -> None:
         return None
 
 
 def _first_row(line: str, name: str) -> bool:
-    """EXISTS (SELECT 1 FROM changes) and the like end at the first row."""
+    """Return whether the scan stops at its first row, as in EXISTS (SELECT 1 FROM changes)."""
     return name in ("bleepstore.metadata.sql.changes.HAS_CONSUMERS", "bleepstore.metadata.sql.changes.TRIM")
 
 
@@ -140,7 +140,10 @@ def test_no_statement_does_what_other_engines_cannot(name: str) -> None:
 
 
 def test_prepared_statements_are_never_planned_anew(connection: apsw.Connection) -> None:
-    """A build with STAT4 would, for each value bound beside a partial index: five times the cost of a point read."""
+    """A build with STAT4 would plan again for each value bound to a query on a partial index.
+
+    That costs five times as much as a point read.
+    """
     connection.execute("BEGIN IMMEDIATE")
     for number in range(20):
         assert execute(connection, put(f"k{number}"), False, 1)
@@ -151,7 +154,7 @@ def test_prepared_statements_are_never_planned_anew(connection: apsw.Connection)
         planned.append(1)
         return apsw.SQLITE_OK
 
-    # The authorizer is asked whenever a statement is planned, and only then.
+    # SQLite calls the authorizer whenever it plans a statement, and only then.
     connection.authorizer = note
     for sql in (objects.PUBLISH_BLOB.plan, *readers._LOOK_UP.values()):
         assert sql is not None

@@ -1,4 +1,4 @@
-"""R-12: which SQLite several workers may share."""
+"""R-12: which SQLite versions are safe for several workers."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_the_library_that_is_installed_is_safe() -> None:
 
 
 def test_the_configured_engine_asks_about_the_library_that_is_loaded(monkeypatch: pytest.MonkeyPatch) -> None:
-    """R-12: `workers: auto` gets one worker, two are refused."""
+    """R-12: `workers: auto` falls back to one worker, and an explicit two is rejected."""
     monkeypatch.setattr(apsw, "sqlite_lib_version", lambda: "3.40.1")
     with pytest.raises(ConfigError, match=r"3\.40\.1"):
         SqliteStore.from_config(load_config({"server.workers": "2"}, {}))

@@ -1,4 +1,4 @@
-"""Turns between processes."""
+"""The fair write lock between processes."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ os.kill(os.getpid(), signal.SIGSTOP)
 
 @contextmanager
 def stopped_holder(path: str) -> Iterator[subprocess.Popen[bytes]]:
-    """A process that is stopped while it holds the turn. It ends when it is continued."""
+    """Yield a process that is suspended while it holds the write lock. It exits when it is resumed."""
     with subprocess.Popen([sys.executable, "-c", STOP_WITH_THE_TURN, path], cwd=ROOT) as holder:
         try:
             assert os.WIFSTOPPED(os.waitpid(holder.pid, os.WUNTRACED)[1])
@@ -79,7 +79,7 @@ def test_a_turn_ends_with_its_process(tmp_path: Path) -> None:
 
 
 def test_nobody_has_two_turns_in_a_row_while_another_one_waits(tmp_path: Path) -> None:
-    """With one lock alone, whoever leaves wins it again, and a waiter may stand for hundreds of turns."""
+    """With a single lock, the releasing process would win it again, and a waiter could miss hundreds of rounds."""
     path = str(tmp_path / "db")
 
     def take_a_turn(write_lock: FairWriteLock, entered: threading.Event) -> None:
@@ -106,7 +106,7 @@ def test_the_locks_are_not_inherited_by_programs_that_are_started(tmp_path: Path
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, close_fds=False) as child:
         assert child.stdout is not None
         child.stdout.readline()
-        write_lock.is_held = False  # close without unlocking, as the end of a process does
+        write_lock.is_held = False  # close without unlocking, as a process exit does
         write_lock.close()
         assert not is_locked(str(tmp_path / "db.turn"))
 

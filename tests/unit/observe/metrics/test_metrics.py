@@ -1,4 +1,4 @@
-"""Metrics: right over several processes, right after one was killed, nothing at all when switched off."""
+"""Metrics are correct across processes and after a worker is killed, and absent when disabled."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.observe.metrics.worker_files import DIRECTORY_PREFIX
 from tests import ROOT
 from tests.support.waiting import PATIENCE_S, eventually
 
-# A master that forks workers the way the server does. Each line of `jobs` is what one worker runs.
+# A master that forks workers as the server does. Each worker runs one line of `jobs`.
 MASTER = """
 import os, signal, sys
 from bleepstore.config import load_config
@@ -145,7 +145,7 @@ def test_a_dead_servers_directory_is_removed_by_the_next_start_and_a_live_ones_i
         "print(os.path.isdir(mine))\n"
     )
     assert kept.strip() == "True"
-    assert eventually(lambda: not left.exists())  # another test's server may be the one that removes it
+    assert eventually(lambda: not left.exists())  # another test's server may remove it
 
 
 def test_a_reload_keeps_the_directory() -> None:

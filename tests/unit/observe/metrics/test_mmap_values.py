@@ -1,4 +1,4 @@
-"""Cells: numbers that outlive whoever counted them, whatever ended it, and never its process."""
+"""Memory-mapped metric values: they survive any exit of the process that wrote them, and never crash that process."""
 
 from __future__ import annotations
 
@@ -38,13 +38,13 @@ def test_a_successor_counts_on_where_its_predecessor_ended(tmp_path: Path) -> No
 
 
 def test_who_reads_sees_whole_records_only(tmp_path: Path) -> None:
-    """A process that dies while it makes a record leaves none, and its successor makes it over what lies there."""
+    """A process that dies while creating a record leaves no visible record. Its successor overwrites the remains."""
     path = str(tmp_path / "a.cells")
     writer = MmapValues(path)
     writer.values[writer.offset(("whole",), 1)] = 1.0
     end = int(writer.values[1])
     for index in range(end, end + 20):
-        writer.values[index] = 7.0  # the beginning of one, as far as the dead one came
+        writer.values[index] = 7.0  # a partial record left by the dead process
     assert dict(read(path)).keys() == {("lost",), ("whole",)}
     offset = MmapValues(path).offset(("next",), 4)
     assert offset > end
@@ -65,7 +65,7 @@ def test_without_room_counts_are_lost_and_nothing_else(tmp_path: Path, monkeypat
 
     monkeypatch.setattr(os, "posix_fallocate", no_room)
     places = {full.offset((f"name-{number}",), mmap_values.VALUES_MAX) for number in range(200)}
-    assert len(places) < 70  # what fitted into the room that was taken, and one place for all others
+    assert len(places) < 70  # those that fit in the allocated space, plus one shared by the rest
     for offset in places:
         full.values[offset] += 1.0
     assert sum(values[0] for key, values in read(path) if key[0] != "lost") == len(places) - 1
@@ -99,7 +99,7 @@ def test_packed_requests_are_settled_without_losing_one() -> None:
 
 
 def test_many_slow_requests_between_two_settlings_are_exact() -> None:
-    """The hub stands still for minutes: the fraction must not become a request."""
+    """If the gevent hub stalls for minutes, the duration packed into the fraction must not overflow into the count."""
     owner = MmapValues()
     offset = CachedResponseCounts(owner).offset("GetObject", 0)
     assert offset is not None
@@ -110,11 +110,11 @@ def test_many_slow_requests_between_two_settlings_are_exact() -> None:
 
 
 class _Dies(Exception):
-    """In place of SIGKILL."""
+    """Stands in for SIGKILL."""
 
 
 class _Mortal:
-    """A memory whose owner dies before its n-th write."""
+    """A memory view whose owner dies after `writes` writes."""
 
     def __init__(self, values: memoryview[float], writes: int) -> None:
         self._values, self._left = values, writes
@@ -136,7 +136,7 @@ def test_a_worker_that_is_killed_while_it_settles_loses_no_request(writes: int, 
     repeats = CachedResponseCounts(owner)
     offset = repeats.offset("GetObject", 7)
     assert offset is not None
-    for _ in range(2):  # something was settled before
+    for _ in range(2):  # start with counts that were already settled
         owner.values[offset] += 5_000.25
         repeats.settle()
     owner.values[offset] += 4_500.5

@@ -1,4 +1,4 @@
-"""One count a request, and all that a scrape makes of it; and no more labels than were promised, whatever is asked."""
+"""Request metrics: each request is counted once, a scrape derives the series, and label values stay bounded."""
 
 from __future__ import annotations
 
@@ -122,7 +122,7 @@ def test_ten_thousand_buckets_have_as_many_labels_as_were_allowed() -> None:
 
 
 def test_what_strangers_choose_is_no_label() -> None:
-    """Methods, codes and buckets that are not there: none of them is remembered."""
+    """Unknown methods, error codes and buckets must not be stored as label values."""
     metrics = _metrics()
     for number in range(1_000):
         stranger = _handled(
@@ -172,7 +172,7 @@ def test_an_answer_is_counted_when_it_begins_and_once() -> None:
 
 
 def test_the_specification_names_every_family_with_its_labels() -> None:
-    """Of what is counted; what is read when a scrape asks has a section of its own."""
+    """This covers counted metrics. Those that are read at scrape time have their own section in the specification."""
     rows: dict[str, str] = {}
     text = (ROOT / "specs" / "metrics.md").read_text()
     for section in re.split(r"^## ", text, flags=re.MULTILINE):

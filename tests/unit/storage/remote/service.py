@@ -1,4 +1,4 @@
-"""A storage service in this process's memory, for the parts that adapters share: it fails as it is told."""
+"""An in-memory storage service with fault injection, for testing the code that remote backends share."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class VendorError(Exception):
 
 
 class Service(Upstream):
-    """`faults[op]` are raised by the next calls of that operation, in order; None lets one pass."""
+    """A fake service. Successive calls of an operation raise the faults in `faults[op]`, where None means success."""
 
     def __init__(self) -> None:
         self.objects: dict[str, bytes] = {}
@@ -27,7 +27,7 @@ class Service(Upstream):
         self.faults: dict[str, list[Kind | None]] = defaultdict(list)
         self.called: list[str] = []
         self.streams: list[Stream] = []
-        self.breaks_after: list[int] = []  # bytes after which the next downloads break
+        self.breaks_after: list[int] = []  # byte counts after which the next downloads break off
         self.before_part: Callable[[int], object] = lambda number: None
 
     def step(self, op: str) -> None:
@@ -72,7 +72,7 @@ class Service(Upstream):
         return Page(entries, names[1] if len(names) > 2 else None)
 
     def close(self) -> None:
-        """Nothing is held."""
+        """Do nothing, because the service holds no resources."""
 
 
 class MemoryUpload(Upload):
@@ -100,7 +100,7 @@ class MemoryUpload(Upload):
 
 
 class Stream(Download):
-    """Gives at most 100,000 bytes at a time, and nothing more after `breaks_after`."""
+    """A download that returns at most 100,000 bytes at a time, and ends after `breaks_after` bytes."""
 
     def __init__(self, size_bytes: int, content: bytes, breaks_after: int | None) -> None:
         self.size_bytes = size_bytes
@@ -116,7 +116,7 @@ class Stream(Download):
 
 
 class TestedStorage(RemoteStorage):
-    """Over such a service; it never sleeps."""
+    """A remote backend on the fake service that never sleeps between retries."""
 
     name = "tested"
     __test__ = False

@@ -1,4 +1,4 @@
-"""Downloads that break are gone on with, exactly, and within bounds."""
+"""Interrupted downloads resume at the exact offset, with a bounded number of attempts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def stored(service: Service, content: bytes = LONG) -> tuple[TestedStorage, Blob
 
 
 def open_body(storage: TestedStorage, ref: BlobRef) -> RemoteBody:
-    """The blob is longer than what `read` gives whole."""
+    """Open a blob as a stream. The blob must be too large for `read` to return it as bytes."""
     body = storage.read(ref)
     assert isinstance(body, RemoteBody)
     return body

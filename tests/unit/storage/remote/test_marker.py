@@ -1,4 +1,4 @@
-"""The mark of a place on a service, for adapters that can replace an object and for those that cannot."""
+"""The ownership marker on a remote service, for adapters that can replace an object and for those that cannot."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_service_that_does_not_answer_is_no_missing_mark() -> None:
     with pytest.raises(ServiceUnavailable):
         storage.read_mark()
     service.objects["p/identity.json"] = b"0123456789"
-    service.breaks_after = [4]  # and a download that ends early is repeated
+    service.breaks_after = [4]  # a download that ends early is retried too
     assert storage.read_mark() == b"0123456789"
 
 

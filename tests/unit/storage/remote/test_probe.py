@@ -1,4 +1,4 @@
-"""Whether a service would take a write: answered at once, also where the service hangs."""
+"""The probe that checks whether a service accepts writes returns promptly, even if the service hangs."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_one_that_hangs_is_told_at_once_and_recovers(monkeypatch: pytest.MonkeyP
     assert probe.health().ok
     monkeypatch.setattr(remote_probe, "WAIT_MAX_S", 0.01)
     now_s[0] += FRESH_S
-    assert probe.health().ok  # it has hung for a moment only
+    assert probe.health().ok  # the service has hung only briefly
     now_s[0] += SLOW_S + 1
     assert not probe.health().ok
     assert eventually(lambda: len(attempts) == 2)

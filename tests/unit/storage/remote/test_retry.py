@@ -1,4 +1,4 @@
-"""Attempts at a storage service, their bounds, and what is said about failures."""
+"""Retries of calls to a storage service: their limits, and how failures are reported."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.unit.storage.remote.service import VendorError
 
 
 class Clock:
-    """Time that passes by sleeping, and by `costs_s` for every request."""
+    """A simulated clock that advances when the caller sleeps, and by `costs_s` for every request."""
 
     def __init__(self, costs_s: float = 0.0) -> None:
         self.now_s = 0.0
@@ -41,7 +41,7 @@ def classify(error: Exception) -> Trouble | None:
 
 
 def attempt(kinds: list[Kind], clock: Clock, count: Count, deadline_s: float = DEADLINE_S) -> str:
-    """Run a request that fails with these, in order, and then succeeds."""
+    """Run a request that fails with each of `kinds` in order, and then succeeds."""
     calls = Calls("tested", classify, sleep=clock.sleep, monotonic=lambda: clock.now_s)
     calls.watch = count
     left = list(kinds)

@@ -1,6 +1,6 @@
-"""Many writers, little memory and a service that fails now and then: what is acknowledged is right, and nothing is kept.
+"""Many writers with little memory and a flaky service: acknowledged blobs are correct, and no resources leak.
 
-Parts are small here, so that there are many of them.
+The tests use small parts, so that there are many of them.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def small_parts(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class FlakyService(Service):
-    """Fails by chance: mostly once, seldom as often as nobody bears."""
+    """A service that fails at random: usually once, and sometimes often enough to exhaust the retries."""
 
     def __init__(self, flights_max: int) -> None:
         super().__init__()
@@ -54,7 +54,7 @@ class FlakyService(Service):
             super().step(op)
 
 
-@pytest.mark.parametrize("blobs", [30, pytest.param(150, marks=pytest.mark.full)])  # of each writer
+@pytest.mark.parametrize("blobs", [30, pytest.param(150, marks=pytest.mark.full)])  # blobs per writer
 @pytest.mark.parametrize("flights_max", [1, 2])
 def test_what_is_acknowledged_is_right_and_nothing_is_kept(flights_max: int, blobs: int) -> None:
     service, memory = FlakyService(flights_max), PartMemory(3 * CAPACITY_BYTES, wait_max_s=PATIENCE_S)
@@ -72,7 +72,7 @@ def test_what_is_acknowledged_is_right_and_nothing_is_kept(flights_max: int, blo
             try:
                 acknowledged.append((write(storage, start, size_bytes, hint, dice), start, size_bytes))
             except S3Error:
-                pass  # it was told
+                pass  # the failure was reported to the writer
             except BaseException as error:
                 wrong.append(error)
 

@@ -1,4 +1,4 @@
-"""Writers in parts over bounded memory: who waits for his client keeps nobody else from writing."""
+"""Multipart writers with bounded memory: a writer that waits for its client does not block other writers."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_a_failure_of_a_part_on_its_way_is_told_to_who_writes_or_commits() -> No
 
 
 def test_memory_that_was_given_back_is_nobodys(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Neither a part that has been sent nor its thread keeps it from the system."""
+    """Neither a sent part nor its thread may keep a reference that stops the buffer from being unmapped."""
     made: list[weakref.ref[mmap.mmap]] = []
 
     def remembered(size_bytes: int) -> memoryview:
@@ -86,7 +86,7 @@ def test_memory_that_was_given_back_is_nobodys(monkeypatch: pytest.MonkeyPatch) 
     writers = [storage.create() for _ in range(6)]
     for writer in writers:
         writer.write(content_of(CAPACITY_BYTES + MIB))
-    assert memory.used_bytes == 12 * CAPACITY_BYTES  # one is being sent and one filled
+    assert memory.used_bytes == 12 * CAPACITY_BYTES  # per writer, one part being sent and one being filled
     may_end.set()
     wait_until(lambda: memory.used_bytes <= 6 * CAPACITY_BYTES, "the first parts to be sent")
     assert eventually(lambda: sum(each() is not None for each in made) <= 6 + FREE_MAX)
@@ -112,7 +112,7 @@ def test_leaving_aborts_what_was_begun() -> None:
     assert [upload.is_aborted for upload in service.uploads] == [True]
     service.faults["abort"] = [Kind.AWAY] * 99
     with TestedStorage(service).create() as writer:
-        writer.write(content_of(CAPACITY_BYTES + 1))  # and an abort that fails hides no other error
+        writer.write(content_of(CAPACITY_BYTES + 1))  # a failed abort must not hide another error
     assert [upload.is_aborted for upload in service.uploads] == [True, False]
 
 
@@ -128,7 +128,7 @@ def test_a_blob_of_too_many_parts_is_refused() -> None:
 
 
 def test_writers_that_rest_make_way_and_lose_nothing() -> None:
-    """Ten clients send in turns, each up to 20 MB, through memory for two parts."""
+    """Ten clients take turns sending up to 20 MB each, with memory for only two parts."""
     service, memory = Service(), PartMemory(2 * CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     contents = [os.urandom(100_003) * (number * 20) for number in range(1, 11)]
@@ -147,7 +147,7 @@ def test_writers_that_rest_make_way_and_lose_nothing() -> None:
 
 
 def test_one_who_rests_is_moved_out_while_another_thread_writes() -> None:
-    """Owners and those who need memory meet at any moment: nothing is lost or doubled."""
+    """A writer's buffer can be reclaimed by another thread at any moment. No bytes may be lost or duplicated."""
     service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     wrong: list[object] = []
@@ -174,12 +174,12 @@ def test_one_who_rests_is_moved_out_while_another_thread_writes() -> None:
 
 
 def test_who_needs_much_and_finds_no_memory_goes_through_files() -> None:
-    """Nobody waits who could go on, and what was received leaves when there is memory again."""
+    """Writers spool to files instead of waiting for memory, and send the data once memory is available."""
     service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     contents = [content_of(size_bytes) for size_bytes in (0, 1, PART_BYTES, 3 * PART_BYTES + 5)]
     with storage.create(CAPACITY_BYTES) as busy:
-        busy.write(b"x")  # and does not rest
+        busy.write(b"x")  # never pauses, so it keeps the memory
         writers = [storage.create(CAPACITY_BYTES) for _ in contents]
         for writer, content in zip(writers, contents, strict=True):
             writer.write(content)
@@ -191,7 +191,7 @@ def test_who_needs_much_and_finds_no_memory_goes_through_files() -> None:
 
 @pytest.mark.parametrize("size_bytes", [5, PART_BYTES, 2 * PART_BYTES + 5])
 def test_a_disk_that_changes_bytes_of_a_part_is_noticed(size_bytes: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """R-05: the digests that the service compares are made after the part was read back."""
+    """R-05: the digests that the service verifies are computed after the part is read back from disk."""
     service, memory = Service(), PartMemory(CAPACITY_BYTES, wait_max_s=PATIENCE_S)
     storage = TestedStorage(service, memory)
     with storage.create(CAPACITY_BYTES) as busy:
@@ -226,7 +226,7 @@ def test_who_finds_no_memory_is_told_to_slow_down() -> None:
     memory = PartMemory(CAPACITY_BYTES, wait_max_s=0.05)
     storage = TestedStorage(Service(), memory)
     with storage.create(CAPACITY_BYTES) as busy:
-        busy.write(b"x")  # and does not rest
+        busy.write(b"x")  # never pauses, so it keeps the memory
         with pytest.raises(SlowDown):
             put(storage, b"y")
         busy.pause()
