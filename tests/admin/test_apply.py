@@ -1,4 +1,4 @@
-"""`bleepstore admin apply`: a file with policies, users and access keys, applied to a real server again and again."""
+"""`bleepstore admin apply`: applying a file of policies, users and access keys to a real server repeatedly."""
 
 from __future__ import annotations
 
@@ -125,14 +125,14 @@ def test_a_file_that_cannot_be_meant_changes_nothing(run: Run, text: str, reason
 def test_it_waits_for_a_server_that_is_still_starting(
     run: Run, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As the Job of the Helm chart does, which begins together with the server's pod."""
+    """The Helm chart's Job relies on this, because it starts at the same time as the server's pod."""
     port = free_port()
     environ = {"BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{port}", "BLEEPSTORE_AUTH_ADMIN_TOKEN": TOKEN}
     late = RunningServer(tmp_path / "late", environ=environ)
     (tmp_path / "users.yaml").write_text(file_of(name, "readonly"))
     url = f"http://127.0.0.1:{port}"
     assert run("apply", "users.yaml", "--endpoint", url).status == 1
-    # The server starts during the command's first pause, and each look at the clock takes a second.
+    # The server starts during the command's first pause. Each reading advances the clock by one second.
     clock = SimpleNamespace(monotonic=count().__next__, sleep=lambda _: late.process or late.start())
     monkeypatch.setattr(admin_apply, "time", clock)
     try:

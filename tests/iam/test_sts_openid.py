@@ -1,4 +1,4 @@
-"""Temporary credentials for users of identity providers, which run on this machine and have real keys."""
+"""Temporary credentials for users of OpenID providers. The providers run locally and have real keys."""
 
 from __future__ import annotations
 
@@ -44,18 +44,18 @@ from tests.support.ports import free_port
 from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least, wait_until
 
-CALLERS = 12  # that wait for one provider at the same time
+CALLERS = 12  # number of callers that wait for one provider at the same time
 
 
 @pytest.fixture(scope="module")
 def secured(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The certificate of providers with https, which the server trusts."""
+    """Return the certificate that HTTPS providers use and the server trusts."""
     return self_signed(tmp_path_factory.mktemp("certificate"), LOOPBACK)
 
 
 @pytest.fixture(scope="module")
 def configured() -> Iterator[OpenIdProvider]:
-    """The provider of the server's configuration."""
+    """Run the provider that is named in the server's configuration."""
     provider = OpenIdProvider()
     yield provider
     provider.close()
@@ -63,7 +63,7 @@ def configured() -> Iterator[OpenIdProvider]:
 
 @pytest.fixture(scope="module")
 def stored(secured: Path) -> Iterator[OpenIdProvider]:
-    """A provider that the store keeps."""
+    """Run a provider that is registered through IAM and stored in the metadata."""
     provider = OpenIdProvider(secured)
     yield provider
     provider.close()
@@ -82,7 +82,7 @@ def account(
     secured: Path,
     clock: Clock,
 ) -> Iterator[Account]:
-    """A server with two workers that knows both providers."""
+    """Run a server with two workers that knows both providers."""
     environ = {
         "BLEEPSTORE_AUTH_OPENID_CONFIG_URL": f"{configured.url}{CONFIGURATION}",
         "BLEEPSTORE_AUTH_OPENID_CLIENT_ID": CLIENT,
@@ -104,7 +104,7 @@ def sts(account: Account) -> Any:
 
 
 def unsigned_client(server: RunningServer) -> Any:
-    """Return a client of STS that signs nothing."""
+    """Return an STS client that sends unsigned requests."""
     return boto3.client(
         "sts",
         endpoint_url=server.endpoint,
@@ -187,7 +187,7 @@ def test_tags_in_a_token_are_those_of_the_session(
 def test_flattened_tags_count_and_need_their_permission(
     account: Account, sts: Any, bucket: str, configured: OpenIdProvider, name: str
 ) -> None:
-    """As Entra ID sends them. Seen to fail when only the nested claim is read."""
+    """Entra ID sends tags as flattened claims. Fails if only the nested claim is read."""
     arn = role_for(account, configured, "s3:GetObject", resource=f"arn:aws:s3:::{bucket}/${{aws:PrincipalTag/key}}")
     claim = "https://aws.amazon.com/tags"
     token = configured.token(**{f"{claim}/principal_tags/Key": "bob", f"{claim}/transitive_tag_keys": ["Key"]})
@@ -231,7 +231,7 @@ def test_a_token_may_end_as_its_file_does(sts: Any, configured: OpenIdProvider, 
 
 
 def group_ids(count: int) -> list[str]:
-    """Return groups as Entra ID names them."""
+    """Return group ids in the format of Entra ID."""
     chance = random.Random(count)
     return [str(uuid.UUID(int=chance.getrandbits(128), version=4)) for _ in range(count)]
 
@@ -256,7 +256,7 @@ def test_all_of_200_groups_count_in_headers_and_in_presigned_urls(
 def test_every_session_token_that_is_issued_fits_into_a_header(
     account: Account, sts: Any, configured: OpenIdProvider
 ) -> None:
-    """Sessions around the size from which on their tokens are compressed."""
+    """The sessions are just below and just above the size at which tokens are compressed."""
 
     def session(name_chars: int) -> Any:
         token = configured.token(key="ed", policy="readwrite", name="n" * name_chars)
@@ -264,13 +264,13 @@ def test_every_session_token_that_is_issued_fits_into_a_header(
 
     fitting = 1 + (8_168 - len(session(1)["Credentials"]["SessionToken"])) // 4 * 3
     longest, compressed = session(fitting), session(fitting + 3)
-    assert len(longest["Credentials"]["SessionToken"]) == 8_168  # which servers of release 0.3 can read
+    assert len(longest["Credentials"]["SessionToken"]) == 8_168  # servers of release 0.3 can read this length
     for answer in (longest, compressed):
         s3_with(account, answer).list_buckets()
 
 
 def test_claims_that_fit_into_no_session_token_are_refused(sts: Any, configured: OpenIdProvider) -> None:
-    """No group may be left out, because a policy may deny something to it."""
+    """The server must not drop groups to make the token fit, because a policy may deny an action to one of them."""
     assert refusal(sts, configured.token(policy="readonly", groups=group_ids(330))) == "PackedPolicyTooLarge"
     assert refusal(sts, configured.token(policy="readonly", groups=[1] * 6_000)) == "PackedPolicyTooLarge"
 
@@ -312,7 +312,7 @@ def test_a_token_without_a_known_policy_gives_nothing(
     )
 
 
-# -- Tokens that are refused -------------------------------------------------------------------------------------
+# -- Rejected tokens ---------------------------------------------------------------------------------------------
 
 
 def test_tokens_with_wrong_claims_are_refused(sts: Any, configured: OpenIdProvider) -> None:
@@ -407,7 +407,7 @@ def test_a_new_key_is_fetched_but_not_for_every_token(
 
 @pytest.mark.full
 def test_a_provider_that_fails_is_said_to_fail(account: Account, sts: Any, secured: Path, tmp_path: Path) -> None:
-    """Its answers lead elsewhere, have no end, or are none; and it is not there at all."""
+    """The provider redirects, sends an endless or invalid response, or cannot be reached at all."""
     elsewhere = OpenIdProvider(secured)
     keys = tmp_path / "keys"
     keys.write_bytes(elsewhere.answers["/keys"][1])
@@ -459,7 +459,7 @@ def test_a_provider_that_hangs_keeps_nobody_else_waiting(account: Account, sts: 
 def test_providers_that_hang_hold_up_no_login_that_can_do_without_them(
     start_server: StartServer, secured: Path, clock: Clock
 ) -> None:
-    """Neither one with a key that is known already, nor one at another provider."""
+    """Logins with an already cached key and logins at another provider must both proceed."""
     server = start_server(**clock.with_environ({"SSL_CERT_FILE": str(secured)}))
     account = Account(server, Account(server, None).client(server.access_key, server.secret_key))
     sts = unsigned_client(server)
@@ -491,7 +491,7 @@ def test_a_provider_that_hangs_is_given_up(impatient: Account, secured: Path) ->
 
 @pytest.fixture
 def impatient(start_server: StartServer, secured: Path) -> Account:
-    """A server with the real timeouts for providers."""
+    """Start a server that uses the production timeouts for providers."""
     server = start_server(
         workers=2, environ={"SSL_CERT_FILE": str(secured), **real_timeouts("core.identities.issuers")}
     )
@@ -500,7 +500,7 @@ def impatient(start_server: StartServer, secured: Path) -> Account:
 
 @contextmanager
 def hanging(account: Account, secured: Path) -> Iterator[OpenIdProvider]:
-    """A provider that the account knows, and that does not answer."""
+    """Run a provider that is registered with the account and never responds."""
     with closing(OpenIdProvider(secured)) as provider:
         provider.answering.clear()
         account.root.create_open_id_connect_provider(Url=provider.url, ClientIDList=[CLIENT])

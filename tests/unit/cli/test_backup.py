@@ -1,4 +1,4 @@
-"""What the backup commands show and refuse. What they do is tested in tests/reliability/test_backup.py."""
+"""The output and errors of the backup commands. tests/reliability/test_backup.py tests their effects."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ def test_the_share_never_exceeds_the_whole() -> None:
 
 
 def read_terminal(ours: int) -> str:
-    """All that was written to a terminal whose other end is closed. The kernel may hand it over in pieces."""
+    """Read all output from a terminal whose other end is closed. The kernel may return it in several chunks."""
     pieces = []
     try:
         while piece := os.read(ours, 10_000):
             pieces.append(piece)
     except OSError as error:
-        if error.errno != errno.EIO:  # how Linux tells the end
+        if error.errno != errno.EIO:  # Linux signals the end of the output with EIO
             raise
     finally:
         os.close(ours)

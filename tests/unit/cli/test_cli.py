@@ -1,4 +1,4 @@
-"""The command line: flags, exit codes, and what it prints. The server itself is tested over HTTP."""
+"""The command line's flags, exit codes and output. The server itself is tested over HTTP."""
 
 from __future__ import annotations
 
@@ -144,7 +144,7 @@ USER = '[{"name": "ann", "access_key": "ann-key", "secret_key": "hush-hush"}]'
 def test_a_configuration_with_masked_secrets_is_no_configuration(
     flag: str, value: str, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    """`config show >bleepstore.yaml` is easily done, and asterisks would be a secret that everybody can guess."""
+    """Users may well run `config show >bleepstore.yaml`, and the masking asterisks would be an easily guessed secret."""
     assert main(["config", "show", flag, value]) == 0
     (tmp_path / "shown.yaml").write_text(capsys.readouterr().out)
     assert main(["config", "check", "--config", str(tmp_path / "shown.yaml")]) == 2

@@ -1,4 +1,4 @@
-"""Named back ends in the configuration: what is taken, what is refused and why, what is shown."""
+"""Named backends in the configuration: accepted settings, error messages and display."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ def test_an_entry_becomes_the_storage_section_of_its_back_end() -> None:
     assert (cold.backend, cold.aws.bucket, cold.aws.secret_access_key) == ("aws", "our-archive", "hush-hush")
     assert cold.garbage_grace_s == 7_200
     assert (warm.backend, warm.local.root_dir, warm.garbage_grace_s) == ("local", "/srv/warm", "auto")
-    assert cold.aws.region == ""  # nothing is taken over from the main back end's own section
+    assert cold.aws.region == ""  # not inherited from the main backend's own section
     assert cold.local.root_dir != "/srv/main"
-    assert warm.reserve_bytes == 1 << 30  # but what is common to all is
+    assert warm.reserve_bytes == 1 << 30  # settings common to all backends are inherited
 
 
 def test_the_file_may_say_it_as_yaml(tmp_path: Path) -> None:

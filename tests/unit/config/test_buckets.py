@@ -1,4 +1,4 @@
-"""How default buckets are written."""
+"""The syntax for default buckets in the configuration."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Configuration: every setting by every way, in the right order, and a refusal that says what to write instead."""
+"""Configuration: every setting from every source, the precedence of sources, and errors that suggest a fix."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from bleepstore.domain.names import canonical_id
 from tests import ROOT
 
 SETTINGS = all_settings()
-# Their values must fit each other, or name a file that exists.
+# Settings that can be tested alone. The excluded ones must be consistent with each other, or name an existing file.
 ALONE = [
     name
     for name in SETTINGS
@@ -53,7 +53,7 @@ def value_at(config: Config, path: str) -> object:
 
 
 def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
-    """A text for a setting, and the value it stands for."""
+    """Draw a string for a setting, and return it with its parsed value."""
     kind = setting.kind
     if isinstance(kind, AutoOr):
         kind = kind.kind
@@ -80,7 +80,7 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
     if setting.path.endswith("_bind"):
         port = draw.draw(st.integers(9_100, 65_535))
         texts = ["", f"127.0.0.1:{port}", f"[::1]:{port}"]
-        # Everybody knows the default secret key, so administration is for this machine alone.
+        # The default secret key is public, so the admin API may listen only on loopback.
         texts += ["auto"] if setting.path == "server.admin_bind" else [f":{port}", f"host-1.example:{port}"]
         text = draw.draw(st.sampled_from(texts))
         return text, text
@@ -96,13 +96,13 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
 
 
 def with_defaults_of(folder: Path) -> Config:
-    """The default configuration of a file in that folder."""
+    """Return the default configuration for a configuration file in `folder`."""
     return absolute(load_config({"data_dir": f"{folder}/data"}, {}))
 
 
 @pytest.fixture(autouse=True, scope="module")
 def elsewhere(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """The current folder is an empty one. A checkout may have a folder `data`, which would be taken."""
+    """Run in an empty working directory. Otherwise a `data` directory in the checkout would be used."""
     with contextlib.chdir(tmp_path_factory.mktemp("elsewhere")):
         yield
 
@@ -118,7 +118,7 @@ def nested(path: str, value: object) -> dict[str, object]:
     return {head: nested(tail, value) if dot else value}
 
 
-# -- Every setting, every way ------------------------------------------------------------------------------------
+# -- Every setting from every source -----------------------------------------------------------------------------
 
 
 @given(path=st.sampled_from(ALONE), draw=st.data())
@@ -177,7 +177,7 @@ def test_the_token_that_adopts_a_place_is_empty_unless_somebody_gives_it() -> No
     assert load_config({}, {"BLEEPSTORE_STORAGE_ADOPT": "c0ffee-1"}).storage.adopt == "c0ffee-1"
 
 
-# -- What is written in the documents ----------------------------------------------------------------------------
+# -- Examples in the documentation -------------------------------------------------------------------------------
 
 
 def test_the_example_file_shows_every_setting_with_its_default() -> None:
@@ -188,16 +188,17 @@ def test_the_example_file_shows_every_setting_with_its_default() -> None:
 
 
 def pages() -> str:
-    """The README and the pages that it leads to."""
+    """Return the text of the README and of all pages in docs/."""
     return "\n".join(page.read_text() for page in (ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))))
 
 
-# How files begin that are not the server's configuration: Prometheus', and what `bleepstore admin apply` takes.
+# The first lines of YAML examples that are not server configuration. They are for Prometheus and for
+# `bleepstore admin apply`.
 OTHERS = ("scrape_configs:", "policies:")
 
 
 def test_yaml_in_the_documents_is_a_valid_configuration(tmp_path: Path) -> None:
-    values = (ROOT / "docs" / "kubernetes.md").read_text()  # of the chart: tests/helm renders them
+    values = (ROOT / "docs" / "kubernetes.md").read_text()  # chart values, which tests/helm renders
     blocks = [block.split("```")[0] for block in pages().replace(values, "").split("```yaml\n")[1:]]
     ours = [block for block in blocks if not block.startswith(OTHERS)]
     assert len(ours) > 4
@@ -219,7 +220,7 @@ def test_settings_and_variables_named_in_the_documents_exist() -> None:
         assert any(known == name or known.startswith(name + ".") for known in SETTINGS), name
 
 
-# -- Refusals ----------------------------------------------------------------------------------------------------
+# -- Errors ------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -291,7 +292,7 @@ def test_an_unknown_override_is_refused() -> None:
     ],
 )
 def test_variables_that_a_cluster_or_the_suite_sets_are_no_settings(variable: str, value: str) -> None:
-    """A Kubernetes service called "bleepstore" or "bleepstore-server" describes itself to its neighbours so."""
+    """Kubernetes sets such variables in pods when a service is called "bleepstore" or "bleepstore-server"."""
     assert load_config({}, {variable: value}) == Config()
 
 

@@ -1,4 +1,4 @@
-"""A configuration in TOML, and users in a file of lines."""
+"""Configuration files in TOML, and user files with one user per line."""
 
 from __future__ import annotations
 

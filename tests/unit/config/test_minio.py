@@ -1,4 +1,4 @@
-"""MinIO's variables and command line, as configuration."""
+"""Configuring the server with MinIO's environment variables and command line."""
 
 from __future__ import annotations
 

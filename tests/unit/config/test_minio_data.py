@@ -1,4 +1,4 @@
-"""MinIO's data and folders that are meant as buckets, in the data directory."""
+"""A data directory that contains MinIO's data, or directories that were meant to be buckets."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.waiting import PATIENCE_S
 
 
 def make(directory: Path, *paths: str) -> None:
-    """Paths that end with a slash are folders."""
+    """Create empty files. A path that ends with a slash creates a directory instead."""
     for path in paths:
         (directory / path).parent.mkdir(parents=True, exist_ok=True)
         (directory / path).mkdir() if path.endswith("/") else (directory / path).touch()

@@ -1,4 +1,4 @@
-"""What a new store is refused for, and one that is in use is not."""
+"""Configuration mistakes that are rejected for a new store but tolerated for an existing one."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bleepstore.domain.names import canonical_id
 
 @pytest.fixture
 def store(tmp_path: Path) -> dict[str, str]:
-    """Variables for a store that is in use."""
+    """Return the environment variables for an existing store."""
     (tmp_path / "metadata.db").touch()
     return {"BLEEPSTORE_DATA_DIR": str(tmp_path)}
 
@@ -25,7 +25,10 @@ def new(tmp_path: Path) -> dict[str, str]:
 
 @pytest.mark.parametrize("name", ["AUTH_ACCESS_KEY", "AUTH_SECRET_KEY", "OBSERVABILITY_METRICS_TOKEN"])
 def test_quotes_around_credentials(name: str, tmp_path: Path, store: dict[str, str]) -> None:
-    """`docker --env-file` passes them on. The clients of a store that is in use may have got theirs from the same file."""
+    """`docker --env-file` keeps quotes in values.
+
+    The clients of an existing store may have read their credentials, with the quotes, from the same file.
+    """
     quoted = {f"BLEEPSTORE_{name}": '"a-long-random-text"'}
     with pytest.raises(ConfigError, match=f"BLEEPSTORE_{name}: its value is in quotes") as refused:
         load_config({}, new(tmp_path) | quoted)
@@ -36,7 +39,7 @@ def test_quotes_around_credentials(name: str, tmp_path: Path, store: dict[str, s
 
 @pytest.mark.parametrize("url", ["https://s3.example.com/our-bytes", "https://s3.example.com/base/our-bytes/"])
 def test_an_endpoint_that_ends_with_the_bucket(url: str, tmp_path: Path, store: dict[str, str]) -> None:
-    """The sweep would ask for an object where it means a list, for ever."""
+    """With such an endpoint, every listing request from the sweep would be treated as a request for an object."""
     aws = {"bucket": "our-bytes", "endpoint_url": url}
     main = {"BLEEPSTORE_STORAGE_BACKEND": "aws"} | {f"BLEEPSTORE_STORAGE_AWS_{k.upper()}": v for k, v in aws.items()}
     named = {"BLEEPSTORE_STORAGE_BACKENDS": json.dumps({"cold": {"backend": "aws", "aws": aws}})}
@@ -44,13 +47,16 @@ def test_an_endpoint_that_ends_with_the_bucket(url: str, tmp_path: Path, store: 
         with pytest.raises(ConfigError, match="aws.endpoint_url: ends with the bucket, .* leave /.*our-bytes out"):
             load_config({}, new(tmp_path) | environ)
         load_config({}, store | environ)
-    # Some services have S3 below a path of their own.
+    # Some services serve S3 under a path prefix.
     gateway = main | {"BLEEPSTORE_STORAGE_AWS_ENDPOINT_URL": "https://example.com/storage/v1/s3"}
     assert load_config({}, new(tmp_path) | gateway).storage.aws.endpoint_url.endswith("/s3")
 
 
 def test_a_name_with_separate_accents(tmp_path: Path, store: dict[str, str]) -> None:
-    """It looks the same and makes another id, so its user would lose all buckets when somebody types it anew."""
+    """A decomposed name looks the same as the composed one but produces a different id.
+
+    The user would lose all their buckets as soon as the name was typed again.
+    """
     name = "Zoe\u0308"
     user = {"name": name, "access_key": "zoe-key", "secret_key": "zoe-secret"}
     with pytest.raises(ConfigError, match="the name Zo\u00eb is written with separate accents"):
@@ -58,6 +64,6 @@ def test_a_name_with_separate_accents(tmp_path: Path, store: dict[str, str]) -> 
     used = load_config({}, store | {"BLEEPSTORE_AUTH_USERS": json.dumps([user])})
     assert used.auth.users[0].id == canonical_id(name)
     assert [each.name for each in decomposed(used)] == [name]
-    # As the warning of the server says to write it: the same user by the usual name.
+    # The form that the server's warning recommends: the composed name, with the user's existing id.
     settled = json.dumps([user | {"name": composed(name), "id": canonical_id(name)}])
     assert load_config({}, new(tmp_path) | {"BLEEPSTORE_AUTH_USERS": settled}).auth.users[0].id == canonical_id(name)

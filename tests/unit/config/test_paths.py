@@ -1,4 +1,4 @@
-"""Relative paths: those of a configuration file lead to its folder, whatever the current folder is."""
+"""Relative paths in a configuration file are resolved against its directory, not against the working directory."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ observability: {metrics_token_file: token, audit_file: audit.log}
 
 @pytest.fixture
 def conf(tmp_path: Path) -> Path:
-    """A folder for a configuration file, with the files that a configuration may name."""
+    """Create a directory for a configuration file, with the files that a configuration may name."""
     folder = tmp_path / "conf"
     (folder / "tls").mkdir(parents=True)
     for name in ("tls/cert.pem", "tls/key.pem", "gcp.json"):
@@ -48,7 +48,7 @@ def conf(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def away(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The current folder: another one, and empty."""
+    """Change to an empty working directory that is not the configuration's directory."""
     folder = tmp_path / "away"
     folder.mkdir()
     monkeypatch.chdir(folder)
@@ -62,12 +62,12 @@ def loaded(file: Path, text: str = "", **environ: str) -> Config:
 
 
 def leave_data(folder: Path) -> None:
-    """What an earlier version has left in its current folder."""
+    """Create the data that an earlier release would have left in its working directory."""
     (folder / "data" / "objects" / "blobs").mkdir(parents=True)
     (folder / "data" / "metadata.db").write_bytes(b"SQLite format 3\0")
 
 
-# -- Beside the file ---------------------------------------------------------------------------------------------
+# -- Relative to the file ----------------------------------------------------------------------------------------
 
 
 def test_every_relative_path_of_a_file_leads_to_its_folder(conf: Path, away: Path) -> None:
@@ -100,7 +100,7 @@ def test_the_current_folder_and_the_way_to_the_file_change_nothing(
 
 
 def test_default_paths_that_a_file_does_not_name_lead_to_its_folder(conf: Path, away: Path) -> None:
-    """A file that names the objects alone must not leave the metadata to the current folder."""
+    """If a file sets only the path of the objects, the metadata path must not depend on the working directory."""
     config = loaded(conf / "b.yaml", "storage: {local: {root_dir: /srv/objects}}")
     assert config.metadata.sqlite.path == f"{conf}/data/metadata.db"
     assert config.storage.local.root_dir == "/srv/objects"
@@ -122,7 +122,7 @@ def test_the_data_directory_takes_the_place_of_defaults_only(conf: Path, away: P
 
 
 def test_a_pipe_has_no_folder(away: Path) -> None:
-    """`--config <(envsubst <template)`."""
+    """An example is `--config <(envsubst <template)`."""
     for environ, folder in (({}, away), ({"BLEEPSTORE_DATA_DIR": "/srv/store"}, Path("/srv/store"))):
         reading, writing = os.pipe()
         os.write(writing, b"storage: {local: {root_dir: objects}, sqlite: {path: s.db}}")
@@ -135,7 +135,7 @@ def test_a_pipe_has_no_folder(away: Path) -> None:
 
 @pytest.mark.full
 def test_a_file_that_a_container_has_mounted_by_itself_has_none_either(conf: Path, away: Path) -> None:
-    """`docker run -v ./bleepstore.yaml:/etc/bleepstore.yaml`: what is beside it ends with the container."""
+    """With `docker run -v ./bleepstore.yaml:/etc/bleepstore.yaml`, data next to the file is lost with the container."""
     (away / "b.yaml").write_text("auth: {secret_key_file: root.key}\nstorage: {local: {root_dir: ./data/objects}}")
     (conf / "b c.yaml").touch()
     code = (
@@ -157,7 +157,7 @@ def test_a_file_that_a_container_has_mounted_by_itself_has_none_either(conf: Pat
 
 
 def test_a_link_to_the_file_counts_where_it_lies(conf: Path, away: Path, tmp_path: Path) -> None:
-    """Kubernetes mounts `bleepstore.yaml -> ..data/bleepstore.yaml`, and `..data` leads to another folder tomorrow."""
+    """Kubernetes mounts `bleepstore.yaml -> ..data/bleepstore.yaml`, and the target of `..data` changes over time."""
     (conf / "b.yaml").write_text("storage: {local: {root_dir: objects}}")
     (tmp_path / "etc").mkdir()
     (tmp_path / "etc" / "b.yaml").symlink_to(conf / "b.yaml")
@@ -179,7 +179,7 @@ def test_data_in_the_current_folder_are_still_used_and_the_line_to_write_is_said
     config = loaded(conf / "b.yaml", "storage: {backends: {cold: {backend: local, local: {root_dir: cold}}}}")
     assert config.metadata.sqlite.path == f"{away}/data/metadata.db"
     assert config.storage.local.root_dir == f"{away}/data/objects"
-    # A folder that is made later stays with the others.
+    # A directory that does not exist yet is created next to the existing data.
     assert config_of(config, config.storage.backends[0]).storage.local.root_dir == f"{away}/cold"
     assert [each.path for each in config.elsewhere] == [
         f"{away}/data/metadata.db", f"{away}/data/objects", f"{away}/cold",
@@ -221,7 +221,7 @@ def test_data_in_both_folders_are_refused_and_both_are_named(conf: Path, away: P
     for folder in (away, conf):
         assert f'metadata: {{sqlite: {{path: "{folder}/data/metadata.db"}}}}' in str(refused.value)
         assert f'storage: {{local: {{root_dir: "{folder}/data/objects"}}}}' in str(refused.value)
-    # A URL is made from keys, wherever the data are.
+    # Signing a URL needs only the keys, so the location of the data does not matter.
     assert load_with_places({}, {}, str(conf / "b.yaml"), reads_data=False)[0].metadata.sqlite.path.startswith(
         str(conf)
     )
@@ -230,7 +230,7 @@ def test_data_in_both_folders_are_refused_and_both_are_named(conf: Path, away: P
 def test_metadata_beside_the_file_and_objects_in_the_current_folder_are_not_put_together(
     conf: Path, away: Path
 ) -> None:
-    """They may belong to two stores."""
+    """The metadata and the objects may belong to two different stores."""
     (conf / "data").mkdir()
     (conf / "data" / "metadata.db").write_bytes(b"x")
     (away / "data" / "objects" / "blobs").mkdir(parents=True)
@@ -265,13 +265,13 @@ def test_keys_and_certificates_of_the_current_folder_are_found_each_by_itself(co
         loaded(conf / "b.yaml", "auth: {secret_key_file: none.key}")
 
 
-# -- A file in a read-only folder --------------------------------------------------------------------------------
+# -- A file in a read-only directory -----------------------------------------------------------------------------
 
 
 def test_where_the_files_folder_is_read_only_new_data_go_to_the_data_directory(
     conf: Path, away: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Containers: the file is mounted below /etc, and BLEEPSTORE_DATA_DIR says where the volume is."""
+    """In containers, the file is mounted under /etc and BLEEPSTORE_DATA_DIR points to the volume."""
     text = "storage: {backends: {cold: {backend: local, local: {root_dir: cold}}}}"
     (conf / "b.yaml").write_text(text)
     monkeypatch.setattr(os, "access", lambda path, mode: not str(path).startswith(str(conf)))
@@ -280,11 +280,11 @@ def test_where_the_files_folder_is_read_only_new_data_go_to_the_data_directory(
     assert [each.line for each in config.elsewhere] == [
         'storage: {backends: {cold: {local: {root_dir: "/data/cold"}}}}'
     ]
-    # Nothing else than the data directory takes its place: the current folder changes.
+    # Only the data directory can replace the file's directory, because the working directory may change.
     assert loaded(conf / "b.yaml").metadata.sqlite.path == f"{conf}/data/metadata.db"
 
 
-# -- Paths that no shell has seen --------------------------------------------------------------------------------
+# -- Paths that no shell has expanded ----------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -295,7 +295,7 @@ def test_where_the_files_folder_is_read_only_new_data_go_to_the_data_directory(
 def test_quotes_blanks_and_the_home_folder_are_understood(
     typed: str, meant: str, away: Path, conf: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """`docker --env-file` and lists in Compose files pass quotes on; nobody replaces "~" there, or in YAML."""
+    """`docker --env-file` and lists in Compose files keep quotes. Neither they nor YAML expand "~"."""
     monkeypatch.setenv("HOME", "/home/ann")
     meant = meant.replace("HOME", "/home/ann")
     assert load_config({}, {"BLEEPSTORE_DATA_DIR": typed}).storage.local.root_dir == f"{meant}/objects"

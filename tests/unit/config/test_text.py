@@ -1,4 +1,4 @@
-"""A configuration as people type and save it: what YAML changes, byte order marks, other encodings."""
+"""Configuration files as users type and save them: YAML's implicit conversions, byte order marks and encodings."""
 
 from __future__ import annotations
 

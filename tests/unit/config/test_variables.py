@@ -1,4 +1,4 @@
-"""${NAME} in a configuration file."""
+"""Substitution of ${NAME} in a configuration file."""
 
 from __future__ import annotations
 
