@@ -1,4 +1,4 @@
-"""What must hold when a storm is over: listings, fsck, and after the sweep no file that nobody needs (R-02, R-27)."""
+"""Checks to run after a kill storm: listings, fsck, and no unneeded files left after the sweep (R-02, R-27)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ORPHAN_AGE_S = 1.1
 
 
 def complaints_of_listing(server: RunningServer, history: History) -> list[str]:
-    """Where a listing differs from what was read key by key."""
+    """Return the differences between the bucket's listing and the results of reading each key."""
     listed: dict[str, tuple[str, int]] = {}
     start_after = ""
     with Caller(server) as caller:
@@ -40,7 +40,7 @@ def complaints_of_listing(server: RunningServer, history: History) -> list[str]:
 
 
 def complaints_of_versions(server: RunningServer, versions: Mapping[str, State]) -> list[str]:
-    """Which versions that were acknowledged are not what they were."""
+    """Return a message for each acknowledged version that is missing or has changed."""
     with Caller(server) as caller:
         return [
             f"version: {target} is not {state}"
@@ -50,7 +50,7 @@ def complaints_of_versions(server: RunningServer, versions: Mapping[str, State])
 
 
 def abort_uploads(server: RunningServer) -> int:
-    """End the uploads whose Complete never came; gives how many."""
+    """Abort all incomplete multipart uploads, and return their number."""
     count = 0
     with Caller(server) as caller:
         while True:
@@ -66,12 +66,12 @@ def abort_uploads(server: RunningServer) -> int:
 
 
 def run(server: RunningServer, command: str, *flags: str) -> str:
-    """Run a command of ours on the server's data; what it prints. Its exit code must be 0."""
+    """Run a `bleepstore` command on the server's data and return its standard output. The exit code must be 0."""
     return completed(server, command, *flags).stdout
 
 
 def completed(server: RunningServer, command: str, *flags: str) -> subprocess.CompletedProcess[str]:
-    """As `run`, for tests that read the standard error too."""
+    """Run a command like `run`, but return the completed process so that tests can read its standard error."""
     arguments = [server.command()[0], "-m", "bleepstore", command, "--data-dir", str(server.data_dir), *flags]
     done = subprocess.run(
         arguments, cwd=ROOT, env=server.environment(), capture_output=True, text=True, timeout=COMMAND_TIMEOUT_S
@@ -81,18 +81,21 @@ def completed(server: RunningServer, command: str, *flags: str) -> subprocess.Co
 
 
 def without_progress(errors: str) -> str:
-    """A command's standard error, without the counts that it prints if it takes longer than a second."""
+    """Return a command's standard error without the progress lines that it prints if it runs for over a second."""
     return "".join(line for line in errors.splitlines(keepends=True) if not line.startswith("… "))
 
 
 def sweep(server: RunningServer, *flags: str) -> str:
-    """Delete at once what is garbage now; what the command prints."""
-    let_pass(ORPHAN_AGE_S)  # files carry the kernel's clock
+    """Run the sweep without a grace period, and return its output."""
+    let_pass(ORPHAN_AGE_S)  # file timestamps come from the kernel's clock
     return run(server, "sweep", *NO_GRACE, *flags)
 
 
 def complaints_of_disk(directory: Path, states: Iterable[State]) -> list[str]:
-    """Where the files differ from what live objects need: each body was random, so its digest names its file."""
+    """Return the differences between the blob files on disk and the blobs that live objects need.
+
+    Every body was random, so its digest identifies its file.
+    """
     found: dict[str, list[str]] = {}
     for path in blob_files(directory):
         found.setdefault(hashlib.md5(path.read_bytes()).hexdigest(), []).append(path.name)

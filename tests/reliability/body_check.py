@@ -1,4 +1,4 @@
-"""R-09 as a function of a server: a body that stops early is refused, wherever it stops, and stores nothing."""
+"""Reusable checks for R-09: a truncated body is rejected and stores nothing, wherever it is cut off."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ from tests.support.signing import (
 
 PIECES = (b"first", b"the second one", b"3rd")
 SIZE = sum(map(len, PIECES))
-CRC32 = "T2R2Fw=="  # of the pieces together
+CRC32 = "T2R2Fw=="  # of the concatenated PIECES
 LARGE_BYTES = 300_000
 LARGE_CUTS = 12
 
 
 @dataclass(frozen=True)
 class Whole:
-    """A request that would be accepted: its head, and its body, which is to be cut."""
+    """A valid request, split into its head and the body that the tests truncate."""
 
     name: str
     head: bytes
@@ -41,7 +41,7 @@ class Whole:
 
 @dataclass(frozen=True)
 class Place:
-    """Where the cut bodies go: an object that is there already, and an upload."""
+    """The targets of the truncated bodies: an existing object and a multipart upload."""
 
     bucket: str
     upload_id: str
@@ -52,7 +52,7 @@ class Place:
 
 
 def check_cut_bodies(server: RunningServer, client: Any) -> None:
-    """Each is refused, and nothing of it stays."""
+    """Check that every truncated body is rejected and leaves nothing behind."""
     cuts = cut_bodies(server, make_place(client))
     before = inventory(client)
     with leaves_no_files(server.data_dir):
@@ -62,10 +62,10 @@ def check_cut_bodies(server: RunningServer, client: Any) -> None:
 
 
 def cut_bodies(server: RunningServer, place: Place) -> Iterator[tuple[str, bytes]]:
-    """Yield (name, request) for each body cut at each byte.
+    """Yield (name, request) for each body, truncated at each byte.
 
-    The end of the connection cuts every kind of body. An aws-chunked one is also cut by a Content-Length that fits what
-    is sent.
+    Every kind of body is truncated by closing the connection. An aws-chunked body is also sent truncated with a
+    Content-Length that matches the bytes sent.
     """
     keys = Keys(server.access_key, server.secret_key)
     for target in place.targets:
@@ -83,7 +83,7 @@ def cut_bodies(server: RunningServer, place: Place) -> Iterator[tuple[str, bytes
 
 
 def check_whole_bodies(server: RunningServer, client: Any) -> None:
-    """Uncut, each is accepted: so it is the cut that is refused."""
+    """Check that the complete bodies are accepted, which proves that truncation causes the rejections."""
     keys = Keys(server.access_key, server.secret_key)
     for target in make_place(client).targets:
         for whole in (*_wholes(target, keys), *_large(target, keys)):
@@ -105,7 +105,7 @@ def check_refused(port: int, name: str, request: bytes) -> None:
 
 
 def _ask(port: int, request: bytes) -> Answer:
-    """Send a request, end the connection behind it, and return the answer."""
+    """Send a request, shut down the sending side of the connection, and return the response."""
     with Wire(port) as wire:
         wire.send(request)
         wire.sock.shutdown(socket.SHUT_WR)
@@ -125,7 +125,7 @@ def _wholes(target: str, keys: Keys) -> Iterator[Whole]:
 
 
 def _framed(target: str, keys: Keys) -> Iterator[Whole]:
-    """aws-chunked bodies of three chunks, with a length."""
+    """Yield requests with a Content-Length and an aws-chunked body of three chunks."""
     for payload_hash in (STREAMING, STREAMING_TRAILER, STREAMING_UNSIGNED_TRAILER):
         signed = sign(_streaming(target, payload_hash), keys)
         trailers = [] if payload_hash == STREAMING else [("x-amz-checksum-crc32", CRC32)]
@@ -135,7 +135,7 @@ def _framed(target: str, keys: Keys) -> Iterator[Whole]:
 
 
 def _large(target: str, keys: Keys) -> Iterator[Whole]:
-    """Bodies that go to a file."""
+    """Yield requests whose bodies are too large to be stored inline."""
     body = bytes(LARGE_BYTES)
     yield Whole("a large body", sign(Draft("PUT", target, body=body, payload_hash=UNSIGNED), keys).head(), body)
     signed = sign(Draft("PUT", target, payload_hash=UNSIGNED, is_chunked=True), keys)

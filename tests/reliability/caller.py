@@ -1,4 +1,4 @@
-"""A client that knows what a failure means: the request was never sent, or its outcome is unknown."""
+"""An HTTP client that distinguishes two failures: the request was never sent, or its outcome is unknown."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from tests.support.waiting import PATIENCE_S
 
 
 class NotSent(Exception):
-    """Nobody listened."""
+    """The connection could not be opened, so the request was not sent."""
 
 
 class CutOff(Exception):
-    """The connection broke before the whole answer was here. The request is over on the other side too."""
+    """The connection broke before the whole response arrived. The server has stopped processing the request too."""
 
 
 class Caller:
-    """One connection at a time, kept alive as long as it lives. For one thread."""
+    """A client with one keep-alive connection, which it reopens after a failure. Not thread-safe."""
 
     def __init__(self, place: Place, timeout_s: float = PATIENCE_S) -> None:
         self._place = place
@@ -29,7 +29,10 @@ class Caller:
         self._connection: http.client.HTTPConnection | None = None
 
     def call(self, method: str, target: str, body: bytes = b"", headers: dict[str, str] | None = None) -> Reply:
-        """Raises: NotSent, CutOff; TimeoutError, after which the request may still be under way."""
+        """Send a signed request and return the response.
+
+        Raises: NotSent, CutOff or TimeoutError. After a TimeoutError the request may still be in progress.
+        """
         wanted = {"x-amz-content-sha256": hashlib.sha256(body).hexdigest(), **(headers or {})}
         sent = signed(self._place, method, target, wanted)
         connection = self._connection or self._connect()

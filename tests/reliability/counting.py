@@ -1,6 +1,7 @@
-"""Clients that keep account of every answer, while workers are killed: what a scrape must then say.
+"""Clients that record every response while workers are killed, for comparison with the server's metrics.
 
-An answer that a client has read to its last byte was counted. A request that broke was counted or not: nobody can know.
+The server must have counted every response that a client read completely. A request whose connection broke may or may
+not have been counted.
 """
 
 from __future__ import annotations
@@ -29,12 +30,12 @@ OBJECT, BUCKET_PATH = "/{bucket}/{key}", "/{bucket}"
 URL_LIFE_S = 3_600
 EXPECTED = (200, 204, 403, 404)
 
-Account = Counter[tuple[str, str, int]]  # method, path's template, status
+Account = Counter[tuple[str, str, int]]  # method, path template, status
 
 
 @dataclass(frozen=True)
 class Ask:
-    """One request as bytes; `path` is the template under which it is counted."""
+    """One serialised request. `path` is the path template under which the metrics count it."""
 
     method: str
     path: str
@@ -43,7 +44,7 @@ class Ask:
 
 @dataclass
 class Book:
-    """What all clients saw. `broken`: by method and path, of requests whose answers nobody got to the end."""
+    """The totals of all clients. `broken` counts the requests without a complete response, by method and path."""
 
     answered: Account = field(default_factory=Counter)
     broken: Counter[tuple[str, str]] = field(default_factory=Counter)
@@ -51,13 +52,13 @@ class Book:
     lock: threading.Lock = field(default_factory=threading.Lock)
 
     def total(self) -> int:
-        """Return the number of answered requests."""
+        """Return the number of requests that received a complete response."""
         with self.lock:
             return self.answered.total()
 
 
 def asks(server: RunningServer) -> list[Ask]:
-    """Hot reads from memory, reads of a file, writes, what the long way answers, and errors of several kinds."""
+    """Return a mix of cached reads, file reads, writes, requests for the WSGI path, and several kinds of errors."""
     made = [ask(server, "GET", f"/{BUCKET}/small-{number % 20}") for number in range(200)]
     made += [ask(server, "HEAD", f"/{BUCKET}/small-{number % 20}") for number in range(60)]
     made += [ask(server, "PUT", f"/{BUCKET}/new-{number}", SMALL) for number in range(100)]
@@ -86,7 +87,7 @@ def ask(server: RunningServer, method: str, path: str, body: bytes = b"", *, is_
 
 
 class Client(threading.Thread):
-    """Asks for one thing after the other on a connection that is made anew when it breaks, until it is told to stop."""
+    """A thread that sends requests one at a time until it is stopped, and reconnects when its connection breaks."""
 
     def __init__(self, server: RunningServer, book: Book, wanted: list[Ask], stop: threading.Event) -> None:
         super().__init__(daemon=True)
@@ -110,7 +111,7 @@ class Client(threading.Thread):
             if self._wire is None:
                 self._wire = Wire(self._server.port)
         except OSError:
-            return  # nobody listens for a moment: nothing was asked
+            return  # the connection failed, so no request was sent
         try:
             self._wire.send(ask.data)
             answer = self._wire.answer(ask.method)
@@ -128,27 +129,27 @@ class Client(threading.Thread):
 
 
 def kill_one(server: RunningServer, number: int) -> None:
-    """SIGKILL to a worker, and wait until another has taken its place."""
+    """Kill a worker with SIGKILL, and wait until it has been replaced."""
     before = server.worker_pids()
     os.kill(before[number % len(before)], signal.SIGKILL)
     wait_until(lambda: set(server.worker_pids()) - set(before), "another worker")
 
 
 def scrape(server: RunningServer) -> str:
-    """On a connection of its own, so that any worker may answer."""
+    """Fetch /metrics on a new connection, so that any worker may respond."""
     with urllib.request.urlopen(f"{server.endpoint}/metrics", timeout=PATIENCE_S) as answer:
         text: str = answer.read().decode()
         return text
 
 
 def wait_for_requests_in_flight(server: RunningServer, count: int) -> None:
-    """Wait until the server works on exactly this many S3 requests."""
+    """Wait until exactly `count` S3 requests are in flight on the server."""
     family = "bleepstore_s3_requests_in_flight"
     wait_until(lambda: samples(scrape(server), family) == {(): count}, f"{count} requests in flight")
 
 
 def samples(text: str, family: str) -> dict[tuple[tuple[str, str], ...], float]:
-    """Values of one series' name by labels, sorted."""
+    """Return the values of one metric, keyed by its sorted labels."""
     found = {}
     for labels, value in re.findall(rf"^{family}(?:\{{(.*?)\}})? (\S+)$", text, re.MULTILINE):
         found[tuple(sorted(re.findall(r'(\w+)="((?:[^"\\]|\\.)*)"', labels)))] = float(value)

@@ -1,8 +1,9 @@
-"""A process that does what a server does with blobs and rows, one request after the other, to be watched by strace.
+"""A program for strace to trace. It writes blobs and metadata as a server does, one request at a time.
 
-    python -m tests.reliability.durability_child DIRECTORY MUTANT
+    python -m tests.reliability.durability_child DIRECTORY MUTANT ROUNDS
 
-It replies over a socket to itself. A mutant leaves out one step, to prove that its absence is seen.
+It sends its responses to itself over a socket. Each mutant omits or misplaces one step, to prove that the checker
+detects it.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from bleepstore.domain.types import BlobRef, Content, NewBucket, NewVersion, Rem
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.storage.local.backend import LocalStorage
 
-REQUESTS = ("put", "put", "commit", "put", "commit")  # of one round; a commit is a DELETE
+REQUESTS = ("put", "put", "commit", "put", "commit")  # one round; a "commit" is a DELETE
 REPLY_FIRST = "reply before the commit"
 OWNER = "a" * 64
 BLOB = bytes(200_000)
@@ -25,7 +26,7 @@ BLOB = bytes(200_000)
 
 class WithoutDirectorySync(LocalStorage):
     def _sync_directory(self, directory: str) -> None:
-        """Forgotten."""
+        """Skip the sync on purpose."""
 
 
 class WithoutFileSync(LocalStorage):
@@ -71,7 +72,7 @@ def main(directory: Path, mutant: str, rounds: int) -> None:
 
 
 def _put(storage: LocalStorage, metadata: SqliteStore, number: int) -> Callable[[], object]:
-    """Write a blob; gives what publishes it."""
+    """Write a blob, and return a function that publishes it."""
     with storage.create(len(BLOB)) as writer:
         writer.write(BLOB)
         blob = writer.commit()
@@ -80,7 +81,7 @@ def _put(storage: LocalStorage, metadata: SqliteStore, number: int) -> Callable[
 
 
 def _delete(metadata: SqliteStore, number: int) -> Callable[[], object]:
-    """Gives what deletes the object before."""
+    """Return a function that deletes the object of the previous request."""
     return lambda: metadata.remove(Removal("b", f"k{number - 1}", None, "v", OWNER, number), None, f"op-{number}")
 
 

@@ -1,9 +1,11 @@
-"""No answer is older than the last change that was acknowledged, whoever made the change and whoever answers.
+"""Checks that no response is older than the last acknowledged change, whichever process makes or serves the change.
 
-Each key has one driver, which changes it over HTTP or through another process that writes into the database, and knows
-the states the key has had: one more from the moment a change is sent, and for certain once it is acknowledged. Readers
-ask for any key. What they are told must be a state between the last that was certain when they asked and the newest one
-when the answer came.
+Each key has one driver thread, which changes it over HTTP or through another process that writes to the database. The
+driver records the key's states. A state is possible as soon as its change is sent, and certain once the change is
+acknowledged.
+
+Reader threads request random keys. Each response must match a state between the last one that was certain when the
+request was sent and the newest one when the response arrived.
 """
 
 from __future__ import annotations
@@ -25,16 +27,16 @@ from tests.support.waiting import PATIENCE_S
 
 ROOT = Path(__file__).parent.parent.parent
 KEYS = 6
-DRIVERS = 3  # each has as many keys as the others
+DRIVERS = 3  # the keys are divided evenly among the drivers
 READERS = 3
 BODY_BYTES = 64
 KILL_EVERY = 4_000  # steps
-CHANGES_SHARE = 1 / 30  # of the steps: each driver makes at least so many changes, however fast the readers are
-LOST = (OSError, Truncated, IndexError)  # a connection whose worker was killed
+CHANGES_SHARE = 1 / 30  # Each driver makes at least this share of the steps as changes, however fast the readers are.
+LOST = (OSError, Truncated, IndexError)  # raised on a connection whose worker was killed
 
 
 class State(NamedTuple):
-    """What a key's object is. `body` None: there is none."""
+    """The state of a key's object. `body` is None if the object does not exist."""
 
     body: bytes | None = None
     tags: int = 0
@@ -46,7 +48,7 @@ ABSENT = State()
 
 @dataclass
 class Key:
-    """`states[: certain + 1]` have been; those behind may have been."""
+    """A key and its history. The states up to index `certain` are confirmed. Later ones may or may not have applied."""
 
     name: str
     states: list[State] = field(default_factory=lambda: [ABSENT])
@@ -58,7 +60,7 @@ class Key:
 
 
 class Requests:
-    """The bytes of all requests. Presigned, so that most are made once."""
+    """Builds serialised requests. They are presigned, so most can be built once and reused."""
 
     def __init__(self, server: RunningServer, bucket: str) -> None:
         self._keys = Keys(server.access_key, server.secret_key)
@@ -85,7 +87,7 @@ class Requests:
 
 @dataclass
 class Freshness:
-    """One run: at least `steps` requests and changes in all. `faults`: what was wrong, as sentences."""
+    """One run of at least `steps` reads and changes in total. `faults` collects a message for each violation."""
 
     server: RunningServer
     steps: int
@@ -123,7 +125,7 @@ class Freshness:
             raise
 
     def _goes_on(self) -> bool:
-        """Count a step, and kill a worker if that is due. The other clients go on meanwhile."""
+        """Count a step, kill a worker if a kill is due, and return whether to continue. Other clients keep running."""
         with self._lock:
             self._left -= 1
             left = self._left
@@ -148,7 +150,7 @@ class Freshness:
 
     def _change(self, key: Key, dice: random.Random, caller: Caller, body: bytes) -> None:
         now = key.states[-1]
-        # Tags and ACLs belong to an object that is there for certain.
+        # Tags and ACLs are only changed on an object that is known to exist.
         kinds = ["put", "put public", "delete", "outside put", "outside remove"]
         if key.is_certain and now.body is not None:
             kinds += ["tag", "tag", "acl", "acl"]
@@ -224,7 +226,7 @@ class Freshness:
 
 
 class Caller:
-    """Two connections of one client, used in turn: often they belong to two workers."""
+    """A client that alternates between two connections, which often belong to different workers."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -240,7 +242,7 @@ class Caller:
                 wire.close()
 
     def ask(self, request: bytes, method: str) -> Answer | None:
-        """None where the connection was lost: nobody knows what became of the request."""
+        """Send a request and return the response, or None if the connection was lost and the outcome is unknown."""
         self._turn ^= 1
         try:
             wire = self._wires[self._turn] = self._wires[self._turn] or Wire(self._port)
@@ -254,7 +256,7 @@ class Caller:
 
 
 def _tells(answer: Answer, kind: str, state: State) -> bool:
-    """Whether this is the answer about an object in this state."""
+    """Return whether the response matches an object in this state."""
     if kind == "anonymous" and (state.body is None or not state.is_public):
         return answer.status == 403
     if state.body is None:

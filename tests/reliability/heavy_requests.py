@@ -1,4 +1,4 @@
-"""R-35: requests that are expensive for a server, though they are valid or refused."""
+"""R-35: requests that are expensive for the server to process, whether it accepts or rejects them."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from tests.support.servers import RunningServer
 from tests.support.signing import STREAMING_UNSIGNED_TRAILER, UNSIGNED, Draft, Keys, sign
 
 WAIT_MAX_S = 0.05
-TRIES = 3  # a commit may wait for a disk that others use
-KEYS = 1_000  # as many as DeleteObjects takes
+TRIES = 3  # a commit may be delayed by other users of the disk
+KEYS = 1_000  # the maximum for DeleteObjects
 CHUNKS = 60_000
 
 
 class Heavy(NamedTuple):
-    """`before` creates the buckets and policies that the requests need."""
+    """Expensive requests and their expected status. `before` creates the buckets and policies that they need."""
 
     before: Sequence[Draft]
     requests: Sequence[Draft]
@@ -36,7 +36,7 @@ def delete(bucket: str, document: str | None = None) -> Draft:
 
 
 def governed(bucket: str, *statements: dict[str, Any]) -> list[Draft]:
-    """Requests that create a bucket with a policy. None of its statements matches a request of these tests."""
+    """Return requests that create a bucket with a policy. No statement of the policy matches a test request."""
     common = {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": f"arn:aws:s3:::{bucket}/*"}
     document = {"Version": "2012-10-17", "Statement": [{**common, **each} for each in statements]}
     text = json.dumps(document, separators=(",", ":")).encode()
@@ -65,22 +65,23 @@ def attributes() -> Heavy:
 
 
 def refusals() -> Heavy:
-    """The answer is five times as long as its keys."""
+    """Build a DeleteObjects request whose response is five times as long as its keys."""
     keys = "".join(f"<Object><Key>{n:04}{'&amp;' * 1_000}</Key><VersionId>x</VersionId></Object>" for n in range(KEYS))
     return Heavy([Draft("PUT", "/refusals")], [delete("refusals", f"<Delete>{keys}</Delete>")])
 
 
 def tags() -> Heavy:
-    """Each condition but the last asks for another tag."""
+    """Build a tagged PUT and a policy in which each condition except the last tests a different tag."""
     asked = {f"s3:RequestObjectTag/{number}": "a" for number in range(550)}
-    conditions = {"StringNotEqualsIfExists": asked, "Bool": {"aws:SecureTransport": "true"}}  # only the last fails
+    # Only the last condition fails.
+    conditions = {"StringNotEqualsIfExists": asked, "Bool": {"aws:SecureTransport": "true"}}
     before = governed("tags", {"Condition": conditions, "Action": "s3:PutObject"})
     header = "&".join(f"{number}{'%41' * 100}={'%42' * 200}" for number in range(8))
     return Heavy(before, [Draft("PUT", "/tags/k", [("x-amz-tagging", header)], b"bytes")])
 
 
 def chunks() -> Heavy:
-    """A byte each, in HTTP's chunks and in aws-chunked."""
+    """Build PUTs with one-byte chunks, in HTTP chunked coding and in aws-chunked."""
     body = b"1\r\nx\r\n" * CHUNKS + b"0\r\n\r\n"
     http = Draft("PUT", "/chunks/k", body=body, payload_hash=UNSIGNED, is_chunked=True)
     length = ("x-amz-decoded-content-length", str(CHUNKS))
@@ -92,7 +93,7 @@ HEAVY: tuple[Callable[[], Heavy], ...] = (networks, variables, wildcards, attrib
 
 
 def prepared(server: RunningServer, heavy: Heavy) -> list[bytes]:
-    """Create what the requests need, and return their bytes."""
+    """Create the buckets and policies that the requests need, and return the serialised requests."""
     keys = Keys(server.access_key, server.secret_key)
     answers = exchange(server.port, [(draft.method, sign(draft, keys).wire()) for draft in heavy.before], lanes=1)
     assert {answer.status for answer in answers} <= {200, 204}
@@ -100,7 +101,10 @@ def prepared(server: RunningServer, heavy: Heavy) -> list[bytes]:
 
 
 def longest_wait_s(server: RunningServer, heavy: Heavy) -> float:
-    """Send the requests, and return the longest wait of another client of the worker, in seconds of a usual machine."""
+    """Send the requests, and return the longest time that another client of the same worker had to wait.
+
+    The result is in seconds, scaled to a machine of typical speed.
+    """
     requests, waits_s = prepared(server, heavy), []
     for _ in range(TRIES):
         waited_s, answers = longest_wait(server, requests)

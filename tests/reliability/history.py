@@ -1,11 +1,12 @@
-"""What may stand under a key after writes that were acknowledged, refused, or cut off: bookkeeping, and nothing else.
+"""Tracks which states a key may be in after writes that were acknowledged, rejected or cut off. Does no I/O.
 
-A write that was acknowledged holds from its answer on. One that was cut off may have happened at any moment between its
-beginning and the moment at which its connection broke, or not at all: a process's connections are closed only when the
-last of its threads has ended. So a state may still be there unless an acknowledged write began after it had ended.
+An acknowledged write is in effect from its response onwards. A write that was cut off may have taken effect at any
+moment between its start and the loss of its connection, or not at all. It cannot take effect later, because a process's
+connections close only when its last thread has ended. So the state left by a write remains possible unless an
+acknowledged write began after that write ended.
 
-A database in another process may still commit what a dead worker has sent it. With `commits_late`, a write that was cut
-off may therefore happen at any moment until its key is settled.
+A database in another process may still commit a write that a dead worker sent it. With `commits_late`, a write that was
+cut off may therefore take effect at any time until `settle` is called for its key.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True)
 class State:
-    """What a reader of a key gets. `blobs` are the MD5 digests of the files that hold it; none where it is inline."""
+    """The result of reading a key. `blobs` has the MD5 digests of the object's files, and is empty if it is inline."""
 
     etag: str = ""
     sha256: str = ""
@@ -33,7 +34,7 @@ ABSENT = State()
 
 @dataclass(eq=False)
 class Attempt:
-    """A write. Times are of one steady clock; `ended_s` is infinite while the write may still happen."""
+    """One write. All times come from one monotonic clock. `ended_s` is infinite while the write may still apply."""
 
     state: State
     began_s: float
@@ -43,7 +44,7 @@ class Attempt:
 
 @dataclass
 class History:
-    """Writes by key. A key that was never written holds nothing. Used by many threads."""
+    """A thread-safe record of the writes to each key. A key that was never written is absent."""
 
     commits_late: bool = False
     _attempts: dict[str, list[Attempt]] = field(default_factory=dict)
@@ -51,7 +52,7 @@ class History:
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
     def begin(self, key: str, state: State, now_s: float) -> Attempt:
-        """To be called before the request is sent: a reader may see its effect before its answer."""
+        """Record a write. Call this before sending it, because a reader may see its effect before the response arrives."""
         attempt = Attempt(state, now_s)
         with self._lock:
             self._attempts.setdefault(key, [_beginning(ABSENT)]).append(attempt)
@@ -63,17 +64,17 @@ class History:
             attempt.ended_s, attempt.is_acknowledged = now_s, True
 
     def cut_off(self, attempt: Attempt, now_s: float) -> None:
-        """It may have happened up to now, and will not any more unless `commits_late`."""
+        """Record that a write was cut off. It may have applied by now, but cannot apply later unless `commits_late`."""
         with self._lock:
             attempt.ended_s = math.inf if self.commits_late else now_s
 
     def refuse(self, key: str, attempt: Attempt) -> None:
-        """It certainly did not happen."""
+        """Remove a write that certainly had no effect."""
         with self._lock:
             self._attempts[key].remove(attempt)
 
     def latest(self, key: str) -> State:
-        """What the last acknowledged write left: a good guess at what is there."""
+        """Return the state left by the last acknowledged write, which is a good guess at the key's current state."""
         with self._lock:
             done = [attempt for attempt in self._attempts.get(key, []) if attempt.is_acknowledged]
             return max(done, key=lambda attempt: attempt.began_s).state if done else ABSENT
@@ -83,12 +84,12 @@ class History:
             return sorted(self._attempts)
 
     def touched(self) -> list[str]:
-        """Keys written to since they were last settled."""
+        """Return the keys that were written since their last `settle`."""
         with self._lock:
             return sorted(self._touched)
 
     def complaint(self, key: str, seen: State, began_s: float, ended_s: float) -> str | None:
-        """What is wrong with having read `seen` between two moments; None where that is possible."""
+        """Return why a read between `began_s` and `ended_s` cannot have returned `seen`, or None if it can."""
         with self._lock:
             attempts = list(self._attempts.get(key, [_beginning(ABSENT)]))
         alike = [each for each in attempts if _is_same(each.state, seen) and each.began_s <= ended_s]
@@ -104,14 +105,14 @@ class History:
         return f"{'torn' if is_known else 'phantom'}: {key} holds {seen}, not {expected}"
 
     def settle(self, key: str, seen: State, now_s: float) -> None:
-        """Nothing is under way, and `seen` was read: from now on it is what an acknowledged write left."""
+        """Replace the key's history with `seen`, as if an acknowledged write had left it. No write may be in flight."""
         with self._lock:
             alike = [each.state for each in self._attempts.get(key, []) if _is_same(each.state, seen)]
             self._attempts[key] = [Attempt((alike or [seen])[0], now_s, now_s, is_acknowledged=True)]
             self._touched.discard(key)
 
     def states(self) -> dict[str, State]:
-        """What stands under each settled key that holds something."""
+        """Return the state of each key that has an object. Call `settle` for all keys first."""
         with self._lock:
             last = {key: attempts[-1].state for key, attempts in self._attempts.items()}
         return {key: state for key, state in last.items() if state != ABSENT}

@@ -1,6 +1,6 @@
-"""The command `bleepstore`, killed or paused at a chosen call, or without the server's background work.
+"""The `bleepstore` command, instrumented to die or pause at a chosen call, or to run without background work.
 
-Run it as `python -m tests.reliability.instrumented …`, with variables that this module gives.
+Run it as `python -m tests.reliability.instrumented …`, with the environment variables that this module provides.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ BACKGROUND = (
 
 
 def killed_at(function: str, call: int) -> dict[str, str]:
-    """Return the variables for a SIGKILL just before this call, counted from 1, of a function with this dotted name."""
+    """Return variables that trigger SIGKILL just before call number `call` (from 1) of `function`, a dotted name."""
     return {"TEST_KILL_AT": f"{function} {call}"}
 
 
 def paused_at(function: str, calls: Iterable[int]) -> dict[str, str]:
-    """Return the variables for a pause just before each of these calls. Standard input and output must be pipes."""
+    """Return variables that pause the command just before each of these calls. Its stdin and stdout must be pipes."""
     return {"TEST_PAUSE_AT": " ".join((function, *map(str, calls)))}
 
 
@@ -73,7 +73,7 @@ def _interrupt(name: str, calls: set[int], action: Callable[[], None]) -> None:
 
 
 def _replace(name: str, by: Callable[[Any], object]) -> None:
-    """Raises: AttributeError if the name no longer exists."""
+    """Replace the attribute with this dotted name by `by(attribute)`. Raises: AttributeError if it does not exist."""
     path, _, attribute = name.rpartition(".")
     owner = pkgutil.resolve_name(path)
     setattr(owner, attribute, by(getattr(owner, attribute)))

@@ -1,4 +1,4 @@
-"""R-01 as a Hypothesis state machine: a server and the reference model do the same and must agree after every step."""
+"""R-01 as a Hypothesis state machine: a server and the reference model run the same steps and must always agree."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from tests.reliability.reference_model import NULL, PART_BYTES_MIN, Model, Upload, Version, completed, etag_of
 from tests.support.servers import RunningServer
 
-NOBODYS = '"00000000000000000000000000000000"'  # an ETag of no object
-STEPS_BETWEEN_REBOOTS = 15  # a start takes as long as hundreds of requests
+NOBODYS = '"00000000000000000000000000000000"'  # an ETag that no object has
+STEPS_BETWEEN_REBOOTS = 15  # a restart takes as long as hundreds of requests
 
-keys = st.sampled_from(["a", "a/b", "a//b", "a/b/c", "ü~ %2F"])  # few, so that operations meet
+keys = st.sampled_from(["a", "a/b", "a//b", "a/b/c", "ü~ %2F"])  # few keys, so that operations collide
 bodies = st.builds(
     lambda size, seed: (b"%08x" % seed * (size // 8 + 1))[:size],
-    st.sampled_from([0, 10, 70_000]),  # within a row, and in a file
+    st.sampled_from([0, 10, 70_000]),  # stored inline and as a blob
     st.integers(0, 0xFFFFFFFF),
 )
 metadata = st.dictionaries(st.sampled_from(["one", "two"]), st.sampled_from(["x", "two words"]), max_size=2)
-picks = st.integers(0, 99)  # of what is there, modulo its number
+picks = st.integers(0, 99)  # an index into the existing items, modulo their number
 
 
 class ServerAndModel(RuleBasedStateMachine):
-    """One run has a bucket of its own on `server`, which other runs have used before."""
+    """One run of the state machine. Each run has its own bucket, but all runs share `server`."""
 
     def __init__(self, server: RunningServer, client: Any) -> None:
         super().__init__()
@@ -39,7 +39,10 @@ class ServerAndModel(RuleBasedStateMachine):
         client.create_bucket(Bucket=self.bucket)
 
     def ask(self, call: Callable[..., Any], refusal: str | None = None, **arguments: Any) -> Any:
-        """The server's answer; None where it refuses as `refusal` says. Anything else is a mismatch."""
+        """Call the server and return its response, or None if it fails with the expected error code `refusal`.
+
+        Any other outcome fails the test.
+        """
         try:
             answer = call(Bucket=self.bucket, **arguments)
         except ClientError as error:
@@ -165,7 +168,7 @@ class ServerAndModel(RuleBasedStateMachine):
     @precondition(lambda self: any(upload.parts for upload in self.model.uploads.values()))
     @rule(pick=picks, left_out=st.integers(1, 6), if_absent=st.booleans())
     def complete_upload(self, pick: int, left_out: int, if_absent: bool) -> None:
-        """With all parts, or without one of them."""
+        """Complete an upload with all of its parts, or with all but one."""
         where, upload = self._any_upload(pick, has_parts=True)
         numbers = [number for number in sorted(upload.parts) if number != left_out] or sorted(upload.parts)
         is_small = any(len(upload.parts[number]) < PART_BYTES_MIN for number in numbers[:-1])
@@ -235,12 +238,12 @@ class ServerAndModel(RuleBasedStateMachine):
         common = [each["Prefix"] for page in pages for each in page.get("CommonPrefixes", [])]
         assert (found, common) == self.model.listing(prefix, delimiter)
 
-    # -- always --------------------------------------------------------------------------------------------------
+    # -- restarts and invariants ---------------------------------------------------------------------------------
 
     @precondition(lambda self: self.steps >= STEPS_BETWEEN_REBOOTS)
     @rule()
     def dirty_reboot(self) -> None:
-        """kill -9 to all processes, and a start on the same data."""
+        """Kill all of the server's processes with SIGKILL, and restart it on the same data."""
         self.steps = 0
         self.server.restart()
 
@@ -266,7 +269,7 @@ class ServerAndModel(RuleBasedStateMachine):
         )
 
     def teardown(self) -> None:
-        """Every version's bytes, and the parts of open uploads, after a last kill."""
+        """Kill and restart the server once more, then check every version's bytes and the parts of open uploads."""
         if isinstance(sys.exc_info()[1], AssertionError):
             return  # a step has failed, and a second failure would hide it
         self.server.restart()

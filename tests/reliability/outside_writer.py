@@ -1,8 +1,9 @@
-"""A process beside the server that writes into its database, as a command line tool does.
+"""A process that writes to a running server's database, as a command-line tool does.
 
     python -m tests.reliability.outside_writer DATABASE BUCKET
 
-It prints "ready" first. Each line of input, "put KEY BODY" or "remove KEY", is answered with "done" once it is durable.
+It first prints "ready". For each input line, "put KEY BODY" or "remove KEY", it prints "done" once the change is
+durable.
 """
 
 from __future__ import annotations

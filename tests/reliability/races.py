@@ -1,4 +1,4 @@
-"""R-21 to R-24 as functions of a server: what requests at the same time may come to."""
+"""Reusable checks for R-21 to R-24: the permitted outcomes of concurrent requests."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Request = tuple[str, bytes]
 
 @dataclass(frozen=True)
 class Arena:
-    """A bucket, and requests for its keys."""
+    """A bucket, with helpers that build and send requests for its keys."""
 
     server: RunningServer
     bucket: str
@@ -44,7 +44,7 @@ class Arena:
         return cls(server, bucket)
 
     def request(self, method: str, target: str, body: bytes = b"", headers: Sequence[tuple[str, str]] = ()) -> Request:
-        """`target` is what follows the bucket: "/key?query"."""
+        """Build a signed request. `target` is the part of the URL after the bucket: "/key?query"."""
         keys = Keys(self.server.access_key, self.server.secret_key)
         return method, sign(Draft(method, f"/{self.bucket}{target}", list(headers), body), keys).wire()
 
@@ -60,7 +60,7 @@ class Arena:
 
 @dataclass
 class _Register:
-    """One key under writers and readers, and what each of them saw."""
+    """One key with concurrent writers and readers, and the history of their operations."""
 
     arena: Arena
     history: list[Operation] = field(default_factory=list)
@@ -95,9 +95,10 @@ class _Register:
 
 
 def check_one_key(server: RunningServer, client: Any, writes: int, *, writers: int = 16, readers: int = 16) -> int:
-    """Every body matches its ETag, and the history is that of one register. Return the number of operations.
+    """Check that every body matches its ETag and that the key's history is linearizable.
 
-    The readers go on until all writes are done. The key is also read before the first write and after the last.
+    Return the number of operations. The readers continue until all writes are done. The key is also read before the
+    concurrent writes and after them.
     """
     register, is_over = _Register(Arena.fresh(server, client)), threading.Event()
     with Wire(server.port) as wire:
@@ -122,7 +123,7 @@ def _ask(wire: Wire, request: Request) -> Answer:
     return wire.answer(request[0])
 
 
-# -- R-22: who comes first ---------------------------------------------------------------------------------------
+# -- R-22: conditional writes ------------------------------------------------------------------------------------
 
 Racers = Callable[[Arena, str], list[Request]]
 
@@ -151,13 +152,13 @@ def all_kinds(arena: Arena, key: str) -> list[Request]:
 
 
 def check_one_winner(server: RunningServer, client: Any, racers: Racers, rounds: int) -> None:
-    """Of all that write a key only where there is none, exactly one does, in every round."""
+    """Check that exactly one of the concurrent `If-None-Match: *` writes to a key succeeds in every round."""
     arena = Arena.fresh(server, client)
     with volley(server.port, RACERS) as shots:
         for number in range(rounds):
             key = f"key{number}"
             answers = shots.fire(racers(arena, key))
-            # A Complete may fail behind its 200.
+            # CompleteMultipartUpload can report an error in the body of a 200 response.
             won = [answer for answer in answers if answer.status == 200 and not answer.code]
             lost = {(answer.status, answer.code) for answer in answers if answer not in won}
             assert len(won) == 1, f"round {number}: {len(won)} winners"
@@ -173,9 +174,10 @@ Fire = Callable[[list[Request], list[Request]], list[Answer]]  # sends Completes
 
 
 def check_upload_ends_once(server: RunningServer, client: Any, rounds: int) -> None:
-    """Completes of two lists and Aborts have one outcome, and it stays.
+    """Check that racing Aborts and Completes with two different part lists have a single, lasting outcome.
 
-    Two rounds force each outcome, since a race may always end the same way. In the others all are sent at once.
+    A race may always end the same way, so the first two rounds force one outcome each. The other rounds send all
+    requests at once.
     """
     arena, dice = Arena.fresh(server, client), random.Random(23)
     with volley(server.port, 8) as shots:
@@ -187,7 +189,7 @@ def check_upload_ends_once(server: RunningServer, client: Any, rounds: int) -> N
             return shots.fire(aborts) + shots.fire(completes)
 
         def at_once(completes: list[Request], aborts: list[Request]) -> list[Answer]:
-            # An Abort has less to do than a Complete: without headway it would always come first.
+            # An Abort is faster than a Complete, so it would always win unless the Completes had a head start.
             return shots.fire(completes, aborts, dice.choice(HEADWAYS_S))
 
         assert _one_upload(arena, "completes-first", completes_first) == "completed"
@@ -221,7 +223,7 @@ def _one_upload(arena: Arena, key: str, fire: Fire) -> str:
 
 
 def new_uploads(arena: Arena, key: str, count: int, *, parts: int) -> list[tuple[str, list[str]]]:
-    """(upload id, the parts' ETags) of fresh uploads of a key; each part has bytes of its own."""
+    """Create uploads for a key, and return (upload id, part ETags) for each. Every part has different content."""
     created = arena.ask([arena.request("POST", f"/{key}?uploads")] * count)
     ids = [_text(answer, "UploadId") for answer in created]
     bodies = [f"{upload_id}, part {part}".encode() for upload_id in ids for part in range(1, parts + 1)]
@@ -243,7 +245,7 @@ def completion(etags: dict[int, str]) -> bytes:
 
 
 def check_listings_are_fresh(server: RunningServer, client: Any, steps: int, *, threads: int = 4) -> None:
-    """What one worker has acknowledged every other worker lists at once, in keys that others change meanwhile."""
+    """Check that every worker immediately lists a change that another has acknowledged, under concurrent writes."""
     arena = Arena.fresh(server, client)
     with ThreadPoolExecutor(threads) as pool:
         walks = [pool.submit(_walk, arena, number, steps // threads) for number in range(threads)]
@@ -252,7 +254,7 @@ def check_listings_are_fresh(server: RunningServer, client: Any, steps: int, *, 
 
 
 def _walk(arena: Arena, number: int, steps: int) -> None:
-    """Change keys below a prefix of one's own through one worker, list them through another, and compare."""
+    """Change keys under this thread's prefix through one worker, list them through another, and compare."""
     dice = random.Random(number)
     there: dict[str, str] = {}
     prefix = quote(f"walk {number}/", safe="")

@@ -1,4 +1,4 @@
-"""Requests that are under way at the same time, and the worker that each connection belongs to."""
+"""Helpers to send concurrent requests, and to find the worker that serves a connection."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.support.waiting import attempts, wait_until
 
 
 class Volley:
-    """Connections that are kept, over which as many requests are sent at once."""
+    """A set of persistent connections for sending one request on each at the same time."""
 
     def __init__(self, port: int, size: int) -> None:
         self._wires = [Wire(port) for _ in range(size)]
@@ -22,9 +22,9 @@ class Volley:
     def fire(
         self, requests: Sequence[tuple[str, bytes]], later: Sequence[tuple[str, bytes]] = (), headway_s: float = 0.0
     ) -> list[Answer]:
-        """One (method, bytes) a connection; all are sent before the first answer is read.
+        """Send each (method, bytes) on its own connection, and only then read and return the responses.
 
-        Those of `later` follow after `headway_s`, or as soon as one of the others is answered.
+        The `later` requests are sent after `headway_s`, or as soon as one of the others has a response.
         """
         everybody = [*requests, *later]
         wires = self._wires[: len(everybody)]
@@ -50,7 +50,7 @@ def volley(port: int, size: int) -> Iterator[Volley]:
 
 @contextmanager
 def wire_of_each_worker(server: RunningServer) -> Iterator[list[Wire]]:
-    """A connection to every worker, in the workers' order."""
+    """Yield one connection to each worker, in the order of the workers."""
     pids = server.worker_pids()
     opened: list[Wire] = []
     by_worker: dict[int, Wire] = {}
@@ -70,8 +70,8 @@ def wire_of_each_worker(server: RunningServer) -> Iterator[list[Wire]]:
 
 
 def _worker_of(wire: Wire, port: int, pids: Sequence[int]) -> int:
-    """The process that holds the other end."""
-    # The kernel's table is no snapshot: a reading may skip a line while other connections end.
+    """Return the pid of the worker that holds the server's end of the connection."""
+    # Reading the kernel's table is not atomic: a line may be skipped while other connections close.
     inode = wait_until(lambda: _inode(port, wire.sock.getsockname()[1]), "the connection in the kernel's table")
     link = f"socket:[{inode}]"
     for pid in pids:
@@ -81,7 +81,7 @@ def _worker_of(wire: Wire, port: int, pids: Sequence[int]) -> int:
 
 
 def _inode(port: int, peer: int) -> str | None:
-    """Of the server's end of a connection on the loopback, as the kernel lists it."""
+    """Return the socket inode of the server's end of a loopback connection, from /proc/net/tcp."""
     for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
         fields = line.split()
         if fields[1].endswith(f":{port:04X}") and fields[2].endswith(f":{peer:04X}"):

@@ -1,4 +1,4 @@
-"""A bucket as the S3 documentation describes it, in dictionaries: what R-01 compares a server with."""
+"""An in-memory model of a bucket that follows the S3 documentation. R-01 compares the server with it."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-PART_BYTES_MIN = 5 << 20  # of every part but the last
-NULL = "null"  # the id of versions that were written while the bucket had none
+PART_BYTES_MIN = 5 << 20  # applies to every part except the last
+NULL = "null"  # the id of a version that was written while versioning was not enabled
 
 
 @dataclass(frozen=True)
 class Version:
-    """`body` is None for a delete marker."""
+    """An object version, or a delete marker if `body` is None."""
 
     id: str
     body: bytes | None
@@ -30,14 +30,14 @@ class Upload:
 
 @dataclass
 class Model:
-    """`keys` has the versions of each key, the newest first, and no empty lists."""
+    """The state of a bucket. `keys` maps each key to its versions, newest first, and contains no empty lists."""
 
-    versioning: str = ""  # then Enabled or Suspended, and never back
+    versioning: str = ""  # can become Enabled or Suspended, but never empty again
     keys: dict[str, list[Version]] = field(default_factory=dict)
     uploads: dict[str, Upload] = field(default_factory=dict)
 
     def current(self, key: str) -> Version | None:
-        """What a GET without a version id finds."""
+        """Return the version that a GET without a version id would find, or None."""
         newest = self.keys.get(key, [None])[0]
         return None if newest is None or newest.body is None else newest
 
@@ -45,7 +45,7 @@ class Model:
         return sorted((key for key in self.keys if self.current(key)), key=str.encode)
 
     def put(self, key: str, new: Version) -> None:
-        """`new.id` is what the server answered; without versioning enabled it is the null version."""
+        """Add a version with the id that the server returned. Unless versioning is enabled, it is the null version."""
         if self.versioning != "Enabled":
             new = replace(new, id=NULL)
             self.remove(key, NULL)
@@ -59,7 +59,7 @@ class Model:
             self.remove(key, NULL)
 
     def remove(self, key: str, version_id: str) -> None:
-        """Delete one version for good."""
+        """Delete one version permanently."""
         left = [version for version in self.keys.pop(key, []) if version.id != version_id]
         if left:
             self.keys[key] = left
@@ -69,7 +69,7 @@ class Model:
         self.keys[key] = [replace(newest, tags=tags), *older]
 
     def listing(self, prefix: str, delimiter: str) -> tuple[list[str], list[str]]:
-        """Keys and common prefixes."""
+        """Return the keys and the common prefixes of a listing."""
         found = [key for key in self.current_keys() if key.startswith(prefix)]
         if not delimiter:
             return found, []
@@ -83,7 +83,7 @@ def etag_of(body: bytes) -> str:
 
 
 def completed(upload: Upload, numbers: Iterable[int]) -> tuple[bytes, str]:
-    """The bytes and the ETag of an object that is made of these parts."""
+    """Return the bytes and the ETag of the object assembled from these parts."""
     parts = [upload.parts[number] for number in numbers]
     digests = b"".join(hashlib.md5(part).digest() for part in parts)
     return b"".join(parts), f'"{hashlib.md5(digests).hexdigest()}-{len(parts)}"'

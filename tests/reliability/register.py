@@ -1,10 +1,15 @@
-"""Whether what was written to one key and read from it could have happened one after the other.
+"""A linearizability checker for the reads and writes of a single key.
 
-Every write has a value of its own. The operations on one value, its write and all that read it, make a cluster. From the
-first end in a cluster to the last start in it the key must have had that value, if the end comes first: a forward zone.
-Otherwise there is a moment between the last start and the first end that all of them share: a backward zone. A history
-is linearizable exactly when no value is read before it is written, no two forward zones overlap, and no backward zone lies
-within a forward zone. Source: Gibbons and Korach, "Testing Shared Memories", SIAM Journal on Computing 26 (1997).
+Every write has a unique value. A value's write and all reads that return it form a cluster. Each cluster defines a zone
+between the earliest end and the latest start of its operations:
+
+* Forward zone: the earliest end comes first. The key must have had the value throughout the zone.
+
+* Backward zone: the latest start comes first. All operations of the cluster overlap throughout the zone.
+
+A history is linearizable if and only if no value is read before it is written, no two forward zones overlap, and no
+backward zone lies within a forward zone. Source: Gibbons and Korach, "Testing Shared Memories", SIAM Journal on
+Computing 26 (1997).
 """
 
 from __future__ import annotations
@@ -16,7 +21,7 @@ from itertools import pairwise
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """A write of `value`, or a read that gave it. Times of any clock that both ends share."""
+    """A write of `value`, or a read that returned it. `start` and `end` may come from any shared clock."""
 
     is_write: bool
     value: str
@@ -25,7 +30,7 @@ class Operation:
 
 
 def violations(history: Iterable[Operation]) -> list[str]:
-    """What could not have happened, empty for a linearizable history."""
+    """Return a message for each violation of linearizability in the history."""
     clusters: dict[str, list[Operation]] = {}
     for operation in history:
         clusters.setdefault(operation.value, []).append(operation)

@@ -1,8 +1,8 @@
-"""A storm of kills (R-02): writers that never stop, and a server that is killed under them again and again.
+"""The kill storm (R-02): a server is killed repeatedly while clients write to it continuously.
 
-After every start the writers stand still and every key they have touched is read. What is found must be what an
-acknowledged write left, or what a write that was cut off may have left; and it is what the next round begins with. So
-a loss is seen where it happens, and not only where nothing has covered it since.
+After each restart the writers pause, and every key that they touched is read. The key must hold the result of an
+acknowledged write, or a possible result of a write that was cut off. That state becomes the starting point of the next
+round. A loss is therefore detected in the round in which it happens, before a later write can hide it.
 """
 
 from __future__ import annotations
@@ -26,17 +26,19 @@ from tests.support.waiting import let_pass, wait_until
 
 WRITERS = 8
 RETRY_S = 0.01
-WORKER_KILLS = 0.4  # of the cycles, and always in the first
-STARTS_CUT_OFF = 0.25  # and always in the second
+WORKER_KILLS = 0.4  # share of the cycles that also kill a single worker; the first always does
+STARTS_CUT_OFF = 0.25  # share of the cycles that also kill the server during start-up; the second always does
 START_LIVES_MAX_S = 0.6
 VERSIONING = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
-COMPLAINTS_MAX = 100  # there is enough to look at
+COMPLAINTS_MAX = 100  # stop here, because more would not help with debugging
 
 
 @dataclass(frozen=True)
 class Plan:
-    """The server is killed `cycles_min` times. Each time it first lives for a random time within `uptime_s`, and then until
-    it has acknowledged its share of `writes_min`. So `seed` alone decides which kinds of kills there are.
+    """The parameters of a storm.
+
+    The server is killed `cycles_min` times. Before each kill it runs for a random time within `uptime_s`, and then
+    until it has acknowledged that cycle's share of `writes_min`. The kinds of kills therefore depend only on `seed`.
     """
 
     uptime_s: tuple[float, float]
@@ -48,7 +50,10 @@ class Plan:
 
 @dataclass
 class Report:
-    """`tally.complaints` is empty where everything is right. One that begins with "lost", "torn" or "phantom" is of a start."""
+    """The result of a storm. `tally.complaints` is empty if nothing went wrong.
+
+    A complaint that begins with "lost", "torn" or "phantom" comes from the check after a restart.
+    """
 
     tally: Tally = field(default_factory=Tally)
     kills: int = 0
@@ -70,7 +75,7 @@ class Report:
 
 
 class Storm:
-    """Over a running server, whose data it fills; it runs again when this ends."""
+    """A kill storm against a running server. It leaves the server running, with the written data."""
 
     def __init__(self, server: RunningServer, plan: Plan) -> None:
         self.history = History(plan.commits_late)
@@ -102,7 +107,7 @@ class Storm:
         return self.report
 
     def check(self, keys: Sequence[str]) -> None:
-        """Read these keys while nobody writes, and settle on what is found."""
+        """Verify these keys while no writer is active, and record their states as the new starting point."""
         with ThreadPoolExecutor(WRITERS) as pool:
             list(pool.map(self._check_some, [keys[start::WRITERS] for start in range(WRITERS)]))
         self.report.checked += len(keys)
@@ -128,12 +133,12 @@ class Storm:
                     with self._gate.passage():
                         writer.step()
                 except NotSent:
-                    let_pass(RETRY_S)  # it is being killed or started: other processes decide how long
+                    let_pass(RETRY_S)  # the server is being killed or started, which takes an unknown time
                 except Exception as error:
                     self.report.tally.complain(f"unexpected: a writer gave up: {error!r}")
                     raise
 
-    # -- the one who kills ---------------------------------------------------------------------------------------
+    # -- the killing thread --------------------------------------------------------------------------------------
 
     def _has_enough(self) -> bool:
         return self.report.kills >= self._plan.cycles_min or self._has_failed()
@@ -165,7 +170,7 @@ class Storm:
         self._gate.open()
 
     def _kill_a_worker(self) -> None:
-        """The others go on, and the master starts another."""
+        """Kill one random worker. The others keep serving, and the master starts a replacement."""
         workers = self._server.worker_pids()
         if workers:
             os.kill(self._dice.choice(workers), signal.SIGKILL)
@@ -173,7 +178,7 @@ class Storm:
 
 
 class Gate:
-    """While it is open many may be inside at a time; closing it waits until nobody is."""
+    """Admits any number of threads while it is open. Closing it waits until all of them have left."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()

@@ -1,10 +1,10 @@
-"""Reads what strace saw and says where bytes were visible, or acknowledged, before they were durable (I2, I9).
+"""Checks strace output for data that became visible or was acknowledged before it was durable (I2, I9).
 
     PUT       fsync(blob) < rename < fsync(its directory) < write and sync of the WAL < reply
     commit    write and sync of the WAL < reply            (inline PUT, Complete, DELETE)
 
-"a < b" means that b began after a had ended. Requests come one after the other, so everything between two replies
-belongs to the second one.
+"a < b" means that b began after a had ended. Requests are sent one at a time, so every call between two replies belongs
+to the second request.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _QUOTED = re.compile(r'"((?:[^"\\]|\\.)*)"')
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A system call that succeeded; `begin` and `end` are line numbers of the trace."""
+    """A successful system call. `begin` and `end` are line numbers in the trace."""
 
     name: str
     arguments: str
@@ -44,13 +44,13 @@ class Call:
 
     @property
     def path(self) -> str:
-        """Of the descriptor that is the first argument; empty where that is none."""
+        """The path of the file descriptor in the first argument, or "" if that argument is not a descriptor."""
         found = _DESCRIPTOR.match(self.arguments)
         return found.group(1) if found else ""
 
     @property
     def paths(self) -> list[str]:
-        """Those in quotes."""
+        """The quoted strings among the call's arguments."""
         return _QUOTED.findall(self.arguments)
 
     @property
@@ -63,7 +63,7 @@ def command(strace: str, output: Path) -> list[str]:
 
 
 def attach(strace: str, output: Path, pid: int) -> subprocess.Popen[bytes]:
-    """Watch a running process with all its threads; whoever has seen enough terminates what this gives."""
+    """Attach strace to all threads of a running process. The caller must terminate the returned process."""
     watching = subprocess.Popen([*command(strace, output), "-p", str(pid)])
     if eventually(lambda: is_attached(watching, [pid])):
         return watching
@@ -80,7 +80,7 @@ def is_attached(watching: subprocess.Popen[bytes], pids: Sequence[int]) -> bool:
 
 
 def parse(lines: Iterable[str]) -> Iterator[Call]:
-    """Calls that succeeded, in the order in which they ended."""
+    """Yield the successful calls of a trace, in the order in which they ended."""
     begun: dict[str, tuple[str, str, int]] = {}
     for number, line in enumerate(lines):
         found = _LINE.fullmatch(line)
@@ -104,7 +104,10 @@ def parse(lines: Iterable[str]) -> Iterator[Call]:
 
 
 def violations(calls: Sequence[Call], kinds: Sequence[str], blobs: str, wal: str) -> list[str]:
-    """What is wrong, one sentence each. `kinds` are the requests in order: "put" (of a blob) or "commit"."""
+    """Return a message for each request whose system calls are in the wrong order.
+
+    `kinds` lists the requests in order, each as "put" (of a blob) or "commit".
+    """
     ordered = sorted(calls, key=lambda call: call.begin)
     replies = [call for call in ordered if call.is_reply]
     if len(replies) != len(kinds):
@@ -140,7 +143,7 @@ def _wrong_with_put(window: Sequence[Call], blobs: str, wal: str) -> str | None:
 
 
 def _wrong_with_commit(window: Sequence[Call], wal: str, after: int) -> str | None:
-    """Something was written to the WAL after line `after`, and then the WAL was synced."""
+    """Return a message unless the WAL was written after trace line `after` and then synced."""
     written = [call for call in window if call.name in WRITES and call.path == wal and call.begin > after]
     if not written:
         return "nothing was committed between the bytes and the reply"

@@ -1,4 +1,4 @@
-"""Access logs when processes are killed between a request and the delivery of its record."""
+"""Tests for access logs when a process is killed between a request and the delivery of its record."""
 
 from __future__ import annotations
 
@@ -27,7 +27,10 @@ LARGE_BYTES = 32 << 20
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[RunningServer]:
-    """Two workers that seal their files every five minutes. Records of killed workers are delivered sooner."""
+    """Run a server with two workers that seal their spool files every five minutes.
+
+    The records of killed workers are delivered sooner.
+    """
     running = RunningServer(tmp_path / "data", workers=2).start()
     try:
         yield running
@@ -59,13 +62,13 @@ def delivery_paused(server: RunningServer) -> Iterator[None]:
     prepared.mkdir(mode=0o700)
     with open(prepared / ".lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        prepared.rename(folder)  # workers try the lock as soon as the folder exists
+        prepared.rename(folder)  # workers try the lock as soon as the directory exists
         yield
 
 
 def test_every_answered_request_has_its_record_after_kill_9(server: RunningServer) -> None:
     answered: set[str] = set()
-    # A kill during a delivery repeats its records. Without one, each record has to arrive exactly once.
+    # A kill during a delivery duplicates its records. With delivery paused, each record must arrive exactly once.
     with delivery_paused(server):
         switch_on(server.client())
         for round_ in range(4):
@@ -73,7 +76,7 @@ def test_every_answered_request_has_its_record_after_kill_9(server: RunningServe
             for number in range(10):
                 answered.add(request_id(s3.put_object(Bucket=SOURCE, Key=f"{round_}/{number}", Body=b"x" * number)))
             answered.add(request_id(s3.get_object(Bucket=SOURCE, Key=f"{round_}/9")))
-            server.restart()  # at once: the last answer has just arrived
+            server.restart()  # immediately after the last response
         assert delivered(server.client(), TARGET) == []
     records = wait_for(server.client(), TARGET, "", lambda records: answered <= ids(records))
     assert len(records) == len(answered)

@@ -1,4 +1,4 @@
-"""Records that wait for their delivery, with a clock that the tests hold."""
+"""Tests for the spool in which access log records wait for delivery, with a fake clock."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from bleepstore.domain.types import ListQuery, NewBucket
 from tests.support.disks import mount_tmpfs, unmount
 from tests.unit.core.world import BUCKET, OWNER, World
 
-NEVER_S = 1e9  # until files are sealed by themselves
+NEVER_S = 1e9  # as the sealing interval, so that files are never sealed because of their age
 TARGET = "target"
 KEEP_S = 3_600.0
 
 
 class Logged:
-    """A bucket with access logs, the spool of its records, and the deliverer."""
+    """A bucket with access logging, the spool for its records, and the deliverer."""
 
     def __init__(self, data_dir: Path) -> None:
         self.world = World()
@@ -42,7 +42,7 @@ class Logged:
         return SpooledRecord(self.source, self.world.clock_ms, request_id, f"record of {request_id}")
 
     def deliver(self) -> None:
-        """Seal what there is, and deliver all that can be delivered."""
+        """Seal the current spool file, and deliver every record that can be delivered."""
         self.spool.seal()
         self.world.later(10)
         for step in self.deliverer.steps:

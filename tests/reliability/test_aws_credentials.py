@@ -1,4 +1,4 @@
-"""Servers whose bytes lie in AWS, with credentials that somebody else gives out: late, for a while, or with a wrong token."""
+"""Tests for an AWS backend whose credentials come from a provider: slow responses, expiry and bad token files."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.support.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, answe
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, RunningServer, boto_client
 
 BUCKET = "bytes-with-a-role"
-LARGE = os.urandom(20 << 20)  # several parts
+LARGE = os.urandom(20 << 20)  # uploaded in several parts
 EXPIRED = b"<Error><Code>ExpiredToken</Code><Message>The provided token has expired.</Message></Error>"
 MOVED = b"<Error><Code>TemporaryRedirect</Code><Message>Please re-send this request.</Message></Error>"
 
@@ -27,7 +27,7 @@ Start = Callable[[dict[str, str]], RunningServer]
 
 @pytest.fixture
 def aws(moto: str) -> Iterator[FaultProxy]:
-    """Before AWS, where the bucket is."""
+    """Create the bucket in moto, and yield a fault proxy in front of moto."""
     boto_client(moto, ACCESS_KEY, SECRET_KEY).create_bucket(Bucket=BUCKET)
     with FaultProxy(moto) as proxy:
         yield proxy
@@ -41,7 +41,7 @@ def service() -> Iterator[AwsCredentials]:
 
 @pytest.fixture
 def start(start_server: StartServer, aws: FaultProxy) -> Start:
-    """Start a server with the named back end "cold" in AWS, whose credentials these variables lead to."""
+    """Return a function that starts a server with the AWS backend "cold" and the given credential variables."""
 
     def start(environ: dict[str, str]) -> RunningServer:
         place = {"bucket": BUCKET, "region": "us-east-1", "endpoint_url": aws.url, "use_path_style": True}
@@ -99,6 +99,6 @@ def test_a_new_bucket_that_is_still_looked_for_elsewhere_is_asked_again(
 ) -> None:
     with Caller(start(of_container(service.url, tmp_path))) as caller:
         assert caller.call("PUT", "/far", IN_COLD).status == 200
-        redirect = aws.add(Fault(answer(307, MOVED), "PUT", times=2))  # botocore itself follows one
+        redirect = aws.add(Fault(answer(307, MOVED), "PUT", times=2))  # botocore follows one redirect itself
         assert caller.call("PUT", "/far/blob", BLOB).status == 200
         assert redirect.met == 2

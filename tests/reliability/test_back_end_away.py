@@ -1,4 +1,7 @@
-"""A named back end that cannot be used, for want of its service or of credentials: the others serve, and it recovers by itself."""
+"""Tests for a named backend whose service or credentials are unavailable.
+
+The other backends keep serving, and the unavailable one recovers without intervention.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ IN_COLD = b"<CreateBucketConfiguration><LocationConstraint>cold</LocationConstra
 
 @dataclass
 class Away:
-    """The back end "cold" as the server is told to use it, how it comes back, and what the log says until then."""
+    """An outage of the backend "cold": its settings, a function that ends the outage, and the expected log text."""
 
     settings: dict[str, Any]
     come_back: Callable[[], object]
@@ -49,13 +52,14 @@ class Away:
 
 
 class Clouds:
-    """Makes one Away of each kind. All that it starts ends with the test."""
+    """Creates an `Away` for each kind of outage. Everything that it starts is stopped when the test ends."""
 
     def __init__(self, request: pytest.FixtureRequest, directory: Path, running: contextlib.ExitStack) -> None:
         self._request = request
         self._directory = directory
         self._running = running
-        self._prefix = f"{directory.name}/"  # the emulators outlive the test, and a place belongs to one server
+        # The emulators outlive the test, and a storage location belongs to one server.
+        self._prefix = f"{directory.name}/"
 
     # -- AWS -----------------------------------------------------------------------------------------------------
 
@@ -139,7 +143,7 @@ class Clouds:
         }  # fmt: skip
         return Away(settings, lambda: file.write_text("a-token-of-the-pod"), f"FileNotFoundError {file}", environ)
 
-    # -- what they are made of -----------------------------------------------------------------------------------
+    # -- helpers -------------------------------------------------------------------------------------------------
 
     def _without_answer(self, url: str) -> FaultProxy:
         proxy = self._running.enter_context(FaultProxy(url))
@@ -170,7 +174,7 @@ class Clouds:
         return subprocess.run([require("openssl"), "genrsa", "2048"], capture_output=True, text=True, check=True).stdout
 
     def _azure(self, certificate: Path) -> tuple[dict[str, Any], dict[str, str]]:
-        """Settings and variables: an identity goes over TLS only."""
+        """Start Azurite with TLS, which managed identities require, and return the settings and variables for it."""
         pem = str(certificate)
         azurite = emulators.azurite("--oauth", "basic", "--cert", pem, "--key", pem, scheme="https")
         url = self._running.enter_context(azurite).replace("127.0.0.1", "localhost")
@@ -221,7 +225,7 @@ def test_the_others_serve_and_it_recovers_by_itself(
         assert caller.call("GET", "/near/blob").body == BLOB
         assert is_unavailable(caller.call("PUT", "/far/blob", BLOB))
     away.come_back()
-    with contextlib.ExitStack() as open_at_once:  # so that both workers have some
+    with contextlib.ExitStack() as open_at_once:  # keep all connections open, so that both workers get some
         for caller in [open_at_once.enter_context(Caller(server)) for _ in range(4)]:
             repeat_until_200(caller, "/far/blob", BLOB)
             assert caller.call("GET", "/far/blob").body == BLOB

@@ -1,4 +1,4 @@
-"""`bleepstore backup` and `restore` beside real servers: under load, killed, to a folder and to buckets."""
+"""Tests for `bleepstore backup` and `restore` with real servers: under load, killed, to directories and buckets."""
 
 from __future__ import annotations
 
@@ -28,16 +28,16 @@ from tests.support.waiting import eventually, let_pass, wait_until
 BUCKET = "live"
 BACKUPS = "backups"
 MIB = 1 << 20
-PAUSE_S = 0.02  # between a client's writes, because a backup runs with a low priority
+PAUSE_S = 0.02  # between a client's writes, because a backup runs at low priority
 WAIT_MAX_S = 200.0
 KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, "AWS_DEFAULT_REGION": "us-east-1"}
 
-# When a command is killed: just before a call of a function, or after so many seconds.
+# When to kill a command: just before the nth call of a function, or after a number of seconds.
 Moment = tuple[str, int] | float
 
 
 def body(key: str, generation: int) -> bytes:
-    """Every third object is inline, every tenth above 1 MiB; the content says whose it is."""
+    """Return a body that starts with its key and generation. About a third are inline, and a tenth exceed 1 MiB."""
     seed = random.Random(f"{key} {generation}")
     size_bytes = seed.choice([500, 70_000, 200_000]) if seed.random() > 0.1 else MIB + 5
     return f"{key} {generation}\n".encode() + seed.randbytes(size_bytes)
@@ -45,7 +45,7 @@ def body(key: str, generation: int) -> bytes:
 
 @dataclass
 class Place:
-    """Where backups go: the arguments that name it, and the variables with which it is reached."""
+    """A backup repository: the command-line arguments that name it, and the variables needed to access it."""
 
     arguments: tuple[str, ...]
     environ: Mapping[str, str] = field(default_factory=dict)
@@ -53,7 +53,7 @@ class Place:
 
 @dataclass
 class Command:
-    """`bleepstore`, for a server's data or for new ones."""
+    """Runs `bleepstore` commands on a server's data directory or on a new one."""
 
     server: RunningServer
 
@@ -71,7 +71,11 @@ class Command:
         return out
 
     def kill(self, moment: Moment, name: str, place: Place, *options: str, data: Path | None = None) -> None:
-        """Run a command and kill it. In a folder, ten minutes pass at once: others wait until they may take it for dead."""
+        """Run a command and kill it.
+
+        In a directory repository, backdate its lock by ten minutes, so that later commands need not wait for it to
+        expire.
+        """
         if isinstance(moment, tuple):
             doomed = Place(place.arguments, {**place.environ, **killed_at(*moment)})
             self.run(name, doomed, *options, data=data, status=-signal.SIGKILL)
@@ -107,7 +111,7 @@ def in_bucket(endpoint: str) -> Place:
 
 
 class Writers:
-    """Clients that replace and delete objects, and know what was acknowledged when."""
+    """Client threads that keep overwriting objects, and record which writes were acknowledged."""
 
     def __init__(self, server: RunningServer, count: int = 2, keys: int = 20) -> None:
         self._stop = threading.Event()
@@ -126,7 +130,7 @@ class Writers:
             thread.join()
 
     def acknowledged(self) -> dict[str, int]:
-        """The latest generation of each key for which an answer has come; 0 for none."""
+        """Return the latest acknowledged generation of each key, or 0 if there is none."""
         return {key: generation for each in self.generations for key, generation in dict(each).items()}
 
     def _run(self, s3: Any, generations: dict[str, int]) -> None:
@@ -140,7 +144,7 @@ class Writers:
 
 
 def check_restored(server: RunningServer, acknowledged: Mapping[str, int]) -> None:
-    """Every object is whole, and none is older than what had been acknowledged."""
+    """Check that every object is intact and at least as new as its acknowledged generation."""
     s3 = server.client()
     found = 0
     for page in s3.get_paginator("list_objects_v2").paginate(Bucket=BUCKET):
@@ -170,7 +174,10 @@ def check_restored(server: RunningServer, acknowledged: Mapping[str, int]) -> No
 def test_a_backup_under_load_restores_whole(
     start_server: StartServer, place: Place, tmp_path: Path, back_end: str
 ) -> None:
-    """R-30. Objects are replaced all the time and their old bytes deleted with no grace. Each run copies only what is new."""
+    """R-30: objects are overwritten constantly, and their old blobs are deleted without a grace period.
+
+    Each backup run copies only new blobs.
+    """
     with storages.running(back_end, tmp_path) as variables:
         environ = dict(variables) | {"BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "65536"}
         server = start_server("--storage.garbage_grace_s", "0", environ=environ, workers=2)
@@ -214,7 +221,7 @@ TIMED = ([0.82, 0.94, 1.0], [1.14, 0.94, 1.12])
 def test_kill_9_at_any_point_of_backup_and_restore(
     start_server: StartServer, place: Place, tmp_path: Path, backup_kills: list[Moment], restore_kills: list[Moment]
 ) -> None:
-    """R-30. Killed backups leave the earlier ones whole and the next one less to do; a killed restore goes on."""
+    """R-30: a killed backup leaves earlier backups intact and saves the next one work. A killed restore resumes."""
     server = start_server("--storage.garbage_grace_s", "0")
     command, s3 = Command(server), server.client()
     s3.create_bucket(Bucket=BUCKET)
@@ -243,7 +250,7 @@ def test_kill_9_at_any_point_of_backup_and_restore(
 
 @pytest.mark.ci
 def test_the_command_says_what_is_wrong(start_server: StartServer, tmp_path: Path) -> None:
-    """Exit code 1 and one line that names it; earlier backups are as they were."""
+    """A failure gives exit code 1 and one line that names the problem. Earlier backups are unchanged."""
     server = start_server()
     command, s3 = Command(server), server.client()
     folder = Place((str(tmp_path / BACKUPS),))
@@ -271,7 +278,10 @@ def test_the_command_says_what_is_wrong(start_server: StartServer, tmp_path: Pat
 
 @pytest.mark.ci
 def test_metadata_alone_over_newer_blobs_delete_none_of_them(start_server: StartServer, tmp_path: Path) -> None:
-    """R-30. Seconds after the backup: nothing but the restored notes tells that the place went on without these metadata."""
+    """R-30: the restore happens seconds after the backup.
+
+    Only the restored system properties reveal that the storage location is newer than the metadata.
+    """
     server = start_server("--storage.garbage_grace_s", "0")
     command, s3 = Command(server), server.client()
     folder = Place((str(tmp_path / BACKUPS),))
@@ -283,7 +293,7 @@ def test_metadata_alone_over_newer_blobs_delete_none_of_them(start_server: Start
     for path in server.data_dir.glob("metadata.db*"):
         path.unlink()
     command.run("restore", folder, "--metadata-only")
-    let_pass(1.1)  # the orphan's age, by the file system's clock
+    let_pass(1.1)  # let the orphan age, by the file system's clock
     server.args = (*server.args, "--storage.orphan_grace_s", "1")
     server.start()
     assert eventually(lambda: "sweep.refused" in server.log(), WAIT_MAX_S)

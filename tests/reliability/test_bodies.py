@@ -1,6 +1,6 @@
-"""R-10 over HTTP: a body that is not what its request says of it is refused by name, and nothing of it stays.
+"""R-10 over HTTP: a body that does not match its request's headers gets a specific error and leaves nothing behind.
 
-Seen to fail: tests/mutants/test_body_mutants.py.
+tests/mutants/test_body_mutants.py proves that these tests can fail.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from tests.support.signing import Draft, Keys, sign
 
 @pytest.mark.parametrize("inline_max_bytes", [65_536, 8], ids=["inline", "as a file"])
 def test_a_body_that_is_not_what_it_is_said_to_be_is_refused(start_server: StartServer, inline_max_bytes: int) -> None:
-    """R-10: 100 % with the right error, as an object and as a part; what was there stays."""
+    """R-10: every mismatch gets the right error, as an object and as a part. The existing object is unchanged."""
     server = start_server("--storage.inline_max_bytes", str(inline_max_bytes), workers=2)
     check_wrong_bodies(server)
 
@@ -49,7 +49,7 @@ def check_wrong_bodies(server: RunningServer) -> None:
 
 @pytest.mark.parametrize("row", [row for row in TABLE if row.expected is None], ids=lambda row: row.name)
 def test_a_body_that_is_what_it_is_said_to_be_is_stored(server: Any, s3: Any, row: Row) -> None:
-    """R-10: so it was the difference that was refused."""
+    """R-10: matching bodies are accepted, which proves that the mismatch causes the rejections."""
     bucket, targets = _place(s3)
     keys = Keys(server.access_key, server.secret_key)
     for target in targets:
@@ -60,7 +60,7 @@ def test_a_body_that_is_what_it_is_said_to_be_is_stored(server: Any, s3: Any, ro
 
 
 def test_documents_are_held_to_their_digests_too(server: Any, s3: Any) -> None:
-    """R-10: a deletion whose body changed on the way deletes nothing."""
+    """R-10: a DeleteObjects request whose body was altered in transit deletes nothing."""
     bucket, _ = _place(s3)
     document = b"<Delete><Object><Key>there</Key></Object></Delete>"
     other = base64.b64encode(hashlib.md5(b"another").digest()).decode()

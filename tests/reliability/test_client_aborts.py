@@ -1,4 +1,4 @@
-"""Clients that vanish in the middle leave nothing behind (R-08)."""
+"""R-08: a client that disconnects in the middle of a request leaves nothing behind."""
 
 from __future__ import annotations
 
@@ -25,16 +25,19 @@ SIZES = (1_000, 60_000, 200_000, 1_500_000)  # inline, and as files
 
 @pytest.mark.parametrize("kind", ["plain", "encrypted"])
 def test_a_thousand_aborted_uploads_and_downloads_leave_nothing(start_server: StartServer, kind: str) -> None:
-    """R-08: connections reset at a random byte of the request or of the answer."""
+    """R-08: each connection is reset at a random byte of the request or the response."""
     server, abort_many = warmed_up(start_server, kind)
     abort_many()
     assert [entry["Key"] for entry in server.client().list_objects_v2(Bucket="aborts")["Contents"]] == ["there"]
-    # The writers are alive and have discarded for themselves: no sweep is needed for what a client leaves.
+    # The worker is still alive and discards the partial blobs itself, so no sweep is needed.
     assert eventually(lambda: len(blob_files(server.data_dir)) == 1 and not temporary_files(server.data_dir))
 
 
 def warmed_up(start_server: StartServer, kind: str) -> tuple[RunningServer, Callable[[], None]]:
-    """Return a server that has seen a few aborts, and a function that aborts ABORTS more and sees their files closed."""
+    """Return a server that has handled a few aborted requests, and a function that aborts ABORTS more.
+
+    The function also checks that the worker closes their file descriptors.
+    """
     key = base64.b64encode(os.urandom(32)).decode()
     by_default = {"BLEEPSTORE_ENCRYPTION_KEYS": f"own:{key}", "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "true"}
     server = start_server(environ=by_default if kind == "encrypted" else {})
@@ -53,13 +56,13 @@ def warmed_up(start_server: StartServer, kind: str) -> tuple[RunningServer, Call
             _abort(server, s3, dice, body, number)
         s3.head_bucket(Bucket="aborts")
         assert server.worker_pids() == [worker]
-        assert eventually(lambda: _descriptors(worker) <= descriptors_max)  # closes linger for a moment
+        assert eventually(lambda: _descriptors(worker) <= descriptors_max)  # closing takes a moment
 
     return server, abort_many
 
 
 def _abort(server: RunningServer, s3: Any, dice: random.Random, body: bytes, number: int) -> None:
-    """One upload or download that ends by a reset."""
+    """Start an upload or a download, and reset its connection."""
     with socket.create_connection((server.host, server.port), timeout=PATIENCE_S) as connection:
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         if number % 3:
@@ -67,7 +70,8 @@ def _abort(server: RunningServer, s3: Any, dice: random.Random, body: bytes, num
             target = _presigned(s3, "put_object", f"gone{number}")
             head = f"PUT {target} HTTP/1.1\r\nHost: {server.host}:{server.port}\r\nContent-Length: {size}\r\n\r\n"
             whole = head.encode() + body[:size]
-            # At least one byte is missing: what is complete is an upload, whoever does not wait for the answer.
+            # Omit at least one byte. A complete request is a valid upload even if the client does not wait for the
+            # response.
             connection.sendall(whole[: dice.randrange(1, len(whole))])
         else:
             target = _presigned(s3, "get_object", "there")

@@ -1,6 +1,6 @@
-"""R-21 to R-24 over HTTP: requests at the same time, on two workers that share one database.
+"""R-21 to R-24 over HTTP: concurrent requests to two workers that share one database.
 
-Seen to fail: tests/mutants/test_concurrency_mutants.py, and the histories below.
+tests/mutants/test_concurrency_mutants.py and the invalid histories in this file prove that these tests can fail.
 """
 
 from __future__ import annotations
@@ -33,23 +33,23 @@ def test_sixteen_writers_and_sixteen_readers_share_one_register(server: RunningS
 def test_if_none_match_star_has_exactly_one_winner(
     server: RunningServer, s3: Any, racers: races.Racers, rounds: int
 ) -> None:
-    """R-22: of 64 PUTs, 64 copies, 16 Completes, and of all kinds against each other."""
+    """R-22: the races are between 64 PUTs, 64 copies, 16 Completes, and a mix of all three."""
     races.check_one_winner(server, s3, racers, rounds)
 
 
 @pytest.mark.parametrize("rounds", [40, pytest.param(200, marks=NIGHTLY)])
 def test_an_upload_that_eight_end_at_once_ends_once(server: RunningServer, s3: Any, rounds: int) -> None:
-    """R-23: one outcome, which stays; who repeats the Complete gets the same ETag."""
+    """R-23: the upload has one lasting outcome, and repeating the Complete returns the same ETag."""
     races.check_upload_ends_once(server, s3, rounds)
 
 
 @pytest.mark.parametrize("steps", [2_000, pytest.param(20_000, marks=NIGHTLY)])
 def test_what_one_worker_acknowledged_the_other_lists(server: RunningServer, s3: Any, steps: int) -> None:
-    """R-24: 0 stale, whichever listing."""
+    """R-24: no kind of listing is ever stale."""
     races.check_listings_are_fresh(server, s3, steps)
 
 
-# -- The judge of R-21 -------------------------------------------------------------------------------------------
+# -- Tests of the linearizability checker for R-21 ---------------------------------------------------------------
 
 
 def write(value: str, start: float, end: float) -> Operation:

@@ -1,6 +1,6 @@
-"""A disabled access key is refused by every worker from the moment at which that is acknowledged.
+"""Every worker rejects an access key as soon as the request to disable it is acknowledged.
 
-Seen to fail: tests/mutants/test_concurrency_mutants.py.
+tests/mutants/test_concurrency_mutants.py proves that this test can fail.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from tests.support.signing import Draft, Keys, presign, sign
 from tests.support.waiting import attempts
 
 WORKERS = 4
-CLIENTS, CONNECTIONS = 8, 3  # connections of each client: the workers share them
+CLIENTS, CONNECTIONS = 8, 3  # CONNECTIONS is per client, and the connections are spread over the workers
 SWITCHES = 100
-BETWEEN = 100  # requests that are answered between two switches
+BETWEEN = 100  # requests completed between two changes of the key's status
 
 
 class Asked(NamedTuple):
@@ -70,7 +70,10 @@ def check_switches(server: RunningServer, count: int = SWITCHES) -> None:
 
 
 def _ask(port: int, keys: Keys, asked: list[Asked], is_over: threading.Event) -> None:
-    """Ask for the object until the end: by turns with the same bytes, which the server remembers, and signed anew."""
+    """Request the object until `is_over` is set.
+
+    Most requests are byte-identical, so the server caches them. Every eighth is signed afresh.
+    """
     same = presign(Draft("GET", "/switched/k"), keys).wire()
     wires = [Wire(port) for _ in range(CONNECTIONS)]
     try:
@@ -92,7 +95,7 @@ def _wait_for(asked: list[Asked], count: int) -> None:
 
 
 def _compare(asked: list[Asked], switches: list[Switched]) -> None:
-    """Requests that lie wholly between two switches have one right answer. Others may have either."""
+    """Check the status of each request that ran entirely between two switches. Others may have either status."""
     wrong, judged = [], 0
     for now, after in zip(switches, [*switches[1:], Switched(float("inf"), float("inf"), True)], strict=True):
         between = [each for each in asked if now.ended < each.began and each.ended < after.began]
@@ -101,4 +104,4 @@ def _compare(asked: list[Asked], switches: list[Switched]) -> None:
         wrong += [f"{each.status} {each.began - now.ended} ticks after" for each in between if each.status != expected]
     assert not wrong, f"{len(wrong)} of {judged} answers are wrong: {wrong[:5]}"
     assert len(asked) >= (len(switches) - 1) * BETWEEN
-    assert judged >= len(switches) * (BETWEEN - CLIENTS)  # each client may have begun one before the switch
+    assert judged >= len(switches) * (BETWEEN - CLIENTS)  # Each client may have started one request before the switch.

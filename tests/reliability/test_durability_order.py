@@ -1,4 +1,4 @@
-"""R-05: what strace sees of every request is fsync(blob) < rename < fsync(directory) < WAL sync < reply."""
+"""R-05: for every request, strace must show fsync(blob) < rename < fsync(directory) < WAL sync < reply."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from tests.support.servers import RunningServer
 
 pytestmark = pytest.mark.ci
 
-ROUNDS = 40  # of five requests
+ROUNDS = 40  # five requests each
 SERVER_KINDS = ("put", "put", "commit", "commit", "put", "commit", "commit", "commit")
 SERVER_ROUNDS = 25
 LARGE = bytes(300_000)  # above any inline limit
-# A commit or sync of the background work would be taken for one of the request that is under way.
+# A commit or sync by background work would be attributed to the request in progress.
 ONLY_REQUESTS: dict[str, Any] = {"module": INSTRUMENTED, "environ": NO_BACKGROUND}
 
 
@@ -54,14 +54,14 @@ def test_a_server_that_does_not_sync_its_log_is_seen(tmp_path: Path, start_serve
     ],
 )
 def test_a_missing_step_is_seen(tmp_path: Path, mutant: str, expected: str) -> None:
-    """The checker can fail, and says what was missing in every PUT."""
+    """The checker can fail, and reports the missing step for every PUT."""
     wrong = watch(tmp_path, mutant, 2)
     assert [sentence for sentence in wrong if "(put)" in sentence and expected in sentence], wrong
     assert len([sentence for sentence in wrong if "(put)" in sentence]) == 2 * REQUESTS.count("put")
 
 
 def watch_server(directory: Path, server: RunningServer, rounds: int) -> list[str]:
-    """What is wrong with the order of a worker's system calls, request by request."""
+    """Trace a worker, and return a message for each request whose system calls are in the wrong order."""
     client = server.client()
     client.create_bucket(Bucket="bucket")
     (worker,) = server.worker_pids()
@@ -70,7 +70,8 @@ def watch_server(directory: Path, server: RunningServer, rounds: int) -> list[st
     try:
         for number in range(rounds):
             one_round(client, f"k{number}")
-        # A client may have its answer before strace has recorded it, but the worker sends no other one until then.
+        # A client can get a response before strace has recorded it. The worker cannot send another until strace has, so
+        # one more request ensures that the trace is complete.
         with Caller(server) as caller:
             assert caller.call("GET", "/bucket/missing").status == 404
     finally:
@@ -82,7 +83,7 @@ def watch_server(directory: Path, server: RunningServer, rounds: int) -> list[st
 
 
 def one_round(client: Any, key: str) -> None:
-    """The requests of SERVER_KINDS: PUTs of a blob and of inline bytes, a multipart upload, deletes."""
+    """Send the requests of SERVER_KINDS: blob PUTs, an inline PUT, a multipart upload and deletes."""
     client.put_object(Bucket="bucket", Key=key, Body=LARGE)
     client.put_object(Bucket="bucket", Key=key, Body=LARGE)
     client.put_object(Bucket="bucket", Key="small", Body=b"inline")
@@ -95,7 +96,7 @@ def one_round(client: Any, key: str) -> None:
 
 
 def watch(directory: Path, mutant: str, rounds: int) -> list[str]:
-    """What is wrong with the order of a child's system calls."""
+    """Trace durability_child.py, and return a message for each request whose system calls are in the wrong order."""
     output = directory / "trace"
     child = [sys.executable, "-m", "tests.reliability.durability_child", str(directory), mutant, str(rounds)]
     subprocess.run([*command(require("strace"), output), *child], cwd=ROOT, check=True, timeout=120)

@@ -1,4 +1,4 @@
-"""Sweeps without any grace, several at once and with clocks that are wrong, beside writers: nothing acknowledged is lost."""
+"""Concurrent sweeps with wrong clocks and no grace period lose no acknowledged write."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, let_pass
 
 NO_GRACE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
-WRITES, SWEEPS = 20, 5  # that each writer and each sweep completes at least
+WRITES, SWEEPS = 20, 5  # the minimum that each writer and each sweep thread completes
 CLOCK = """
 import os, time
 ahead_s = int(os.environ["AHEAD_S"])
@@ -32,13 +32,13 @@ DAY_S = 86_400
 
 
 class Writer:
-    """Writes, overwrites, copies and deletes keys of its own; knows what each must be."""
+    """A client that writes, overwrites, copies and deletes its own keys, and tracks their expected content."""
 
     def __init__(self, server: RunningServer, name: str) -> None:
         self._client = server.client()
         self._name = name
         self._random = random.Random(name)
-        self.there: dict[str, str | None] = {}  # key -> MD5, or None where nobody knows
+        self.there: dict[str, str | None] = {}  # key -> MD5, or None if unknown
 
     def step(self) -> bool:
         """Try one change, and return whether it was made."""
@@ -49,7 +49,7 @@ class Writer:
         except ClientError as error:
             if error.response["ResponseMetadata"]["HTTPStatusCode"] not in (404, 503):
                 raise
-            return False  # the sweep was faster than the commit, and nothing has changed
+            return False  # the sweep won the race against the commit, so nothing has changed
         return True
 
     def _put(self, key: str) -> None:
@@ -58,7 +58,7 @@ class Writer:
         self.there[key] = hashlib.md5(data).hexdigest()
 
     def _copy(self, key: str) -> None:
-        """Copy, and delete the source at the same time."""
+        """Copy an object while deleting the source concurrently."""
         sources = [each for each, digest in self.there.items() if digest and each != key]
         if not sources:
             return
@@ -98,7 +98,10 @@ class Writer:
 
 
 def together(counts: dict[Callable[[], bool], int]) -> None:
-    """Repeat each function in a thread until all have succeeded as often as `counts` says. Raises: what one raised."""
+    """Call each function repeatedly in its own thread until all have succeeded as often as `counts` requires.
+
+    Raises: any exception that a function raised.
+    """
     left, is_over = dict(counts), threading.Event()
 
     def repeat(function: Callable[[], bool]) -> None:

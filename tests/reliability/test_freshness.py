@@ -1,6 +1,6 @@
-"""Two workers that remember small objects, a process that writes beside them, and workers that are killed.
+"""Tests that the object caches of two workers stay fresh while another process writes and workers are killed.
 
-Seen to fail: tests/mutants/test_concurrency_mutants.py.
+tests/mutants/test_concurrency_mutants.py proves that this test can fail.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from tests.reliability.freshness import Freshness
 
 @pytest.mark.parametrize("steps", [20_000, pytest.param(200_000, marks=pytest.mark.nightly)])
 def test_no_answer_is_older_than_the_last_change_that_was_acknowledged(start_server: StartServer, steps: int) -> None:
-    """I4, of a cache that several processes must make stale."""
+    """I4 holds for a cache that several processes must invalidate."""
     server = start_server(workers=2)
     freshness = Freshness(server, steps)
     freshness.run(server.client())

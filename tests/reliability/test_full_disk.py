@@ -1,7 +1,8 @@
-"""R-11: a disk that gets full at any write of any request costs nothing that was acknowledged, and the server comes back by itself.
+"""R-11: a disk that fills up at any write of any request loses nothing acknowledged, and the server recovers.
 
-Another program leaves a number of pages free; so each request fails at its first write, its second, and so on. Left out is who
-takes at once what is given back: where nothing is free at all, deletes have to wait too.
+Another program fills the disk except for a given number of pages, so that each request fails at its first write, then
+at its second, and so on. The tests do not cover a program that immediately takes any space that is freed. If no space
+is free at all, deletes have to wait too.
 """
 
 from __future__ import annotations
@@ -28,14 +29,14 @@ from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import wait_until
 
 PAGE_BYTES = 4_096
-PAGES_FREE_MAX = 10  # a small request writes no more
+PAGES_FREE_MAX = 10  # a small request writes no more pages than this
 SMALL, LARGE, HUGE = 1_500, 9_000, 300_000
 FLAGS = (
     "--storage.reserve_bytes",
     "0",
     "--storage.inline_max_bytes",
     "2000",
-)  # or nothing ever meets the end of the disk
+)  # otherwise no write would ever hit a full disk
 
 
 @pytest.fixture
@@ -48,7 +49,7 @@ def disk(tmp_path: Path) -> Iterator[Path]:
 
 
 class Client:
-    """Knows what it was told: `held` are digests of the bodies that were acknowledged."""
+    """A client that tracks its acknowledged writes. `held` maps each key to the digest of its body."""
 
     def __init__(self, server: RunningServer) -> None:
         self.s3 = server.client()
@@ -60,7 +61,7 @@ class Client:
         self._buckets = itertools.count()
 
     def requests(self) -> dict[str, Callable[[], None]]:
-        """Those that write."""
+        """Return one function for each kind of write request, by name."""
         where = {"Bucket": "bucket", "Key": "upload"}
         upload_id = self.s3.create_multipart_upload(**where)["UploadId"]
         part = {
@@ -105,7 +106,7 @@ class Client:
 @pytest.mark.ci
 @pytest.mark.parametrize("backend", ["local", "sqlite"])
 def test_a_disk_that_gets_full_loses_nothing(disk: Path, start_server: StartServer, backend: str) -> None:
-    """R-11, shortened. Without background work, whose commit could free the ballast while the disk is being filled."""
+    """R-11, shortened. Background work is off, because its commit could free the ballast while the disk fills."""
     fill_again_and_again(disk, partial(start_server, module=INSTRUMENTED, environ=NO_BACKGROUND), backend, (0, 2))
 
 
@@ -123,16 +124,17 @@ def fill_again_and_again(
     pages_free: Iterable[int],
     recovery: Callable[[], AbstractContextManager[object]] = nullcontext,
 ) -> None:
-    """That requests do fail is asserted: each kind that lets the store grow, at one of the numbers of pages.
+    """Send each kind of write request with each number of free pages.
 
-    `recovery` is entered each time there is room again, and left when a write has succeeded.
+    Assert that every kind that grows the store fails at least once. The `recovery` context is entered whenever space is
+    available again, and left when a write has succeeded.
     """
     where = ("--storage.backend", backend)
     server = start_server(*FLAGS, *where, data_dir=disk / "data")
     client = Client(server)
     asked, failed = set[str](), set[str]()
     for pages in pages_free:
-        server.restart()  # with a log that is short again: one that was longer has room inside
+        server.restart()  # shortens the WAL, because a WAL that has grown has unused space inside
         for name, request in client.requests().items():
             asked.add(name)
             with filled(disk, pages * PAGE_BYTES):
@@ -143,7 +145,7 @@ def fill_again_and_again(
                 client.delete()
             with recovery():
                 _wait_for(lambda: client.put("after", SMALL))
-    assert failed == asked - {"delete"}  # for which there is the ballast
+    assert failed == asked - {"delete"}  # the ballast lets deletes succeed
     with filled(disk, 0):
         server.restart()
         client.delete()
@@ -156,7 +158,7 @@ def fill_again_and_again(
 
 @contextmanager
 def filled(disk: Path, left_bytes: int) -> Iterator[None]:
-    """Another program's file takes all but so much."""
+    """Fill the disk with an unrelated file, leaving only `left_bytes` free."""
     path = disk / "others"
     with path.open("wb", buffering=0) as file, suppress(OSError):
         while (free_bytes := _free_bytes(disk) - left_bytes) > 0:
@@ -173,7 +175,7 @@ def _free_bytes(disk: Path) -> int:
 
 
 def _is_done(request: Callable[[], Any]) -> bool:
-    """Whether a request was acknowledged; a refusal says why."""
+    """Return whether the request succeeded. If it failed, check that the error reports the full disk."""
     refusal = None
     try:
         request()
@@ -189,7 +191,10 @@ def _wait_for(request: Callable[[], Any]) -> None:
 
 @pytest.mark.ci
 def test_a_full_disk_does_not_keep_a_new_version_from_starting(tmp_path: Path) -> None:
-    """R-11: its ballast gives way to the conversion of the metadata; without one, the start is refused and says why."""
+    """R-11: the ballast is freed to make room for the metadata migration.
+
+    Without a ballast, the server refuses to start and reports why.
+    """
     server = unpack("schema5-local", tmp_path)
     disk, ballast = server.data_dir, server.data_dir / "metadata.db.ballast"
     released = disk.rename(tmp_path / "released")
@@ -199,7 +204,7 @@ def test_a_full_disk_does_not_keep_a_new_version_from_starting(tmp_path: Path) -
         shutil.copytree(released, disk, dirs_exist_ok=True)
         with filled(disk, 0), pytest.raises(ServerDied, match="the disk is full"):
             server.start()
-        ballast.write_bytes(bytes(6 << 20))  # as the released server has it on such a disk
+        ballast.write_bytes(bytes(6 << 20))  # the size that the released server uses on such a disk
         with filled(disk, 0):
             server.start()
             assert server.client().get_object(Bucket="plain", Key="blob")["Body"].read()

@@ -1,4 +1,7 @@
-"""A gateway whose service is away or hangs: it starts, says so, and serves what it can without waiting."""
+"""Tests for a gateway whose upstream service is unavailable or hangs.
+
+The gateway starts, reports the outage, and serves requests that do not need the service without delay.
+"""
 
 from __future__ import annotations
 
@@ -24,12 +27,12 @@ from tests.support.waiting import NEVER_S, PATIENCE_S, wait_until
 
 BLOB = bytes(300_000)
 MIDDLE, LARGE = os.urandom(300_001), os.urandom(3_000_001)
-HANGING = 40  # more requests than a back end has threads
+HANGING = 40  # more requests than a backend has threads
 
 
 @pytest.fixture
 def proxy(start_server: StartServer, tmp_path: Path) -> Iterator[FaultProxy]:
-    """Before a service of ours, where the bucket is."""
+    """Start an upstream BleepStore server with the bucket, and yield a fault proxy in front of it."""
     require_python("botocore", "boto3")
     upstream = start_server(data_dir=tmp_path / "upstream")
     upstream.client().create_bucket(Bucket=BUCKET)
@@ -39,7 +42,7 @@ def proxy(start_server: StartServer, tmp_path: Path) -> Iterator[FaultProxy]:
 
 @pytest.fixture
 def gateway(start_server: StartServer, proxy: FaultProxy, tmp_path: Path) -> Iterator[RunningServer]:
-    """Not started. Of one worker: all requests are to meet in the same."""
+    """Yield a gateway that is not started yet. It has one worker, so that all requests compete in the same process."""
     server = RunningServer(tmp_path / "gateway")
     server.environ = aws_environment(proxy.url, server) | real_timeouts("storage.remote.probe")
     yield server
@@ -47,7 +50,7 @@ def gateway(start_server: StartServer, proxy: FaultProxy, tmp_path: Path) -> Ite
 
 
 def ask(server: RunningServer, path: str) -> int:
-    """The status of an unsigned GET."""
+    """Return the status of an unsigned GET."""
     connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request("GET", path)
@@ -67,7 +70,7 @@ def test_a_gateway_starts_while_its_service_is_away_and_says_so(gateway: Running
     wait_for(gateway, "/readyz", 503)
     with Caller(gateway) as caller:
         assert caller.call("PUT", "/bucket").status == 200
-        assert caller.call("PUT", "/bucket/small", b"small").status == 200  # in the metadata
+        assert caller.call("PUT", "/bucket/small", b"small").status == 200  # stored inline
         refused = caller.call("PUT", "/bucket/large", BLOB)
         assert (refused.status, refused.code) == (503, "ServiceUnavailable")
         assert caller.call("GET", "/bucket/large").code == "NoSuchKey"
@@ -92,7 +95,7 @@ def test_wrong_bytes_are_never_a_whole_answer(gateway: RunningServer, proxy: Fau
             try:
                 reply = caller.call("GET", target)
             except CutOff:
-                continue  # after the headers a short body is the only honest signal
+                continue  # once the headers are sent, a short body is the only way to signal an error
             assert (reply.status, reply.code) == (500, "InternalError")
         proxy.clear()
         for target, body in bodies.items():
@@ -105,15 +108,18 @@ def test_a_service_that_hangs_keeps_nobody_else_waiting(gateway: RunningServer, 
         for _ in range(20):
             use_the_metadata(gateway, caller)
     wait_for(gateway, "/readyz", 503)
-    assert replies == []  # they still wait
+    assert replies == []  # the hanging requests are still waiting
 
 
 def let_the_service_hang(gateway: RunningServer, proxy: FaultProxy) -> list[Reply]:
-    """Start the gateway, and return when HANGING requests wait for its service. The list gets their answers, if any."""
+    """Start the gateway, and return once HANGING requests are waiting for its upstream service.
+
+    Their responses, if any arrive, are appended to the returned list.
+    """
     replies: list[Reply] = []
 
     def get(number: int) -> None:
-        with Caller(gateway, NEVER_S) as caller, contextlib.suppress(CutOff):  # at the end
+        with Caller(gateway, NEVER_S) as caller, contextlib.suppress(CutOff):  # cut off when the test ends
             reply = caller.call("GET", "/bucket/large") if number % 2 else caller.call("PUT", f"/bucket/{number}", BLOB)
             replies.append(reply)
 
@@ -128,7 +134,7 @@ def let_the_service_hang(gateway: RunningServer, proxy: FaultProxy) -> list[Repl
 
 
 def use_the_metadata(gateway: RunningServer, caller: Caller) -> None:
-    """Make requests that do not need the service."""
+    """Send requests that do not need the upstream service."""
     assert caller.call("PUT", "/bucket/small", b"small").status == 200
     assert caller.call("GET", "/bucket/small").body == b"small"
     assert ask(gateway, "/healthz") == 200

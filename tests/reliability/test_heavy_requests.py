@@ -1,4 +1,4 @@
-"""R-35: expensive requests get the right answers. How long other clients wait is measured in tests/limits."""
+"""R-35: expensive requests get correct responses. tests/limits measures how long they delay other clients."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""R-02: a server that is killed again and again loses nothing that it acknowledged, and tears nothing.
+"""R-02: a server that is killed repeatedly loses no acknowledged write and leaves no torn object.
 
-That the storm can find a loss is shown in tests/mutants: a server that answers before it commits fails it.
+tests/mutants proves that the storm detects losses: a server that responds before it commits fails it.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ LONG = Plan(uptime_s=(2.0, 4.0), cycles_min=60, writes_min=5_000)
 
 
 def weather(server: RunningServer, plan: Plan) -> tuple[Report, list[str]]:
-    """Let a storm loose on a server; what was done, and everything that is wrong afterwards."""
+    """Run a kill storm against a server. Return its report and all problems found afterwards."""
     storm = Storm(server, plan)
     report = storm.run()
     wrong = list(report.tally.complaints)

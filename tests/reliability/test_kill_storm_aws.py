@@ -1,7 +1,8 @@
-"""R-02 with the bytes in another service: a gateway that is killed again and again loses nothing that it acknowledged.
+"""R-02 with blobs in a remote service: a gateway that is killed repeatedly loses no acknowledged write.
 
-The service is a server of ours too, and is not killed, but of the requests to it some fail, are cut off, or are done and not answered. Every byte goes
-there, and large bodies in parts, so that kills leave all there is to leave: orphans, garbage, uploads that nobody goes on with.
+The upstream service is another BleepStore server, which is not killed. Some requests to it fail, are cut off, or
+succeed without a response. Nothing is stored inline, and large bodies are uploaded in parts, so the kills leave every
+kind of debris: orphans, garbage and abandoned multipart uploads.
 """
 
 from __future__ import annotations
@@ -41,15 +42,16 @@ from tests.support.waiting import let_pass, wait_until
 PLAN = Plan(uptime_s=(1.0, 2.0), cycles_min=3, writes_min=100)
 PREFIX = "gateway/"
 LARGE_BUCKET = "storm-large"
-LARGE_BYTES = 20 << 20  # parts upstream
+LARGE_BYTES = 20 << 20  # uploaded to the upstream service in parts
 FAULTS = (answer(500), cut_upload(1), cut_download(1), swallow)
 FAULTY_SHARE = 0.02
-FAULTS_MAX = 2  # for one request, of which the gateway makes four attempts
-FASTEST = ("--server.limits.body_min_bytes_per_s", str(1 << 30))  # so a writer without a part for a second is dead
+FAULTS_MAX = 2  # per request; the gateway makes four attempts
+# With this minimum rate, an upload that has had no new part for a second counts as abandoned.
+FASTEST = ("--server.limits.body_min_bytes_per_s", str(1 << 30))
 
 
 class LargeWriter(threading.Thread):
-    """Puts one large object after another, each under a key of its own."""
+    """A thread that uploads large objects one at a time, each under a new key."""
 
     def __init__(self, gateway: RunningServer) -> None:
         super().__init__(daemon=True)
@@ -84,7 +86,7 @@ class LargeWriter(threading.Thread):
 
 
 def passing_faults() -> Action:
-    """Fail some requests, but none so often that the gateway gives up."""
+    """Return a proxy action that fails some requests, but none so often that the gateway gives up."""
     dice, failures = random.Random(2), Counter[tuple[str, str]]()
 
     def act(exchange: Exchange) -> None:
@@ -97,7 +99,7 @@ def passing_faults() -> Action:
 
 
 def kill_during_a_large_body(gateway: RunningServer, proxy: FaultProxy) -> None:
-    """Leave an unfinished upload upstream, whether or not a kill of the storm did."""
+    """Kill the gateway during a large PUT, so that an incomplete upload exists upstream even if the storm left none."""
     proxy.clear()
     part = proxy.add(Fault(hang, "PUT", contains=("partNumber=",), times=ALWAYS))
     with Caller(gateway) as caller, ThreadPoolExecutor(1) as pool:
@@ -108,7 +110,7 @@ def kill_during_a_large_body(gateway: RunningServer, proxy: FaultProxy) -> None:
 
 
 def leftovers(client: Any) -> tuple[set[str], int]:
-    """What is upstream: names of blobs, and how many uploads in parts."""
+    """Return the names of the upstream blobs, and the number of incomplete multipart uploads there."""
     pages = client.get_paginator("list_objects_v2").paginate(Bucket=BUCKET, Prefix=f"{PREFIX}blobs/")
     names = {each["Key"].rpartition("/")[2] for page in pages for each in page.get("Contents", ())}
     return names, len(client.list_multipart_uploads(Bucket=BUCKET).get("Uploads", ()))
@@ -144,7 +146,7 @@ def weather(gateway: RunningServer, proxy: FaultProxy, client: Any) -> None:
     aftermath.abort_uploads(gateway)
     kill_during_a_large_body(gateway, proxy)
     before = leftovers(client)
-    let_pass(1)  # ages come from the service's Date header, which has whole seconds and so makes them a second too low
+    let_pass(1)  # Ages come from the service's Date header, which has whole seconds, so they can be a second too low.
     aftermath.sweep(gateway, *FASTEST)
     after = leftovers(client)
     found = aftermath.run(gateway, "fsck")

@@ -1,4 +1,4 @@
-"""R-02 with the metadata in other engines: the server is killed again and again, and so is its database."""
+"""R-02 with other metadata engines: the server is killed repeatedly, and so is its database."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from tests.support.waiting import let_pass
 PLAN = Plan(uptime_s=(0.7, 1.5), cycles_min=4, writes_min=200)
 DATABASE_PLAN = Plan(uptime_s=(1.5, 2.5), cycles_min=3, writes_min=60, commits_late=True)
 SERVICE_PLAN = Plan(uptime_s=(2.0, 3.0), cycles_min=3, writes_min=30, commits_late=True)
-ALONE_S = 0.3  # how long the server lives without its database
+ALONE_S = 0.3  # how long the server runs without its database
 
 
 def weather(server: RunningServer, plan: Plan = PLAN, excused: str | None = None) -> None:
-    """Let a storm loose on a server, and look at everything that it leaves behind."""
+    """Run a kill storm against a server, and check the state that it leaves."""
     storm = Storm(server, plan)
     storm.report.tally.excused = excused
     report = storm.run()
@@ -44,7 +44,7 @@ def test_engines_in_files_lose_and_tear_nothing(start_server: StartServer, engin
     aftermath.run(server, "fsck")
 
 
-# Firestore's emulator can hold up a start for longer than tests wait, so it is left to the nightly run.
+# Firestore's emulator can delay a start for longer than tests wait, so it only runs nightly.
 @pytest.mark.parametrize("engine", ["dynamodb", "cosmos", pytest.param("firestore", marks=pytest.mark.nightly)])
 def test_services_lose_and_tear_nothing_of_a_killed_server(
     start_server: StartServer, tmp_path: Path, engine: str
@@ -58,7 +58,7 @@ def test_services_lose_and_tear_nothing_of_a_killed_server(
 
 @dataclass
 class WithDatabase(RunningServer):
-    """A server whose database dies a moment before it, and comes back with it. So no commit outlives a restart."""
+    """A server whose database is killed just before it and restarted with it, so no commit is pending after a restart."""
 
     database: Database | None = None
 
@@ -71,7 +71,7 @@ class WithDatabase(RunningServer):
     def kill9(self) -> None:
         assert self.database is not None
         self.database.kill9()
-        let_pass(ALONE_S)  # requests meet a server that has lost its metadata
+        let_pass(ALONE_S)  # meanwhile, requests reach a server that has no database
         super().kill9()
 
 

@@ -1,4 +1,4 @@
-"""R-25 over HTTP: listings are in the order of UTF-8 bytes, their pages disjoint and complete, whatever is asked."""
+"""R-25 over HTTP: listings are in UTF-8 byte order, and their pages are disjoint and complete for any parameters."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ QUESTIONS = 48
 COUNTS = (QUESTIONS, pytest.param(1_000, marks=pytest.mark.nightly))
 VERSIONED_KEYS = 800
 ROUNDS = 4
-PAGES_MAX = 25  # of one listing; small pages are read this far
+PAGES_MAX = 25  # per listing; listings with small pages are only read this far
 PAGE_SIZES = (1, 2, 3, 7, 50, 333, 999, 1_000)
 DELIMITERS = (
     "",
@@ -42,7 +42,7 @@ DELIMITERS = (
     "\U0010ffff",
 )
 
-# Letters that fold, combine, escape or end the ranges in which UTF-16 and UTF-8 sort differently.
+# Characters that case-fold, combine, need escaping, or bound the ranges that UTF-16 and UTF-8 sort differently.
 ALPHABET = (
     "ab/-AB %+&<>\"'\\?#=;,.~_\t\n\r\x01\x7f\x80\u00df\u00e9e\u0301\u0131\u212a\u2028\ud7ff\ue000\ufb01\ufeff\ufffd"
     "\ufffe\uffff\U00010000\U0001f600\U0010ffff"
@@ -50,7 +50,7 @@ ALPHABET = (
 
 
 class Row(NamedTuple):
-    """What a listing shows at one place: a version (`what` its id, or its ETag) or a common prefix (`what` None)."""
+    """One listing entry. `what` is the version id or ETag for a version, and None for a common prefix."""
 
     key: str
     what: str | None
@@ -58,7 +58,7 @@ class Row(NamedTuple):
 
 @pytest.fixture(scope="module")
 def keys() -> list[str]:
-    """Random and with common beginnings, so that every delimiter rolls some of them up."""
+    """Return random keys with shared prefixes, so that every delimiter rolls up some of them."""
     dice = random.Random(25)
     made: set[str] = set()
     while len(made) < KEYS:
@@ -70,7 +70,7 @@ def keys() -> list[str]:
 
 @pytest.fixture(scope="module")
 def filled(server: RunningServer, s3: Any, keys: list[str]) -> str:
-    """A bucket with these keys, written in another order."""
+    """Create a bucket with these keys, written in random order, and return its name."""
     bucket = f"order-{secrets.token_hex(8)}"
     s3.create_bucket(Bucket=bucket)
     shuffled = random.Random(1).sample(keys, len(keys))
@@ -80,7 +80,7 @@ def filled(server: RunningServer, s3: Any, keys: list[str]) -> str:
 
 
 def _change(server: RunningServer, bucket: str, changes: Sequence[tuple[str, str]]) -> list[Answer]:
-    """The answers to (method, key); the key is also the body."""
+    """Send each (method, key) and return the responses. A PUT uses the key as its body."""
     signer = Keys(server.access_key, server.secret_key)
     drafts = [
         Draft(method, f"/{bucket}/{quote(key, safe='')}", body=key.encode() if method == "PUT" else b"")
@@ -89,11 +89,11 @@ def _change(server: RunningServer, bucket: str, changes: Sequence[tuple[str, str
     return exchange(server.port, [(draft.method, sign(draft, signer).wire()) for draft in drafts])
 
 
-# -- What is right -----------------------------------------------------------------------------------------------
+# -- Expected results --------------------------------------------------------------------------------------------
 
 
 def rolled_up(rows: Sequence[Row], prefix: str, delimiter: str) -> Iterator[Row]:
-    """A listing by its definition: `rows` in order, those with the prefix, cut behind the delimiter, each cut once."""
+    """Yield the expected listing: the rows that match the prefix, in order, with each common prefix rolled up once."""
     seen = set()
     for row in rows:
         if not row.key.startswith(prefix):
@@ -107,7 +107,7 @@ def rolled_up(rows: Sequence[Row], prefix: str, delimiter: str) -> Iterator[Row]
 
 
 def questions(keys: Sequence[str], count: int, seed: int) -> Iterator[tuple[str, str, int]]:
-    """(prefix, delimiter, page size). Every delimiter and size comes up; half of the prefixes begin real keys."""
+    """Yield (prefix, delimiter, page size), covering every delimiter and size. Half the prefixes match real keys."""
     dice = random.Random(seed)
     for number in range(count):
         key = dice.choice(keys)
@@ -116,7 +116,10 @@ def questions(keys: Sequence[str], count: int, seed: int) -> Iterator[tuple[str,
 
 
 def check_pages(pages: Sequence[list[Row]], expected: list[Row], size: int, is_cut: bool) -> None:
-    """All pages together are what is expected; each but the last is full. `is_cut`: the rest was not read."""
+    """Check that the pages add up to `expected`, and that all but the last are full.
+
+    `is_cut` means that the remaining pages were not read.
+    """
     shown = [row for page in pages for row in page]
     assert shown == (expected[: len(shown)] if is_cut else expected)
     assert all(len(page) == size for page in pages[:-1])
@@ -131,7 +134,7 @@ def check_pages(pages: Sequence[list[Row]], expected: list[Row], size: int, is_c
 def test_keys_are_listed_in_byte_order_on_pages_of_any_size(
     s3: Any, filled: str, keys: list[str], operation: str, count: int
 ) -> None:
-    """R-25: 5,000 keys, all delimiters and page sizes, by both operations."""
+    """R-25: both ListObjects versions list 5,000 keys correctly with all delimiters and page sizes."""
     rows = [Row(key, "") for key in keys]
     for prefix, delimiter, size in questions(keys, count, 25):
         expected = list(rolled_up(rows, prefix, delimiter))
@@ -141,7 +144,7 @@ def test_keys_are_listed_in_byte_order_on_pages_of_any_size(
 
 @pytest.mark.parametrize("marker", ["StartAfter", "Marker"])
 def test_a_listing_begins_behind_any_key_or_none(s3: Any, filled: str, keys: list[str], marker: str) -> None:
-    """R-25: behind a key that is there, one that is not, and one inside a common prefix."""
+    """R-25: a listing can start after an existing key, a missing key, or a key inside a common prefix."""
     dice, rows = random.Random(5), [Row(key, "") for key in keys]
     call = s3.list_objects_v2 if marker == "StartAfter" else s3.list_objects
     for number in range(QUESTIONS):
@@ -154,7 +157,10 @@ def test_a_listing_begins_behind_any_key_or_none(s3: Any, filled: str, keys: lis
 
 
 def _is_behind(key: str, start: str, delimiter: str) -> bool:
-    """A start that is itself a common prefix passes over all keys below it (specs/decisions/0011)."""
+    """Return whether a listing that starts after `start` includes `key`.
+
+    A start that is itself a common prefix skips all keys under it (specs/decisions/0011).
+    """
     is_common_prefix = bool(delimiter) and start.find(delimiter) == len(start) - len(delimiter) >= 0
     return key.encode() > start.encode() and not (is_common_prefix and key.startswith(start))
 
@@ -162,7 +168,7 @@ def _is_behind(key: str, start: str, delimiter: str) -> bool:
 def _object_pages(
     s3: Any, operation: str, bucket: str, prefix: str, delimiter: str, size: int
 ) -> tuple[list[list[Row]], bool]:
-    """The pages, and whether reading stopped before the last one."""
+    """Return the pages of an object listing, and whether reading stopped before the last page."""
     pages: list[list[Row]] = []
     more: dict[str, str] = {}
     while len(pages) < PAGES_MAX:
@@ -193,7 +199,7 @@ def _rows(answer: Any) -> list[Row]:
 def test_versions_are_listed_by_key_and_newest_first(
     server: RunningServer, s3: Any, keys: list[str], count: int
 ) -> None:
-    """R-25: after a random history of writes and deletions, with all delimiters and page sizes."""
+    """R-25: version listings are correct after random writes and deletes, with all delimiters and page sizes."""
     bucket = f"versions-{secrets.token_hex(8)}"
     s3.create_bucket(Bucket=bucket)
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -223,7 +229,10 @@ def test_versions_are_listed_by_key_and_newest_first(
 def _version_pages(
     server: RunningServer, bucket: str, prefix: str, delimiter: str, size: int
 ) -> tuple[list[list[Row]], bool]:
-    """From the documents themselves: boto3 gives versions and markers in two lists, whose common order is lost."""
+    """Return the pages of a version listing, and whether reading stopped before the last page.
+
+    This parses the XML directly, because boto3 splits versions and delete markers into two lists and loses their order.
+    """
     query = {"prefix": prefix, "delimiter": delimiter, "max-keys": str(size), "encoding-type": "url"}
     pages: list[list[Row]] = []
     while len(pages) < PAGES_MAX:
@@ -249,7 +258,7 @@ def _version_rows(document: ET.Element) -> list[Row]:
             rows.append(Row(unquote(_texts(entry, "Key")[0]), _texts(entry, "VersionId")[0]))
         elif name == "CommonPrefixes":
             rows.append(Row(unquote(_texts(entry, "Prefix")[0]), None))
-    # Prefixes come behind the versions; the sort is stable, so the versions of a key stay as they came.
+    # The XML has the common prefixes after the versions. The sort is stable, so a key's versions keep their order.
     return sorted(rows, key=lambda row: row.key.encode())
 
 
@@ -257,7 +266,7 @@ def _texts(parent: ET.Element, name: str) -> list[str]:
     return [child.text or "" for child in parent.findall(NAMESPACE + name)]
 
 
-# -- The judge ---------------------------------------------------------------------------------------------------
+# -- Tests of the checker ----------------------------------------------------------------------------------------
 
 A, B, C, D = Row("a", ""), Row("b/", None), Row("\ufb01", ""), Row("\U00010000", "")
 

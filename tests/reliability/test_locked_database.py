@@ -1,6 +1,7 @@
-"""R-13: another program holds the database. Reads do not notice, the hub does not stand still, writes wait or are told.
+"""R-13: tests for a database that another program has locked.
 
-Proved able to fail in tests/mutants, by a server that lets SQLite wait on the hub.
+Reads are unaffected, the gevent hub is not blocked, and writes either wait or get an error. tests/mutants proves that
+these tests can fail, with a server that lets SQLite wait on the hub.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from tests.s3.raw import Reply
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, eventually, takes_at_least
 
-WAIT_MAX_S = 10.0  # for the turn to write
+WAIT_MAX_S = 10.0  # how long a write waits for the write lock
 WAITING = [f"/bucket/waiting{number}" for number in range(4)]
 BODY = b"waited"
 
@@ -38,7 +39,7 @@ connection.execute("ROLLBACK")
 
 
 def filled(server: RunningServer) -> RunningServer:
-    """With what is read here. Of one worker: every request is to meet the same hub and the same writer."""
+    """Create the objects that these tests read. Use one worker, so that all requests share a hub and a writer."""
     with Caller(server) as caller:
         assert caller.call("PUT", "/bucket").status == 200
         assert caller.call("PUT", "/bucket/inline", b"inline").status == 200
@@ -64,7 +65,10 @@ def test_a_write_that_waited_ten_seconds_is_told_to_slow_down_and_nothing_is_sto
 
 
 def complaints(server: RunningServer) -> list[str]:
-    """Return what is wrong with reads and writes while the database is held. The server's writes must never time out."""
+    """Return the problems with reads and writes while the database is locked.
+
+    The server must be configured so that its writes never time out.
+    """
     with ThreadPoolExecutor(len(WAITING)) as pool, held(server), Caller(server) as caller:
         writes = {target: pool.submit(put, server, target) for target in WAITING}
         try:
@@ -86,7 +90,7 @@ def complaints(server: RunningServer) -> list[str]:
 
 
 def refuse_writes(server: RunningServer) -> None:
-    """While the database is held, see writes refused after their wait."""
+    """Check that writes wait and are then rejected with SlowDown. Call this while the database is locked."""
 
     def refuse(target: str) -> None:
         with takes_at_least(WAIT_MAX_S - 0.5):
@@ -103,7 +107,7 @@ def put(server: RunningServer, target: str) -> Reply:
 
 
 def ask(server: RunningServer, path: str) -> int:
-    """The status of an unsigned GET."""
+    """Return the status of an unsigned GET."""
     connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request("GET", path)
@@ -114,7 +118,7 @@ def ask(server: RunningServer, path: str) -> int:
 
 @contextmanager
 def held(server: RunningServer) -> Iterator[None]:
-    """Another program is in a write transaction on the server's database."""
+    """Hold a write transaction on the server's database from another process."""
     holder: Any = subprocess.Popen(
         [sys.executable, "-c", _HOLDER, str(server.data_dir / "metadata.db")],
         stdin=subprocess.PIPE, stdout=subprocess.PIPE,

@@ -1,6 +1,6 @@
-"""R-28: whoever has begun to read an object gets the whole of it, though it is deleted or overwritten meanwhile.
+"""R-28: a client that has started to read an object gets all of it, even if it is deleted or overwritten meanwhile.
 
-Seen to fail: for files that are cut short instead of being removed, below.
+The second test proves that the check can fail, by truncating a blob file instead of removing it.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, sign
 from tests.support.waiting import NEVER_S, eventually, let_pass
 
-SIZE_BYTES = 12 << 20  # more than the buffers of a connection hold, so the server is still reading the file
+SIZE_BYTES = 12 << 20  # more than the socket buffers hold, so the server is still reading the file
 RECEIVE_BUFFER_BYTES = 64 << 10
 STEP_BYTES = 64 << 10
 LONG_S = 60
@@ -31,8 +31,9 @@ LONG_S = 60
     ("readers", "seconds"), [(8, 0), pytest.param(50, LONG_S, marks=[pytest.mark.nightly, pytest.mark.timeout(900)])]
 )
 def test_a_long_read_outlives_its_object(start_server: StartServer, readers: int, seconds: int) -> None:
-    """R-28: each second object is deleted, the others are overwritten, and the sweep removes the files of all."""
-    limits = () if seconds else ("--server.limits.body_stall_timeout_s", str(NEVER_S))  # these readers only wait
+    """R-28: half of the objects are deleted, the rest are overwritten, and the sweep removes all of the old files."""
+    # In the short variant the readers are idle, so the stall timeout must not disconnect them.
+    limits = () if seconds else ("--server.limits.body_stall_timeout_s", str(NEVER_S))
     server = start_server("--storage.garbage_grace_s", "1", *limits, workers=2)
     client = server.client()
     with reading(server, client, readers) as reads:
@@ -59,7 +60,7 @@ def test_a_file_that_changes_under_its_readers_is_noticed(start_server: StartSer
 
 @contextmanager
 def reading(server: RunningServer, client: Any, count: int) -> Iterator[dict[Wire, str]]:
-    """Connections on which the answers to GETs have begun, each with the digest of its object's bytes."""
+    """Yield connections on which GET responses have started, each mapped to the digest of its object."""
     client.create_bucket(Bucket="bucket")
     reads = {}
     with ExitStack() as open_until_the_end:
@@ -74,7 +75,7 @@ def reading(server: RunningServer, client: Any, count: int) -> Iterator[dict[Wir
 
 
 def _read_on(reads: dict[Wire, str], seconds: int) -> None:
-    """Take a little of each answer now and then, as slow clients do."""
+    """Read a small part of each response once a second, like a slow client."""
     for _ in range(seconds):
         for wire in reads:
             wire.rest += wire.sock.recv(STEP_BYTES)

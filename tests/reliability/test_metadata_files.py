@@ -1,4 +1,4 @@
-"""What operators do to the metadata's files, seen from outside: copies, deletions, a backup put in place."""
+"""End-to-end tests for operators who copy or delete the metadata files, or replace them with a backup."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ os.kill(os.getpid(), signal.SIGSTOP)
 
 
 def put(server: RunningServer, keys: list[str]) -> list[str]:
-    """Put objects of a few bytes, and give the keys of those that were acknowledged."""
+    """Upload tiny objects, and return the keys whose writes were acknowledged."""
     with Caller(server) as caller:
         return [key for key in keys if caller.call("PUT", f"/bucket/{key}", key.encode()).status == 200]
 
@@ -99,7 +99,7 @@ def test_nothing_acknowledged_is_lost_when_a_file_is_deleted_and_a_worker_replac
         until_logged(server, "metadata.unwritable", f"pid={new} ")
         assert put(server, ["b1", "b2", "b3", "b4"]) == []
     server.terminate()
-    if end:  # without the database itself there is nothing to save them in
+    if end:  # if the database file itself was deleted, the objects cannot be saved
         server.start()
         assert_there(server, KEYS)
 
@@ -142,7 +142,7 @@ def metadata_health(server: RunningServer) -> str:
 
 
 def until_logged(server: RunningServer, event: str, text: str = "") -> str:
-    """Return the first line of the log that has an event and a text."""
+    """Wait for the first log line that contains both `event` and `text`, and return it."""
 
     def find() -> str | None:
         return next((line for line in server.log().splitlines() if f" {event} " in line and text in line), None)

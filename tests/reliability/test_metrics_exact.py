@@ -1,4 +1,4 @@
-"""A scrape sums exactly to the requests that were answered, whichever worker gives it and however many were killed."""
+"""Request metrics match the completed requests exactly, whichever worker is scraped and however many are killed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
 
 KILLS = 16
-REQUESTS_BETWEEN = 250  # at least, before each kill
+REQUESTS_BETWEEN = 250  # the minimum before each kill
 CLIENTS = 6
 
 
@@ -44,7 +44,10 @@ def test_a_scrape_sums_to_the_requests_answered_while_workers_are_killed(tmp_pat
 
 
 def _storm(server: RunningServer) -> Book:
-    """Kill workers under load. Kills follow the answers and not the clock, or a slow machine would only boot workers."""
+    """Kill workers under load.
+
+    Kills are paced by responses, not by time. Otherwise a slow machine would spend the whole test starting workers.
+    """
     book, stop = Book(), threading.Event()
     wanted = asks(server)
     clients = [Client(server, book, wanted[number:] + wanted[:number], stop) for number in range(0, 60, 60 // CLIENTS)]
@@ -83,7 +86,7 @@ def _compare(before: str, after: str, book: Book) -> None:
         assert total == book.total() + surplus, family
     sent = sum(samples(after, "bleepstore_bytes_sent_total").values())
     sent -= sum(samples(before, "bleepstore_bytes_sent_total").values())
-    # Of an answer in pieces the bytes are counted behind the last: a kill may come between, for one answer at a time.
+    # A streamed response's bytes are counted after its last chunk, so each kill may lose the count of one response.
     assert sent >= book.received_bytes - KILLS * LARGE_BYTES
     assert samples(after, "bleepstore_s3_requests_in_flight") == {(): 0.0}
 
@@ -93,7 +96,10 @@ def _is(named: dict[str, str], key: tuple[str, str, int]) -> bool:
 
 
 def _is_the_same_from_everybody(server: RunningServer) -> None:
-    """Asked many times, whichever worker answers. A scrape itself is counted too, behind its answer."""
+    """Check that repeated scrapes agree, whichever worker responds.
+
+    Scrapes are themselves counted after their response, so their series are ignored.
+    """
     texts = [_of_s3(scrape(server)) for _ in range(12)]
     assert len(set(texts)) == 1
 

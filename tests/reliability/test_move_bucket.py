@@ -1,4 +1,4 @@
-"""`bleepstore move-bucket` beside a server that is read from and written to: no byte lost, none wrong, killed or not."""
+"""`bleepstore move-bucket` loses and corrupts nothing while clients use the server, even if the command is killed."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ COPY_BLOB = "bleepstore.core.maintenance.move_bucket.copy_blob"
 
 
 class Case:
-    """A server with two local back ends, and the command beside it."""
+    """A server with two local backends, and helpers to run commands on its data."""
 
     def __init__(self, start_server: StartServer, root: Path, grace_s: int = GRACE_S, **entry: Any) -> None:
-        """`entry` says what "cold" is, if not a folder."""
+        """Start and fill the server. `entry` configures the backend "cold", which is a directory by default."""
         self._root, self._entry = root, entry
         self.flags = self._flags(grace_s)
         self.server: RunningServer = start_server(*self.flags, workers=2)
@@ -84,7 +84,7 @@ class Case:
         assert self.read("k-copy") == body(0)
 
     def wait_until_empty(self, directory: Path) -> None:
-        """The server's own sweep deletes what was given up when the grace is over."""
+        """Wait until the server's own sweep has deleted the old blobs in `directory`, after their grace period."""
         wait_until(lambda: not blobs(directory), "the sweep")
 
 
@@ -156,7 +156,8 @@ def test_commands_say_what_a_broken_back_end_keeps_them_from(case: Case) -> None
 
 
 def test_killed_again_and_again_it_loses_nothing(case: Case) -> None:
-    for call in (5, 12, 9, 20, 15):  # fewer in all than there are blobs; other threads are in the middle of theirs
+    # The calls add up to fewer than the number of blobs. Each kill also interrupts the copies of other threads.
+    for call in (5, 12, 9, 20, 15):
         code, text = case.run("move-bucket", BUCKET, "cold", environ=killed_at(COPY_BLOB, call))
         assert code == -signal.SIGKILL, text
         assert case.read(f"k{call:03}") == body(call)
@@ -165,7 +166,7 @@ def test_killed_again_and_again_it_loses_nothing(case: Case) -> None:
     case.check_all()
     case.wait_until_empty(case.main)
     case.check_all()
-    # What was copied and not exchanged is an orphan, younger than its grace yet.
+    # A blob that was copied but never referenced is an orphan, which is still within its grace period.
     code, text = case.run("fsck")
     assert code == 0, text
     let_pass(ORPHAN_AGE_S)
@@ -174,12 +175,12 @@ def test_killed_again_and_again_it_loses_nothing(case: Case) -> None:
     assert len(blobs(case.cold)) in (
         OBJECTS + 3,
         OBJECTS + 4,
-    )  # the copies of one blob share one, unless a kill came between
+    )  # objects that shared a blob still do, unless a kill came between their moves
     case.check_all()
 
 
 def test_readers_and_writers_notice_nothing(start_server: StartServer, tmp_path: Path) -> None:
-    case = Case(start_server, tmp_path, NEVER_S)  # only the test sweeps
+    case = Case(start_server, tmp_path, NEVER_S)  # only the test runs sweeps
     traffic = Traffic(case)
     with traffic:
         code, text = case.run("move-bucket", BUCKET, "cold")
@@ -196,7 +197,7 @@ def test_readers_and_writers_notice_nothing(start_server: StartServer, tmp_path:
 
 
 class Traffic:
-    """Three who read and two who write, each keys of his own, as long as the context lasts."""
+    """Runs three readers and two writers while the context is active. Each writer has its own keys."""
 
     def __init__(self, case: Case) -> None:
         self.errors: list[str] = []
@@ -221,25 +222,25 @@ class Traffic:
             thread.join()
 
     def move_bucket(self, backends: Sequence[str], requests_min: int) -> None:
-        """Move the bucket to each back end in turn, and sweep. Repeat until there were more than so many reads and writes."""
+        """Move the bucket to each backend in turn, and sweep. Repeat until reads and writes exceed `requests_min`."""
         while True:
             for backend in backends:
                 code, text = self._case.run("move-bucket", BUCKET, backend)
                 assert code == 0, text
-                self._outlast_steps()  # in place of the grace period: they may still need the old blobs
+                self._outlast_steps()  # replaces the grace period, because running requests may need the old blobs
                 self._case.sweep()
             assert self.errors == []
             if min(self.reads, self.writes) > requests_min:
                 return
 
     def check(self) -> None:
-        """All that was written last is there."""
+        """Check that every object has the content that was last written to it."""
         self._case.check_all()
         for key, data in self._written.items():
             assert self._case.read(key) == data
 
     def _outlast_steps(self) -> None:
-        """Wait until each client has finished the step that it is in."""
+        """Wait until each client has finished its current step."""
         now = tick()
         wait_until(lambda: self.errors or all(self._begun.get(each, 0) > now for each in self._threads), "the clients")
 

@@ -1,4 +1,4 @@
-"""`move-bucket` run where a back end's folder is another one than the server's: nothing may go there."""
+"""`move-bucket` must write nothing if its configuration gives a backend a different directory than the server's."""
 
 from __future__ import annotations
 
@@ -34,5 +34,5 @@ def test_a_move_to_another_folder_than_the_servers_is_refused(
     assert "backend cold" in done.stderr
     assert not [path for path in (tmp_path / "cold-command").rglob("blobs/*/*/*") if path.is_file()]
     assert client.get_object(Bucket="bucket", Key="k")["Body"].read() == data
-    client.put_object(Bucket="bucket", Key="new", Body=data)  # the server's own folder is as good as before
+    client.put_object(Bucket="bucket", Key="new", Body=data)  # the server still works as before
     assert client.get_object(Bucket="bucket", Key="new")["Body"].read() == data

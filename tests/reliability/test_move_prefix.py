@@ -1,4 +1,4 @@
-"""`bleepstore mv` beside a server that is used: every object is under exactly one of its two keys, killed or not."""
+"""Tests for `bleepstore mv` on a live server: each object is under exactly one of its keys, even after a kill."""
 
 from __future__ import annotations
 
@@ -127,7 +127,7 @@ def test_a_killed_run_goes_on_and_no_listing_ever_misses_an_object(server: Runni
     is_done, seen = threading.Event(), set()
 
     def look() -> None:
-        """One page, so one snapshot: the number of the first thousand names, whichever prefix they have."""
+        """Keep recording the top-level prefixes. Each listing is a single page, and therefore one snapshot."""
         while not is_done.is_set():
             page = s3.list_objects_v2(Bucket=BUCKET, MaxKeys=1_000, Delimiter="/")
             seen.add(tuple(each["Prefix"] for each in page["CommonPrefixes"]))
@@ -135,7 +135,7 @@ def test_a_killed_run_goes_on_and_no_listing_ever_misses_an_object(server: Runni
     looking = threading.Thread(target=look)
     looking.start()
     try:
-        # The first run is killed between two commits, and the second at some moment of the next one.
+        # The first run is killed between two commits. The second is killed at some point during the next commit.
         for call, possible in ((2, {1_000}), (1, {1_000, count})):
             process = start(server, f"{BUCKET}/old/", f"{BUCKET}/new/", environ=paused_at(COMMIT, [call]))
             wait_for_pause(process)

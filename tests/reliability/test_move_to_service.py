@@ -1,4 +1,4 @@
-"""A bucket moved to a service over a network and back: another server of ours, that goes away on the way."""
+"""Tests for moving a bucket to a remote backend and back. The remote is a BleepStore server that may fail midway."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ HANGING = 50  # more requests than the disk pools of both workers have threads
 
 
 class ServiceCase(Case):
-    """As Case, with another server as "cold"."""
+    """A `Case` whose backend "cold" is another BleepStore server."""
 
     def __init__(self, start_server: StartServer, root: Path, grace_s: int = GRACE_S) -> None:
         self.upstream: RunningServer = start_server("--storage.inline_max_bytes", "0", data_dir=root / "upstream")
@@ -41,7 +41,7 @@ class ServiceCase(Case):
         super().__init__(start_server, root, grace_s, **entry)
 
     def there(self) -> int:
-        """How many blobs the service has."""
+        """Return the number of blobs in the upstream service."""
         pages = self.upstream.client().get_paginator("list_objects_v2").paginate(Bucket=UPSTREAM, Prefix="here/blobs/")
         return sum(page["KeyCount"] for page in pages)
 
@@ -52,7 +52,7 @@ def case(start_server: StartServer, tmp_path: Path) -> ServiceCase:
 
 
 def test_there_and_back_under_readers_and_writers(start_server: StartServer, tmp_path: Path) -> None:
-    case = ServiceCase(start_server, tmp_path, NEVER_S)  # only the test sweeps
+    case = ServiceCase(start_server, tmp_path, NEVER_S)  # only the test runs sweeps
     traffic = Traffic(case)
     with traffic:
         traffic.move_bucket(("cold", "main"), requests_min=20)
@@ -92,7 +92,7 @@ def test_a_service_that_hangs_holds_up_its_own_clients_only(case: ServiceCase) -
 
 
 def let_the_service_hang(case: ServiceCase) -> None:
-    """Return when HANGING requests wait for it. They wait until the server is killed."""
+    """Stop the upstream service, and return once HANGING requests wait for it. They wait until the server is killed."""
     assert case.run("move-bucket", BUCKET, "cold")[0] == 0
     case.s3.create_bucket(Bucket="plain")
     case.s3.put_object(Bucket="plain", Key="k", Body=body(1))
@@ -117,7 +117,7 @@ def _try(s3: Any, options: dict[str, str]) -> None:
 
 
 def test_a_named_back_end_in_memory_is_one_too(start_server: StartServer, tmp_path: Path) -> None:
-    """It makes the server one process; no command beside it may touch its bytes."""
+    """A memory backend limits the server to one process, and no separate command may access its blobs."""
     named = {"fast": {"backend": "memory", "buckets": ["fast-*"], "memory": {"max_size_bytes": 64 * MIB}}}
     server = start_server("--storage.backends", json.dumps(named), "--storage.inline_max_bytes", "0")
     s3 = server.client()
@@ -140,4 +140,5 @@ def test_a_named_back_end_in_memory_is_one_too(start_server: StartServer, tmp_pa
     for thread in threads:
         thread.join()
     assert errors == []
-    assert len(blobs(server.data_dir / "objects")) == 40  # plain's own, which its copies share, and copies of fast-1's
+    # 20 blobs of "plain", which their copies share, and 20 copied from "fast-1".
+    assert len(blobs(server.data_dir / "objects")) == 40

@@ -1,4 +1,4 @@
-"""Commands that root runs beside another user's server leave nothing that keeps it out."""
+"""Commands that root runs on the data of another user's server leave no files that the server cannot access."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests import ROOT
 from tests.support.components import require, require_root
 from tests.support.servers import RunningServer
 
-USER = 12_345  # nobody else's
+USER = 12_345  # a uid that no real user has
 BODIES = {"small": b"inline", "large": os.urandom(100_000)}
 
 BESIDE = (".lock", "metadata.db.slots", "metadata.db.next", "metadata.db.turn", "metadata.db.state")
@@ -27,7 +27,7 @@ BESIDE = (".lock", "metadata.db.slots", "metadata.db.next", "metadata.db.turn", 
 
 @dataclass
 class UsersServer(RunningServer):
-    """A server of the user `USER`, whose Python may be another than ours: /root is closed to others."""
+    """A server that runs as `USER`. It may use a different Python interpreter, because other users cannot read /root."""
 
     def command(self) -> list[str]:
         as_user = [require("setpriv"), "--reuid", str(USER), "--regid", str(USER), "--clear-groups"]
@@ -46,7 +46,7 @@ class UsersServer(RunningServer):
 
 @pytest.fixture
 def home() -> Iterator[Path]:
-    """The user's; not below pytest's directory, which is root's alone."""
+    """Yield a directory owned by `USER`. It is outside pytest's directory, which only root can access."""
     require_root()
     with TemporaryDirectory() as directory:
         os.chown(directory, USER, USER)
@@ -66,9 +66,9 @@ def test_what_root_makes_is_the_servers(home: Path, main: str, other: str) -> No
         for command in (("sweep",), ("fsck",), ("move-bucket", "bucket", "other"), ("move-bucket", "bucket", "main")):
             server.run_as_root(*command)
             read_all(server, "before")
-            put_all(server, "after")  # into directories that root may have made
+            put_all(server, "after")  # writes into directories that root may have created
         server.kill9()
-        for name in BESIDE:  # as where a copy of the data is put in place
+        for name in BESIDE:  # as if the data had been restored from a copy without these files
             (server.data_dir / name).unlink()
         server.run_as_root("fsck")
         server.start()
@@ -95,7 +95,7 @@ def read_all(server: RunningServer, prefix: str) -> None:
 
 @functools.cache
 def _python_for_others() -> str:
-    """One of our version that any user may run."""
+    """Return a Python interpreter of the same version as this one that any user can run."""
     for path in (sys.executable, f"/usr/bin/python{sys.version_info.major}.{sys.version_info.minor}"):
         try:
             subprocess.run([path, "-c", ""], user=USER, check=True)

@@ -1,6 +1,6 @@
-"""R-34: a start over a foreign, missing or older store loses nothing, and says what to do.
+"""R-34: a server that starts on foreign, missing or outdated data loses nothing, and tells the operator what to do.
 
-What each check saves is shown in tests/unit/core/ownership/test_monitor.py, where the same scenes lose blobs without it.
+tests/unit/core/ownership/test_monitor.py shows why each check is needed: without it, the same scenarios lose blobs.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from tests.support.servers import RunningServer, ServerDied
 from tests.support.waiting import PATIENCE_S, eventually, let_pass
 
 BUCKET = "bucket"
-LARGE = b"large" * 40_000  # more than fits a row
+LARGE = b"large" * 40_000  # too large to be stored inline
 AT_ONCE = ("--storage.garbage_grace_s", "0", "--storage.orphan_grace_s", "1")
 
 
@@ -51,7 +51,7 @@ def command(server: RunningServer, *arguments: str) -> tuple[int, str]:
 
 
 def refusal(start_server: StartServer, *args: str, **fields: Any) -> str:
-    """What a server says that does not start."""
+    """Start a server that must refuse to start, and return its error message."""
     with pytest.raises(ServerDied) as died:
         start_server(*args, **fields)
     return str(died.value)
@@ -67,7 +67,7 @@ def get(server: RunningServer, path: str) -> tuple[int, Any]:
 
 @pytest.fixture(params=["local", "sqlite", "aws"])
 def place(request: pytest.FixtureRequest, tmp_path: Path) -> list[str]:
-    """Flags of a back end whose blobs are not in the data directory."""
+    """Return the flags for a backend whose blobs are outside the data directory."""
     if request.param == "local":
         return ["--storage.local.root_dir", str(tmp_path / "place")]
     if request.param == "sqlite":
@@ -86,7 +86,7 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> list[str]:
 
 
 def test_a_server_in_the_wrong_folder_deletes_nothing(start_server: StartServer, place: list[str]) -> None:
-    """Its metadata are new, and the storage is that of another server."""
+    """The server has new metadata, but its storage location belongs to another server."""
     first = start_server(*place, *AT_ONCE)
     put(first, "a", "b")
     first.terminate()
@@ -107,7 +107,7 @@ def test_a_lost_database_is_no_loss_of_bytes(start_server: StartServer, place: l
     token = re.findall(r"--storage\.adopt (\w+)", said)[0]
     second = start_server(*place, *AT_ONCE, environ={"BLEEPSTORE_STORAGE_ADOPT": token})
     put(second, "new")
-    let_pass(1.5)  # longer than any grace here
+    let_pass(1.5)  # longer than any grace period in this test
     status, said = command(second, "sweep")
     assert (status, "fsck --adopt" in said) == (1, True)
     status, said = command(second, "fsck", "--adopt")
@@ -146,7 +146,10 @@ def test_metadata_from_a_backup_delete_no_newer_blob(start_server: StartServer) 
 
 
 def test_a_disk_that_is_not_mounted_is_not_an_empty_one(start_server: StartServer, tmp_path: Path) -> None:
-    """At a start and while serving: not ready, nothing acknowledged into the mount point, and it goes on by itself."""
+    """The disk is missing both while serving and at start-up.
+
+    The server is not ready, writes nothing to the mount point, and recovers by itself when the disk returns.
+    """
     disk, elsewhere = tmp_path / "disk", tmp_path / "unplugged"
     server = start_server("--storage.local.root_dir", str(disk), *AT_ONCE)
     put(server, "a")

@@ -1,4 +1,4 @@
-"""Quotas under load: 64 writers, two workers, and kills in between."""
+"""Tests for quotas under load, with 64 writers, two workers and server kills."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ FULL = "QuotaExceeded"
 def test_writers_fill_a_bucket_and_a_user_to_the_last_object_and_no_further(
     start_server: StartServer, size_bytes: int
 ) -> None:
-    """R-21: of 64 writers at once, as many succeed as there is room for, before and after kills."""
+    """R-21: of 64 concurrent writers, exactly as many succeed as the quota has room for, even after kills."""
     server = start_server(workers=2, environ={"BLEEPSTORE_AUTH_USERS": json.dumps([ANN])})
     ann = boto_client(server.endpoint, ANN["access_key"], ANN["secret_key"], max_pool_connections=WRITERS)
     root = server.client(max_pool_connections=WRITERS)
@@ -59,7 +59,7 @@ def test_writers_fill_a_bucket_and_a_user_to_the_last_object_and_no_further(
 
 
 def _storm(write: Callable[[int], str], kill: Callable[[], None]) -> None:
-    """Let writers begin, and kill the server when some have been answered."""
+    """Start the writers, and kill the server once a few of them have a response."""
     with ThreadPoolExecutor(WRITERS) as pool:
         running = [pool.submit(write, number) for number in range(WRITERS)]
         for each in running[:5]:
@@ -68,7 +68,7 @@ def _storm(write: Callable[[int], str], kill: Callable[[], None]) -> None:
 
 
 def _put(s3: Any, bucket: str, key: str, size_bytes: int) -> str:
-    """The error's code, or nothing for success."""
+    """Upload an object, and return the error code, or "" on success."""
     try:
         s3.put_object(Bucket=bucket, Key=key, Body=b"x" * size_bytes)
     except ClientError as error:

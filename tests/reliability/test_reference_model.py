@@ -1,6 +1,6 @@
-"""R-01: whatever is done in whatever order, and however often the server is killed, it does what the S3 documentation says.
+"""R-01: the server follows the S3 documentation for any sequence of operations, however often it is killed.
 
-Seen to fail: tests/mutants/test_model_mutants.py.
+tests/mutants/test_model_mutants.py proves that this test can fail.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from tests.conftest import StartServer
 from tests.reliability.model_machine import ServerAndModel
 from tests.support.servers import RunningServer
 
-# A failing run is reported as it was found: making it shorter would start the server hundreds of times.
+# Failing runs are not shrunk, because shrinking would restart the server hundreds of times.
 PHASES = (Phase.explicit, Phase.reuse, Phase.generate)
 
 
 def compare(server: RunningServer, runs: int, steps: int) -> None:
-    """Do generated steps on the server and the model. They are the same in every run, unless the profile is a random one.
+    """Run generated steps on the server and the model. They are deterministic unless the Hypothesis profile is random.
 
     Raises: AssertionError, with the steps that led to a difference.
     """

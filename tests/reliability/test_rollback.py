@@ -1,6 +1,7 @@
-"""R-34 with real databases: dumps that are restored, a flush, and servers that share the metadata but not the disk.
+"""R-34 with real databases: restored dumps, a flush, and servers that share the metadata but not the disk.
 
-The sweep has no grace here, so only the custodian saves the blobs. tests/unit/core/ownership/test_rollback.py has the details.
+The sweep has no grace period here, so only the ownership monitor protects the blobs.
+tests/unit/core/ownership/test_rollback.py covers the details.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 
 NO_GRACE = ("--storage.orphan_grace_s", "1")
-BODY = os.urandom(200_000)  # too large for a row
+BODY = os.urandom(200_000)  # too large to be stored inline
 DATABASES = pytest.mark.parametrize("database", [Postgres, Redis, Rqlite], indirect=True)
 
 
@@ -34,7 +35,7 @@ def database(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Databas
 
 
 def restore(database: Database, dump: bytes) -> None:
-    """Put a dump in place of all data. Connections to PostgreSQL and rqlite stay open."""
+    """Replace all data with a dump. Connections to PostgreSQL and rqlite stay open."""
     if isinstance(database, Postgres):
         with require_python("psycopg").connect(database.url) as connection:
             connection.execute("DROP SCHEMA bleepstore CASCADE")
@@ -50,7 +51,7 @@ def wait_for_new_workers(server: RunningServer, old: list[int]) -> None:
 
 
 def let_workers_see_new_counts(server: RunningServer) -> None:
-    """Wait for two beats. Between them, every worker reads the counter."""
+    """Wait for two heartbeats. Every worker reads the counter between them."""
     mark = server.data_dir / "objects" / "identity.json"
     for _ in range(2):
         before = mark.read_text()
@@ -87,7 +88,10 @@ def test_a_dump_is_restored_beside_a_running_server(start_server: StartServer, d
 
 @pytest.mark.parametrize("database", [Postgres], indirect=True)
 def test_postgres_takes_commits_again_after_a_restore(database: Database) -> None:
-    """Fails if its connections are kept: the dump has older numbers of their commits, so each further one conflicts."""
+    """The store must drop its connections after a restore.
+
+    The dump has older commit numbers for those connections, so every further commit on them would conflict.
+    """
     from bleepstore.metadata.engines.postgres import PostgresKeyspace, PostgresStore
 
     with closing(PostgresStore(PostgresKeyspace(database.url), inline_max_bytes=0)) as store:
@@ -118,7 +122,7 @@ def test_after_a_flush_the_server_is_not_ready_until_the_dump_is_back(
 
 @pytest.mark.parametrize("database", [Postgres], indirect=True)
 def test_of_two_servers_with_a_disk_each_one_is_refused(start_server: StartServer, database: Database) -> None:
-    """They start at the same moment. Fails if a start does not look for running servers."""
+    """Both servers start at the same time. The test fails unless start-up checks for other running servers."""
     servers = [start_server(environ=database.environ, wait=False) for _ in range(2)]
     (refused,) = wait_until(lambda: [each for each in servers if each.process.poll() is not None], "a refusal")
     assert refused.process.wait(PATIENCE_S) != 0

@@ -1,4 +1,4 @@
-"""The safety net under the sweep, with real servers and commands: an operator's mistake costs no data."""
+"""Tests with real servers and commands that the sweep's safeguards prevent data loss after an operator's mistake."""
 
 from __future__ import annotations
 
@@ -35,7 +35,10 @@ def start_with(server: RunningServer, files: dict[str, bytes]) -> None:
 
 
 def adopt_older_metadata(server: RunningServer) -> dict[str, bytes]:
-    """Restore metadata from before KEYS were written, and say that unknown blobs may go. Return the right metadata."""
+    """Restore metadata from before KEYS were written, and adopt the storage so that unknown blobs may be deleted.
+
+    Return the files of the correct metadata.
+    """
     put(server, "old")
     server.terminate()
     older = metadata_files(server)
@@ -46,14 +49,14 @@ def adopt_older_metadata(server: RunningServer) -> dict[str, bytes]:
     start_with(server, older)
     token = re.findall(r"--storage.adopt (\w+)", command(server, "sweep")[1])[0]
     server.terminate()
-    let_pass(1.5)  # the grace, by the file system's clock
+    let_pass(1.5)  # the grace period, by the file system's clock
     server.args = (*server.args, "--storage.adopt", token)
     server.start()
     return right
 
 
 def test_the_right_metadata_find_their_blobs_after_wrong_ones_were_adopted(start_server: StartServer) -> None:
-    """R-34. The next test shows that the blobs are lost without the net."""
+    """R-34. The next test shows that the blobs are lost without the safeguards."""
     server = start_server(*A_WEEK)
     right = adopt_older_metadata(server)
     status, said = command(server, "sweep")

@@ -1,4 +1,4 @@
-"""R-33: hours of mixed requests leave memory, open files and the metadata log as they are."""
+"""R-33: memory, open files and the metadata WAL do not grow during hours of mixed requests."""
 
 from __future__ import annotations
 
@@ -25,16 +25,16 @@ def test_two_hours_at_a_hundred_requests_a_second(tmp_path: Path) -> None:
 
 
 def test_every_answer_is_compared_and_everything_is_asked(tmp_path: Path) -> None:
-    """A few seconds, in which memory may grow."""
+    """The run lasts only a few seconds, so memory growth is tolerated."""
     done = soak(tmp_path, "--minutes", "0.1", "--rate", "200")
     assert "wrong answers" not in done.stdout, done.stdout
     for method in ("GET", "PUT", "HEAD", "DELETE"):
         assert f" {method}" in done.stdout, done.stdout + done.stderr
-    assert list(tmp_path.iterdir()) == []  # the server's data are gone
+    assert list(tmp_path.iterdir()) == []  # the server's data has been removed
 
 
 def sampled(own_mib: float = 100, open_files: int = 80, wal_mib: int = 64, grows_mib_per_h: float = 0) -> list[Sample]:
-    """Two hours."""
+    """Return synthetic samples for a two-hour run."""
     return [
         Sample(minute * 60, int((own_mib + grows_mib_per_h * minute / 60) * MIB), open_files, wal_mib * MIB, minute)
         for minute in range(120)

@@ -1,4 +1,4 @@
-"""Ctrl-Z on a command that works beside a server: the server's writes do not wait for it."""
+"""Suspending a command with Ctrl-Z does not block the writes of a server that uses the same database."""
 
 from __future__ import annotations
 
@@ -17,12 +17,13 @@ from tests.reliability.test_move_bucket import COPY_BLOB
 from tests.support.file_locks import is_locked
 from tests.support.waiting import PATIENCE_S, let_pass
 
-TURN_S = 1.0  # for which the turn goes on after the signal: a process that stopped at once would still have it
+# How long the write lock is held after the signal. A process that stopped immediately would still hold it.
+TURN_S = 1.0
 STOPS, OBJECTS_BETWEEN = 12, 30
 
 Around = Callable[[], AbstractContextManager[object]]
 
-# Takes the turn to write, gives it up after a line of input, and goes on after another.
+# A program that takes the write lock, releases it after one line of input, and takes it again after another.
 COMMAND = f"""
 import sys, time
 from bleepstore.cli.suspend import deferring_suspend
@@ -45,7 +46,7 @@ with stopping_aside(store):
 
 @contextmanager
 def running(*arguments: str, environ: dict[str, str] | None = None) -> Iterator[subprocess.Popen[str]]:
-    # A group of its own: where nobody could wake a group up again, as in a service, the kernel does not stop it.
+    # Use a new process group. The kernel does not stop a group that nobody could resume, as is the case in a service.
     with subprocess.Popen(
         [sys.executable, *arguments], env=environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, process_group=0
     ) as process:  # fmt: skip
@@ -56,7 +57,7 @@ def running(*arguments: str, environ: dict[str, str] | None = None) -> Iterator[
 
 
 def is_free_when_stopped(program: str, path: Path, stopping: Around = nullcontext) -> bool:
-    """Whether others may write after a process was told to stop in the middle of its turn."""
+    """Return whether the write lock is free after a process was suspended while holding it."""
     store = SqliteStore(str(path), reserve_bytes=0)
     store.migrate()
     with running("-c", program, str(path)) as process:
@@ -69,7 +70,7 @@ def is_free_when_stopped(program: str, path: Path, stopping: Around = nullcontex
         free = [not is_locked(f"{path}.{name}") for name in ("next", "turn")]
         process.send_signal(signal.SIGCONT)
         resume(process)
-        assert process.stdout.readline() == "in its turn\n"  # it goes on
+        assert process.stdout.readline() == "in its turn\n"  # the process has resumed
         return all(free)
 
 
@@ -92,7 +93,10 @@ def test_a_move_that_is_stopped_at_any_moment_keeps_no_write_waiting(start_serve
 
 
 def write_beside_a_stopped_move(start_server: StartServer, tmp_path: Path, writing: Around = nullcontext) -> None:
-    """Stop a move STOPS times, and write each time. Its pauses keep it from ending before the last stop."""
+    """Suspend `move-bucket` STOPS times, and write to the server each time.
+
+    Injected pauses keep the command from finishing before the last suspension.
+    """
     cold = tmp_path / "cold"
     config = tmp_path / "b.yaml"
     config.write_text(f"storage: {{backends: {{cold: {{backend: local, local: {{root_dir: {cold}}}}}}}}}\n")
@@ -109,7 +113,7 @@ def write_beside_a_stopped_move(start_server: StartServer, tmp_path: Path, writi
         for number in range(STOPS):
             wait_for_pause(process)
             resume(process)
-            let_pass(0.003 * number)  # another moment each time
+            let_pass(0.003 * number)  # vary the timing
             process.send_signal(signal.SIGTSTP)
             _wait_until_stopped(process)
             with writing():

@@ -1,4 +1,4 @@
-"""A running server sweeps by itself, and a start puts away what a kill left."""
+"""A running server sweeps by itself, and a restart cleans up the files that a kill left behind."""
 
 from __future__ import annotations
 

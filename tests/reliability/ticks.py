@@ -1,4 +1,4 @@
-"""A logical clock for the threads of a test: it tells the order of events, and nothing about how long they took."""
+"""A logical clock for the threads of a test. It orders events, but does not measure time."""
 
 from __future__ import annotations
 

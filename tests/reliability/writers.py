@@ -1,4 +1,4 @@
-"""What the storm's writers do (R-02): each operation with what it promises, recorded before it is sent."""
+"""The operations of the kill storm's writers (R-02). Each write records its expected result before it is sent."""
 
 from __future__ import annotations
 
@@ -17,30 +17,31 @@ from tests.s3.raw import Reply
 BUCKET = "storm"
 VERSIONED_BUCKET = "storm-versions"
 KEYS = 300
-HOT_KEYS = 5  # every tenth choice is one of these, so that writers meet
+HOT_KEYS = 5  # a tenth of all operations use one of these keys, so that writers collide
 INLINE_MAX_BYTES = 65_536
 TINY_MAX_BYTES = 2_000
 LARGE_MIN_BYTES, LARGE_MAX_BYTES = 100 << 10, 300 << 10
 FULL_PART_BYTES = 5 << 20
 
 GOOD = (200, 204)
-COPY_REFUSED = ("NoSuchKey", "PreconditionFailed")  # the source is not what it was: nothing happened
+COPY_REFUSED = ("NoSuchKey", "PreconditionFailed")  # the source has changed, so the copy had no effect
 
 
 class Unexpected(Exception):
-    """An answer that no kill explains."""
+    """A response that a kill cannot explain."""
 
 
 @dataclass
 class Tally:
-    """What the writers got done. Used by many threads. `excused`: a text of answers that the storm itself explains."""
+    """Thread-safe totals for all writers. An error that contains the text `excused` is expected during the storm."""
 
     excused: str | None = None
     acknowledged: Counter[str] = field(default_factory=Counter)
     refused: Counter[str] = field(default_factory=Counter)
     cut_off: int = 0
     reads: int = 0
-    versions: dict[str, State] = field(default_factory=dict)  # that were acknowledged, by the target that reads them
+    # Acknowledged versions, by the request target that reads them.
+    versions: dict[str, State] = field(default_factory=dict)
     complaints: list[str] = field(default_factory=list)
     lock: threading.Lock = field(default_factory=threading.Lock)
 
@@ -56,7 +57,7 @@ class Tally:
 
 
 class Writer:
-    """One thread's connection and its dice."""
+    """One writer thread's connection and random number generator."""
 
     def __init__(self, caller: Caller, history: History, tally: Tally, seed: int) -> None:
         self._caller = caller
@@ -74,7 +75,7 @@ class Writer:
         }
 
     def step(self) -> None:
-        """One operation. Raises: NotSent, when nobody listens."""
+        """Run one random operation. Raises: NotSent if the server is not listening."""
         operation = self._dice.choices(list(self._operations), list(self._operations.values()))[0]
         try:
             operation()
@@ -107,7 +108,10 @@ class Writer:
         )  # fmt: skip
 
     def put_version(self) -> None:
-        """Adds a version that nothing takes away again. Inline, for nobody knows of the versions that were cut off."""
+        """Add a version that is never deleted.
+
+        It is inline, because the test cannot account for the blobs of versions whose requests were cut off.
+        """
         target, body = f"/{VERSIONED_BUCKET}/{self._key()}", self._dice.randbytes(TINY_MAX_BYTES)
         reply = _good(self._caller.call("PUT", target, body))
         version_id = reply.headers.get("x-amz-version-id")
@@ -123,7 +127,7 @@ class Writer:
         self._write("delete", key, ABSENT, lambda: self._caller.call("DELETE", path(key)), lambda reply: True)
 
     def copy(self) -> None:
-        """Refused unless the source still is what we believe it is: so it is known what the copy holds."""
+        """Copy an object on condition that the source has the expected ETag, so that the copy's content is known."""
         source, target = self._key(), self._key()
         state = self._history.latest(source)
         if source == target or state == ABSENT:
@@ -135,7 +139,7 @@ class Writer:
         )  # fmt: skip
 
     def upload(self) -> None:
-        """Only Complete changes what a reader sees. A failure before it leaves an open upload behind."""
+        """Run a multipart upload. Only Complete changes what readers see. An earlier failure leaves the upload open."""
         key = self._key()
         parts = [self._dice.randbytes(FULL_PART_BYTES)] if self._dice.random() < 0.15 else []
         parts.append(self._dice.randbytes(self._dice.randint(1, LARGE_MAX_BYTES)))
@@ -150,7 +154,7 @@ class Writer:
         )  # fmt: skip
 
     def look(self) -> None:
-        """A reader among the writers sees nothing that was superseded before it began."""
+        """Read a key, and check that the result was not superseded before the read began."""
         key, began = self._key(), tick()
         seen = read(self._caller, key)
         complaint = self._history.complaint(key, seen, began, tick())
@@ -158,7 +162,7 @@ class Writer:
         with self._tally.lock:
             self._tally.reads += 1
 
-    # -- parts of them -------------------------------------------------------------------------------------------
+    # -- helpers -------------------------------------------------------------------------------------------------
 
     def _write(
         self, kind: str, key: str, state: State, send: Callable[[], Reply], is_right: Callable[[Reply], bool]
@@ -194,12 +198,12 @@ def path(key: str) -> str:
 
 
 def read(caller: Caller, key: str) -> State:
-    """Raises: NotSent, CutOff, TimeoutError, Unexpected."""
+    """Read a key and return its state. Raises: NotSent, CutOff, TimeoutError, Unexpected."""
     return read_target(caller, path(key))
 
 
 def read_target(caller: Caller, target: str) -> State:
-    """As `read`; with a version in the target."""
+    """Read an object like `read`, but by its request target, which may include a version id."""
     reply = caller.call("GET", target)
     if reply.status == 404 and reply.code in ("NoSuchKey", "NoSuchVersion"):
         return ABSENT

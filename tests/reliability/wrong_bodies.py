@@ -1,4 +1,4 @@
-"""The table of R-10: bodies that are not what the request says of them, and the bodies that are."""
+"""Test cases for R-10: bodies that do not match their request's headers, and bodies that do."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def crc32(data: bytes) -> bytes:
 
 
 def _reflected_crc(polynomial: int, size_bytes: int) -> Callable[[bytes], bytes]:
-    """A CRC bit by bit: slow, and by nobody else's table."""
+    """Return a bitwise CRC function. It is slow, but independent of any library's lookup table."""
     mask = (1 << 8 * size_bytes) - 1
 
     def compute(data: bytes) -> bytes:
@@ -79,7 +79,7 @@ SIGNATURE = Refused(403, "SignatureDoesNotMatch")
 
 @dataclass(frozen=True)
 class Row:
-    """A body and what is said about it. `expected` None: it is as it is said to be."""
+    """One test case: a request with a body, and the expected error. `expected` is None if the request is valid."""
 
     name: str
     expected: Refused | None
@@ -154,7 +154,7 @@ def _header_rows() -> Iterator[Row]:
 
 @dataclass(frozen=True)
 class Chunks:
-    """An aws-chunked body. `spoil` is applied to its bytes; `sent` are the pieces, `signed` those that were signed."""
+    """An aws-chunked request. `signed` has the chunks that are encoded and signed, and `spoil` alters the result."""
 
     payload_hash: str
     trailers: tuple[tuple[str, str], ...] = ()
@@ -197,7 +197,7 @@ def _trailer_rows() -> Iterator[Row]:
 
 
 def _flip_signature(at: int) -> Callable[[bytes], bytes]:
-    """Change the last digit of the signature that comes `at`-th."""
+    """Return a function that changes the last digit of the signature at index `at` in a body."""
 
     def spoil(body: bytes) -> bytes:
         pieces = body.split(b"-signature")
@@ -209,7 +209,7 @@ def _flip_signature(at: int) -> Callable[[bytes], bytes]:
 
 
 def _swap_chunks(body: bytes) -> bytes:
-    """The two chunks in the other order, each with its own signature."""
+    """Swap the two chunks, each together with its signature."""
     header = body.index(b"\r\n") + 2 + HALF + 2
     second = body.index(b"\r\n", header) + 2 + len(BODY) - HALF + 2
     return body[header:second] + body[:header] + body[second:]

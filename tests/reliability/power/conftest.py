@@ -1,4 +1,4 @@
-"""Where servers are recorded, and states of their disk are laid down."""
+"""The directory in which the power-loss tests record a server and rebuild the states of its disk."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-MEMORY = Path("/dev/shm")  # where it is large enough: a state is read once, and synced often
+MEMORY = Path("/dev/shm")  # used if large enough, because each state is read once and synced often
 MEMORY_MIN_BYTES = 2 << 30
 
 

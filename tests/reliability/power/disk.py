@@ -1,10 +1,13 @@
-"""A disk that knows what was synced, and what it may hold after a power cut.
+"""A simulated disk that tracks what was synced, and produces the states that a power cut could leave.
 
-    a file      what was written since its last sync is there, or not, page by page or sector by sector, in any order
-    a folder    names that were made, renamed or removed since its last sync are as they were at any moment since
+* File: each page or sector written since the file's last sync may or may not survive, in any order.
 
-So a file that was synced may have no name, a deleted one may be back, and a later write may be there without an earlier one.
-Real file systems are kinder: most keep the order of names. What holds here holds there.
+* Directory: each name created, renamed or removed since the directory's last sync may be in any state that it has had
+  since that sync.
+
+So a synced file may have no name, a deleted file may reappear, and a later write may survive without an earlier one.
+Real file systems give stronger guarantees: most preserve the order of directory changes. Code that is safe on this disk
+is therefore safe on them too.
 """
 
 from __future__ import annotations
@@ -23,24 +26,27 @@ SECTOR_BYTES = 512
 
 
 class Cut(enum.Enum):
-    """What becomes of all that was not synced."""
+    """What a power cut does to the changes that were not synced."""
 
     NOTHING_KEPT = enum.auto()
-    ONLY_DELETIONS = enum.auto()  # the worst for whoever deletes before a commit is durable
-    ALL_KEPT = enum.auto()  # a process that was killed, and no more
+    ONLY_DELETIONS = enum.auto()  # the worst case for code that deletes before its commit is durable
+    ALL_KEPT = enum.auto()  # the same as killing the process
     ANY = enum.auto()
 
 
 @dataclass(eq=False)
 class File:
-    """`pending` are writes (offset, bytes) and new lengths since the last sync; `settled` counts those before them."""
+    """A simulated file.
+
+    `pending` has the writes (offset, bytes) and new lengths since the last sync. `settled` counts the earlier changes.
+    """
 
     synced: bytes = b""
     pending: list[tuple[int, bytes] | int] = field(default_factory=list)
     settled: int = 0
 
     def settle(self, until: int) -> None:
-        """Make all changes before this one durable."""
+        """Make the first `until` changes durable."""
         count = max(until - self.settled, 0)
         if count:
             self.synced = _applied(self.synced, self.pending[:count])
@@ -60,7 +66,7 @@ class File:
 
 @dataclass(eq=False)
 class Folder:
-    """`pending` are names and what they stand for since the last sync; None: the name was removed."""
+    """A simulated directory. `pending` has the (name, node) changes since the last sync. A None node is a removal."""
 
     synced: dict[str, Node] = field(default_factory=dict)
     now: dict[str, Node] = field(default_factory=dict)
@@ -72,7 +78,7 @@ class Folder:
         _name(self.now, name, node)
 
     def settle(self, until: int) -> None:
-        """As `File.settle`."""
+        """Make the first `until` changes durable."""
         count = max(until - self.settled, 0)
         for name, node in self.pending[:count]:
             _name(self.synced, name, node)
@@ -102,10 +108,10 @@ Node: TypeAlias = File | Folder
 
 
 class Disk:
-    """Everything below one folder. Methods are the kinds of `Step`."""
+    """A simulated directory tree. It has a method for each kind of `Step`."""
 
     def __init__(self, root: str) -> None:
-        """With what is in the folder now, as if it had been there for long."""
+        """Start from the current contents of `root`, and treat them as synced."""
         self._root = root
         self._tree = _read(root)
         self._syncs: dict[object, tuple[Node, int]] = {}
@@ -137,7 +143,7 @@ class Disk:
         self._file(path).pending.append(size_bytes)
 
     def extend(self, path: str, size_bytes: int) -> None:
-        """Space that was set aside for what is only ever mapped, or never read: nothing that a state needs."""
+        """Ignore preallocation. It is only used for space that is memory-mapped or never read, which no state needs."""
 
     def begin_sync(self, path: str, sync: object) -> None:
         node = self._node(path)
@@ -150,13 +156,13 @@ class Disk:
             node.settle(until)
 
     def after(self, cut: Cut, random: Random) -> Iterator[tuple[str, bytes | None]]:
-        """What is there after a power cut now: paths below the root with the files' bytes, None for a folder."""
-        seen: dict[int, bytes] = {}  # a file that is there by two names is one file
+        """Yield (path below the root, bytes) for each file that survives a power cut now. Directories have None."""
+        seen: dict[int, bytes] = {}  # a file with two names has the same content under both
         yield from _walk("", self._tree, cut, random, seen)
 
     def _file(self, path: str) -> File:
         node = self._node(path)
-        # Something that is written after its last name is gone is lost with its last descriptor.
+        # Data written to an unlinked file is lost when its last descriptor is closed.
         return node if isinstance(node, File) else File()
 
     def _node(self, path: str) -> Node | None:
@@ -166,7 +172,7 @@ class Disk:
         return folder.now.get(name)
 
     def _place(self, path: str) -> tuple[Folder, str]:
-        """The folder that holds the last name of a path."""
+        """Return the parent directory of a path, and the path's last component."""
         folder = self._tree
         *folders, name = path.removeprefix(f"{self._root}/").split("/")
         for each in folders:
@@ -218,7 +224,10 @@ def _applied(content: bytes, changes: list[tuple[int, bytes] | int]) -> bytes:
 
 
 def _torn(content: bytes, changes: list[tuple[int, bytes] | int], unit_bytes: int, random: Random) -> bytes:
-    """Each unit is as it was after any of the changes, whatever its neighbours are; and so is the length."""
+    """Return the content after torn writes.
+
+    Each unit of `unit_bytes` keeps a random prefix of the changes, independently of its neighbours. So does the length.
+    """
     result = bytearray(content)
     counts: dict[int, int] = defaultdict(lambda: random.randint(0, len(changes)))
     length = len(content)

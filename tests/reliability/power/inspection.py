@@ -1,4 +1,4 @@
-"""What a start finds on a disk after a power cut, by today's code: recovery, then every object and fsck."""
+"""Inspects a disk state after a power cut with the current code: runs recovery, reads every object, and runs fsck."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ from bleepstore.server.recovery import run_recovery
 from bleepstore.storage.base import MAIN
 from tests.reliability.power.load import Target
 
-MAPPED = ("-shm", ".slots")  # written through memory and never synced: anything may be in them
+MAPPED = ("-shm", ".slots")  # memory-mapped and never synced, so they may contain anything
 UNREAD = (".ballast",)
 
 Complain = Callable[[Target, str | None], str | None]
 
 
 def lay_down(directory: Path, content: Iterable[tuple[str, bytes | None]], random: Random) -> None:
-    """Make a folder anew with what a disk holds after a power cut."""
+    """Recreate a directory with the contents that a power cut left on the simulated disk."""
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir()
     for name, data in content:
@@ -45,7 +45,10 @@ def lay_down(directory: Path, content: Iterable[tuple[str, bytes | None]], rando
 def complaints(
     directory: Path, settings: Mapping[str, str], targets: Iterable[Target], complain: Complain
 ) -> list[str]:
-    """What is wrong after a start there. `complain` says what is wrong with having found these bytes, by their digest."""
+    """Start a store on `directory`, and return a message for each problem.
+
+    `complain` receives each target and the digest of its bytes, and returns a message if they are wrong.
+    """
     environ = {"BLEEPSTORE_AUTH_ACCESS_KEY": "power-access", "BLEEPSTORE_AUTH_SECRET_KEY": "power-secret-0123456789"}
     config = load_config({"data_dir": str(directory), **settings}, environ)
     run_recovery(config)
@@ -75,7 +78,7 @@ def _complaint(store: Store, target: Target, complain: Complain) -> str | None:
 
 
 def _sha256(store: Store, target: Target) -> str | None:
-    """Of an object's bytes, read as a GET reads them; None where there is none. Raises: BlobMissing."""
+    """Return the SHA-256 of an object, read as a GET would read it, or None if it is absent. Raises: BlobMissing."""
     try:
         version = store.metadata.look_up(*target, inline=True).version
     except NoSuchBucket:

@@ -1,4 +1,4 @@
-"""Requests whose answers are remembered: what each of them has left under which key, by the id of the request."""
+"""A workload that records, by request id, which content each acknowledged request left under which key."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.support.waiting import let_pass
 PLAIN, VERSIONED = "plain", "versioned"
 KEYS = 8
 CLIENTS = 2
-FURTHER_MAX = 1_000  # changes by one client while it waits for a condition
+FURTHER_MAX = 1_000  # the most extra changes that one client makes while it waits for a condition
 SIZES_BYTES = (100, 1_500, 5_000, 9_000, 40_000)  # on both sides of INLINE_MAX_BYTES
 INLINE_MAX_BYTES = 2_000
 
@@ -28,17 +28,17 @@ class Target(NamedTuple):
     version_id: str | None = None
 
 
-BEFORE = "before"  # in place of a request's id: this was there when the recording began
+BEFORE = "before"  # replaces the request id for content that existed before the recording began
 
 
 class Written(NamedTuple):
     request_id: str
-    sha256: str | None  # of the object's bytes; None: there is nothing
+    sha256: str | None  # of the object's bytes, or None if the object does not exist
 
 
 @dataclass
 class Ledger:
-    """What stood under each target, in order. Of one target there is one writer, who waits for each answer."""
+    """The successive contents of each target. A target has a single writer, which waits for each response."""
 
     written: dict[Target, list[Written]] = field(default_factory=lambda: defaultdict(list))
 
@@ -50,7 +50,10 @@ class Ledger:
         return states[-1].sha256 if states else None
 
     def possible(self, target: Target, answered: AbstractSet[str]) -> list[str | None]:
-        """After a power cut: what the last request that was answered has left, or the one behind it, under way then."""
+        """Return the digests that a target may have after a power cut.
+
+        These are the results of the last acknowledged request and of the next request, which may have been in flight.
+        """
         states = [Written("", None), *self.written[target]]
         last = max(number for number, each in enumerate(states) if not number or each.request_id in answered)
         return [each.sha256 for each in states[last : last + 2]]
@@ -75,7 +78,10 @@ def load(
     seed: int,
     until: Callable[[], bool] = lambda: True,
 ) -> None:
-    """Let several clients make `count` changes each, and more until a condition holds. Raises: what any of them raises."""
+    """Run several clients that make `count` changes each, and then continue until `until()` is true.
+
+    Raises: the first exception that any client raised.
+    """
     failures: list[BaseException] = []
 
     def run(number: int) -> None:

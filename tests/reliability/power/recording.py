@@ -1,7 +1,8 @@
-"""What a real server writes, renames, deletes, syncs and answers, in order, as strace saw it.
+"""Uses strace to record a real server's writes, renames, deletes, syncs and responses, in order.
 
-A step takes effect when its system call ends, with two exceptions. A sync covers only what had ended before it began, so
-it is two steps. An answer counts from the beginning of its call: the client may have it from then on.
+A step takes effect when its system call ends, with two exceptions. A sync covers only the calls that ended before it
+began, so it is recorded as two steps. A response counts from the start of its call, because the client may have it from
+then on.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from tests.support.waiting import wait_until
 FILES = "openat,mkdir,rename,unlink,rmdir,link,symlink,renameat,renameat2,linkat,unlinkat,mkdirat,symlinkat,truncate"
 DATA = "write,pwrite64,writev,pwritev,pwritev2,ftruncate,fallocate,fsync,fdatasync,sync_file_range"
 REPLIES = "sendto,sendmsg"
-LONGEST_BYTES = 8 << 20  # of one write: more than any of the workload
+LONGEST_BYTES = 8 << 20  # strace's limit for one write, larger than any write of the workload
 
 _HEX = re.compile(r"(?:\\x[0-9a-f]{2})+")
 _QUOTED = re.compile(r'"([^"]*)"')
@@ -32,7 +33,10 @@ _REQUEST_ID = re.compile(rb"\r\nx-amz-request-id: *([0-9A-F]+)\r\n", re.IGNORECA
 
 
 class Step(NamedTuple):
-    """`kind` is a method of `Disk`, or "reply"; `path` is absolute, or the id of the request that was answered."""
+    """One recorded event.
+
+    `kind` is the name of a `Disk` method, or "reply". `path` is an absolute path, or the request id for a reply.
+    """
 
     kind: str
     path: str
@@ -41,7 +45,10 @@ class Step(NamedTuple):
 
 @dataclass
 class RecordedServer(RunningServer):
-    """A server whose system calls are written to files, one for each start, with all that it writes. `pid` is strace's."""
+    """A server that runs under strace. `pid` is the pid of strace.
+
+    Each start has its own trace file, with the system calls and all the data that they write.
+    """
 
     starts: int = 0
 
@@ -50,9 +57,9 @@ class RecordedServer(RunningServer):
         return super().start(wait=wait)
 
     def kill9(self) -> None:
-        """The server first, so that strace can write down what it has seen.
+        """Kill the server before strace, so that strace can finish writing its trace.
 
-        It is stopped before that: a call that a kill interrupts may take effect without being recorded.
+        The server is paused first, because a call that a kill interrupts may take effect without being recorded.
         """
         if self.process is not None and self.process.poll() is None:
             wait_until(self._stop, "the server to stop")
@@ -69,7 +76,7 @@ class RecordedServer(RunningServer):
         ]  # fmt: skip
 
     def steps(self) -> list[Step]:
-        """All of them, from the first start on. The server has ended."""
+        """Return the steps recorded since the first start. Call this only after the server has exited."""
         found: list[Step] = []
         for number in range(1, self.starts + 1):
             with open(self._trace_path(number), encoding="ascii") as lines:
@@ -83,7 +90,7 @@ class RecordedServer(RunningServer):
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGSTOP)
-        # A thread that waits for strace looks like a stopped one, but then strace is not asleep.
+        # A thread that waits for strace looks like a stopped one, but in that case strace is not asleep.
         states = [_states(pids), _states([self.pid]), _states(pids)]
         return states[0] | states[2] <= set("tTZ") and states[1] <= set("SZ")
 
@@ -92,16 +99,19 @@ class RecordedServer(RunningServer):
 
 
 def _states(pids: Iterable[int]) -> set[str]:
-    """Return the kernel's letters for the states of all threads of these processes."""
+    """Return the kernel's state letters for all threads of these processes."""
     found = set()
     for pid in pids:
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has ended
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the process has exited
             found |= {path.read_text().rpartition(") ")[2][0] for path in Path(f"/proc/{pid}/task").glob("*/stat")}
     return found
 
 
 def steps_of(calls: Iterable[Call], directory: str, start: int) -> Iterator[Step]:
-    """What changes something below a directory, and the answers, in order; `start` tells the syncs of one trace from another's."""
+    """Yield the responses and the changes below `directory`, in order.
+
+    `start` is the number of the trace, and distinguishes its syncs from those of other traces.
+    """
     placed: list[tuple[int, int, Step]] = []
     offsets: dict[str, int] = {}
     for call in calls:
@@ -113,7 +123,7 @@ def steps_of(calls: Iterable[Call], directory: str, start: int) -> Iterator[Step
 
 
 def _steps(call: Call, offsets: dict[str, int], start: int) -> Iterator[tuple[int, Step]]:
-    """With the line of the trace at which each takes effect."""
+    """Yield the steps of a call, each with the trace line at which it takes effect."""
     if call.name in REPLIES.split(","):
         found = _REQUEST_ID.search(b"".join(_strings(call)))
         if found:
@@ -129,7 +139,7 @@ def _steps(call: Call, offsets: dict[str, int], start: int) -> Iterator[tuple[in
 
 
 def _named(call: Call, offsets: dict[str, int]) -> Iterator[Step]:
-    """What a call does that takes paths."""
+    """Yield the steps of a system call that takes paths."""
     path, *others = (each.decode() for each in _strings(call))
     if call.name == "openat":
         offsets[path] = 0
@@ -142,11 +152,11 @@ def _named(call: Call, offsets: dict[str, int]) -> Iterator[Step]:
     elif call.name in ("unlink", "rmdir"):
         yield Step("remove", path)
     else:
-        yield Step("make_folder" if call.name == "mkdir" else call.name, path)  # Disk knows no others
+        yield Step("make_folder" if call.name == "mkdir" else call.name, path)  # Disk supports no other calls
 
 
 def _written(call: Call, offsets: dict[str, int]) -> Iterator[Step]:
-    """What a call does to an open file. `offsets` are where the next `write` to a path goes."""
+    """Yield the steps of a call on an open file. `offsets` has the position of the next `write` to each path."""
     path = _path(call)
     if call.name in ("write", "pwrite64"):
         offset = _last_number(call) if call.name == "pwrite64" else offsets.get(path, 0)
@@ -162,7 +172,7 @@ def _written(call: Call, offsets: dict[str, int]) -> Iterator[Step]:
 
 
 def _path(call: Call) -> str:
-    """Of the descriptor that is the first argument."""
+    """Return the path of the file descriptor in the call's first argument."""
     return _decoded(call.path).decode()
 
 

@@ -1,4 +1,4 @@
-"""Cuts the power at many moments of a recording, and looks at what each of them leaves."""
+"""Simulates power cuts at many points of a recording, and inspects the disk state that each one leaves."""
 
 from __future__ import annotations
 
@@ -18,7 +18,11 @@ CUTS = (Cut.NOTHING_KEPT, Cut.ONLY_DELETIONS, Cut.ANY, Cut.ANY, Cut.ALL_KEPT)
 
 @dataclass
 class Findings:
-    """`lost` are answers that did not hold, `wrong` is what no power cut may do under any setting."""
+    """The result of a replay.
+
+    `lost` lists acknowledged changes that were lost. `wrong` lists damage that no power cut may cause under any
+    setting.
+    """
 
     states: int = 0
     lost: list[str] = field(default_factory=list)
@@ -27,9 +31,12 @@ class Findings:
 
 @dataclass
 class Replay:
-    """`disk` is as it was before the first step. `settings` are those that the recorded server had and a start needs.
+    """Replays recorded steps on a simulated disk.
 
-    States are laid down where the server had its data: in another place it could not tell its own blobs from a copy's.
+    `disk` is the state before the first step. `settings` are the recorded server's settings that a restart needs.
+
+    Each state is rebuilt in the server's original data directory. Anywhere else, the store could not distinguish its
+    own blobs from those of a copy.
     """
 
     disk: Disk
@@ -42,7 +49,7 @@ class Replay:
     _seen: set[bytes] = field(default_factory=set)
 
     def run(self, states_wanted: int, seed: int) -> Findings:
-        """Look at so many states that differ, spread evenly over the recording, and at one whenever a blob was deleted."""
+        """Inspect `states_wanted` distinct states spread evenly over the recording, plus one after each blob deletion."""
         random, disk = Random(seed), self.disk
         spread = 0  # states that count towards `states_wanted`
         for number, step in enumerate(self.steps):

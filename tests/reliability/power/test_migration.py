@@ -1,4 +1,4 @@
-"""R-31: a migration that is interrupted at any moment is done by the next start, and loses nothing."""
+"""R-31: if a migration is interrupted at any point, the next start completes it and nothing is lost."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.reliability.power.load import BEFORE, Ledger, Target, Written
 from tests.reliability.power.recording import RecordedServer
 from tests.reliability.power.replay import Findings, Replay
 
-OBJECTS_MAX = 60  # that are read in each state; fsck looks for the bytes of all
+OBJECTS_MAX = 60  # objects read in each state; fsck checks that the bytes of all objects exist
 
 
 @pytest.mark.ci
@@ -40,7 +40,10 @@ def test_a_migration_may_be_interrupted_at_any_moment(name: str, folder: Path) -
 
 
 def interrupt(name: str, states_wanted: int, folder: Path) -> Findings:
-    """Cut the power while a released store is opened by today's server for the first time; a kill is a kind of power cut."""
+    """Simulate power cuts while the current server first opens a store written by an earlier release.
+
+    A kill is simulated too, as one kind of power cut.
+    """
     server = RecordedServer(unpack(name, folder).data_dir, args=("--storage.backend", name.rpartition("-")[2]))
     settings = {"storage.backend": name.rpartition("-")[2]}
     disk, ledger = Disk(str(server.data_dir)), Ledger()

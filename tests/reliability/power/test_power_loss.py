@@ -1,8 +1,10 @@
-"""R-06, R-07: no power cut takes what was acknowledged.
+"""R-06, R-07: a power cut never loses an acknowledged change.
 
-A server is recorded under load, and the disk is rebuilt as it may have been after a power cut at any moment of it (disk.py).
-Today's code starts on each of these states. That the harness finds losses is shown by `synchronous: normal`, which gives up the
-last answers for speed, and by a server that forgets to sync directories.
+The tests record a server under load. They then rebuild the disk as a power cut at any point of the recording could have
+left it (disk.py), and start the current code on each of these states.
+
+Two cases prove that the harness detects losses: `synchronous: normal`, which trades the most recent changes for speed,
+and a server that does not sync directories.
 """
 
 from __future__ import annotations
@@ -24,8 +26,9 @@ SEED = 1
 @dataclass(frozen=True)
 class Plan:
     states: int
-    changes: int  # by each client, in the first burst
-    meets_the_sweep: bool = False  # the first start lasts until the sweep has deleted blobs; the second always does
+    changes: int  # per client, in the first burst
+    # Whether the first run lasts until the sweep has deleted blobs. The second run always does.
+    meets_the_sweep: bool = False
     module: str = "bleepstore"
     backend: str = "local"
     synchronous: str = "full"
@@ -36,12 +39,12 @@ class Plan:
             "storage.backend": self.backend,
             "storage.inline_max_bytes": str(INLINE_MAX_BYTES),
             "storage.garbage_grace_s": "0",
-            "storage.reserve_bytes": "0",  # the smaller, the sooner the log is checkpointed
+            "storage.reserve_bytes": "0",  # a smaller reserve means earlier WAL checkpoints
         }
 
 
 def power_cuts(plan: Plan, folder: Path) -> Findings:
-    """Record a server that is killed and started again under load, and cut the power at many moments."""
+    """Record a server that is killed and restarted under load, and simulate power cuts at many points."""
     settings, ledger = plan.settings(), Ledger()
     data_dir = folder / "data"
     data_dir.mkdir()
@@ -51,7 +54,8 @@ def power_cuts(plan: Plan, folder: Path) -> Findings:
     try:
         server.start()
         make_buckets(server)
-        # First much, so that there are checkpoints; then little, so that the sweep deletes what no checkpoint has seen.
+        # Heavy load first, to trigger checkpoints. Then light load, so that the sweep deletes blobs whose removal from
+        # the metadata has not been checkpointed.
         load(server, ledger, count=plan.changes, pause_s=0.01, seed=1)
         swept = sweeps(server) if plan.meets_the_sweep else -1
         load(server, ledger, count=plan.changes // 4, pause_s=0.08, seed=2, until=lambda: sweeps(server) > swept)
@@ -94,7 +98,7 @@ def test_no_power_cut_of_thousands_takes_what_was_acknowledged(backend: str, fol
 
 @pytest.mark.ci
 def test_synchronous_normal_gives_up_the_last_answers_and_nothing_else(folder: Path) -> None:
-    """R-07: what is there was once written, whole; the database is sound, and no object has lost its bytes."""
+    """R-07: recent changes may be lost, but no object is torn or missing its bytes, and the database is intact."""
     findings = power_cuts(Plan(30, 100, meets_the_sweep=True, synchronous="normal"), folder)
     assert findings.lost
     assert findings.wrong == []
@@ -102,7 +106,7 @@ def test_synchronous_normal_gives_up_the_last_answers_and_nothing_else(folder: P
 
 @pytest.mark.ci
 def test_a_server_that_forgets_to_sync_directories_is_seen(folder: Path) -> None:
-    """R-06: the harness finds rows whose files are gone."""
+    """R-06: the harness detects metadata rows whose blob files are missing."""
     plan = Plan(20, 16, module="tests.mutants.serve_without_directory_sync")
     findings = power_cuts(plan, folder)
     assert [sentence for sentence in findings.wrong if "is missing" in sentence]
