@@ -144,7 +144,7 @@ USER = '[{"name": "ann", "access_key": "ann-key", "secret_key": "hush-hush"}]'
 def test_a_configuration_with_masked_secrets_is_no_configuration(
     flag: str, value: str, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    """Users may well run `config show >bleepstore.yaml`, and the masking asterisks would be an easily guessed secret."""
+    """Users may run `config show >bleepstore.yaml`, and the masking asterisks would be an easily guessed secret."""
     assert main(["config", "show", flag, value]) == 0
     (tmp_path / "shown.yaml").write_text(capsys.readouterr().out)
     assert main(["config", "check", "--config", str(tmp_path / "shown.yaml")]) == 2

@@ -204,7 +204,7 @@ def scenario(world: World) -> None:
 
 
 def of_lifecycle(world: World) -> None:
-    """Exercise the lifecycle operations. The rules stay, so that later object and upload responses have their headers."""
+    """Exercise the lifecycle operations, and keep the rules so that later responses have lifecycle headers."""
     ask = world.ask
     ask("GET", "/box?lifecycle")
     tag = "<Tag><Key>a</Key><Value>b</Value></Tag>"

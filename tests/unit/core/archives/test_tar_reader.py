@@ -96,7 +96,10 @@ LONG = {
 @pytest.mark.parametrize("read", [_Groups.headers, _Groups.contents])
 @pytest.mark.parametrize("kind", LONG)
 def test_no_turn_holds_a_thread_for_long(kind: str, read: Callable[[_Groups], object]) -> None:
-    """R-35. Fails if `skip` reads to the end, or if a turn does not count headers or skip in steps."""
+    """R-35: each call in a thread does a bounded amount of work.
+
+    Fails if `skip` reads to the end, or if a call does not count headers or does not skip in steps.
+    """
     reader = TarReader(LONG[kind], 100 * MIB)
     groups, before_bytes = _Groups(reader, lambda: None), 0
     while read(groups) is not None:

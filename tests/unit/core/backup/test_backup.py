@@ -434,7 +434,10 @@ def test_a_backup_that_stood_still_for_too_long_gives_up(site: Site) -> None:
 
 
 def test_two_backups_at_once_are_both_whole(site: Site) -> None:
-    """Their names end alike, and their ids must not. Seen to fail when `RepositoryLock.enter` keeps the name."""
+    """The runs' names have the same suffix, but their snapshot ids must differ.
+
+    Fails if `RepositoryLock.enter` keeps the run's name.
+    """
     for number in range(100):
         site.world.put(f"k{number}", os.urandom(10_000))
     made: list[Manifest] = []

@@ -69,7 +69,7 @@ def counts(town: Town) -> tuple[int, int]:
 
 
 def nothing_goes_where_it_is_refused(metadata: MetadataStore) -> None:
-    """Check that the sweep deletes nothing on a blocked backend and everything due elsewhere. Raises: AssertionError."""
+    """Check that the sweep deletes nothing on a blocked backend, and all garbage elsewhere. Raises: AssertionError."""
     town = Town(metadata)
     fill(town)
     before = counts(town)

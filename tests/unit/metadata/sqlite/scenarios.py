@@ -56,7 +56,7 @@ def running_writer(
     in_background: bool = True,
     synchronous: str = "full",
 ) -> Iterator[Writer]:
-    """A writer on the database at `path`, stopped at the end. `in_background` enables the checkpoint thread."""
+    """Run a writer on the database at `path` during the block. `in_background` enables the checkpoint thread."""
     space = DiskSpace(path, 0)
     write_lock = FairWriteLock(path)
     connect = partial(open_writer, path, synchronous, vfs)

@@ -122,7 +122,7 @@ def test_deletes_and_reads_work_on_a_disk_that_somebody_else_has_filled(small_di
 
 
 def test_the_reserve_fits_the_disk() -> None:
-    """The WAL may use up to half of the reserve. On a container's small volume, the reserve must leave room for data."""
+    """The WAL may use half of the reserve. On a container's small volume, the reserve must leave room for data."""
     gib = 1 << 30
     reserves = {
         size: bounds_for(size, "auto").reserve_bytes for size in (64 * MIB, gib, 10 * gib, 100 * gib, 4000 * gib)
