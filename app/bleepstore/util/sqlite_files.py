@@ -100,22 +100,19 @@ class FileWatch:
         clock_s: Callable[[], float],
         *,
         always_compared: Sequence[str] = (),
-        compares_after_tick: bool = False,
     ) -> None:
         """`opened` maps each path to the `identity` that it must have.
 
-        The paths in `always_compared` are compared in every check. With `compares_after_tick`, the first check after
-        TICK_MAX_S has passed still compares all files.
+        The paths in `always_compared` are compared in every check.
         """
         self._log_files = log_files(database)
         self._opened = opened
         self._directories = directories
         self._clock_s = clock_s
         self._always_compared = always_compared
-        self._compares_after_tick = compares_after_tick
         self._seen: object = None  # the state of the directories at the last check that passed
         self._changed_s = 0.0  # when a change to a directory was last noticed
-        self._is_comparison_due = False
+        self._is_comparison_due = False  # the first check after TICK_MAX_S has passed must still compare all files
 
     def check(self) -> str | None:
         """Return the path of a file that was deleted or replaced, or None. Cheap enough for every transaction.
@@ -133,7 +130,7 @@ class FileWatch:
         is_recent = now_s - self._changed_s <= TICK_MAX_S
         changed = self._first_changed(self._opened if is_recent or self._is_comparison_due else self._always_compared)
         if changed is None:
-            self._seen, self._is_comparison_due = seen, is_recent and self._compares_after_tick
+            self._seen, self._is_comparison_due = seen, is_recent
         return changed
 
     def check_all(self) -> str | None:

@@ -26,12 +26,10 @@ def database(tmp_path: Path) -> str:
     return str(tmp_path / "db")
 
 
-def watch_of(database: str, clock: Clock, *, compares_after_tick: bool = False) -> FileWatch:
+def watch_of(database: str, clock: Clock) -> FileWatch:
     opened = {database + suffix: identity(database + suffix) for suffix in SUFFIXES}
     directories = [os.path.dirname(database)]
-    watch = FileWatch(
-        database, opened, directories, clock, always_compared=[database], compares_after_tick=compares_after_tick
-    )
+    watch = FileWatch(database, opened, directories, clock, always_compared=[database])
     assert watch.check() is None
     return watch
 
@@ -56,9 +54,9 @@ def test_a_change_within_one_tick_is_reported_until_it_is_undone(database: str) 
         clock.now_s += 2 * TICK_MAX_S
 
 
-def test_the_first_check_after_the_tick_can_still_compare_all_files(database: str) -> None:
+def test_the_first_check_after_the_tick_still_compares_all_files(database: str) -> None:
     clock = Clock()
-    watch = watch_of(database, clock, compares_after_tick=True)
+    watch = watch_of(database, clock)
     delete_within_the_same_tick(f"{database}-wal")
     clock.now_s += 2 * TICK_MAX_S
     assert watch.check() == f"{database}-wal"
@@ -66,7 +64,7 @@ def test_the_first_check_after_the_tick_can_still_compare_all_files(database: st
 
 def test_the_log_is_not_inspected_while_the_directory_is_unchanged(database: str) -> None:
     clock = Clock()
-    watch = watch_of(database, clock, compares_after_tick=True)
+    watch = watch_of(database, clock)
     clock.now_s += 2 * TICK_MAX_S
     assert watch.check() is None
     delete_within_the_same_tick(f"{database}-wal")

@@ -80,7 +80,7 @@ class OpenFiles:
         recorded = None if self._is_first else self.state.read(StateRecord.FILES)
         expected = recorded or {suffix: identity_or_missing(name) for suffix, name in self._names.items()}
         opened = {name: expected.get(suffix) for suffix, name in self._names.items()}
-        self._watch = FileWatch(self._database, opened, self._directories, self._clock_s, compares_after_tick=True)
+        self._watch = FileWatch(self._database, opened, self._directories, self._clock_s)
         if self._is_first:
             self.state.write(StateRecord.FILES, expected)
             fcntl.flock(self.state.fd, fcntl.LOCK_SH)
