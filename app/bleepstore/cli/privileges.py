@@ -24,6 +24,7 @@ from bleepstore.config.minio_data import check_minio_data, has_only_minio_data
 from bleepstore.config.paths import STORAGE_PATHS
 from bleepstore.server.locks import CONTENT_MAX_BYTES, LOCK_NAME
 from bleepstore.util.file_modes import is_permission_denied, nearest_existing, with_user_advice
+from bleepstore.util.text_files import read_bytes
 
 # A copy of setpriv(1) that is set-user-ID to the image's user and that only root can access. See the Dockerfile.
 SETPRIV: Final = "/opt/bleepstore/root-only/setpriv"
@@ -229,8 +230,8 @@ def _with_readable_certificate(config: Config) -> Config:
         path = getattr(config.server.tls, field.name)
         if path and not os.access(path, os.R_OK):
             copy = os.memfd_create(field.name)
-            with open(path, "rb") as source, open(copy, "wb", closefd=False) as target:
-                target.write(source.read())
+            with open(copy, "wb", closefd=False) as target:
+                target.write(read_bytes(path))
             copies[f"server.tls.{field.name}"] = f"/proc/self/fd/{copy}"
     return fill(config, copies)
 
