@@ -18,7 +18,9 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from typing import TYPE_CHECKING
 
+from bleepstore.domain import errors, types
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Change, GarbageKind, Health, Part, Usage, Version
 from bleepstore.metadata.features.annotations import Annotations
@@ -248,6 +250,16 @@ class MetadataStore(
         A `ttl_ms` of 0 releases the lease. A lease that expires more than twice `ttl_ms` from now was written with a
         wrong clock, and is not valid.
         """
+
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> object:
+        """Let plug-ins import the interface's types and errors from this module too."""
+        for module in (types, errors):
+            if not name.startswith("_") and name in vars(module):
+                return vars(module)[name]
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 __all__ = [

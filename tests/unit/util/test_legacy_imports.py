@@ -81,6 +81,14 @@ def test_the_server_itself_never_reads_the_table() -> None:
     assert run(code) == "0"
 
 
+def test_the_engine_interface_also_has_the_types_that_it_uses() -> None:
+    run(
+        "from bleepstore.metadata.base import Bucket, SlowDown\n"
+        "from bleepstore.domain import errors, types\n"
+        "assert Bucket is types.Bucket and SlowDown is errors.SlowDown"
+    )
+
+
 def test_the_helpers_for_contract_tests_keep_their_paths() -> None:
     run(
         "from tests.fault_proxy import answer\nfrom tests.support import fault_proxy\nassert answer is fault_proxy.answer"
