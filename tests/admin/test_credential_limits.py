@@ -1,4 +1,4 @@
-"""Credentials never grow: what one credential makes or changes can do no more, and lasts no longer (S-26)."""
+"""A credential cannot create or change another one so that it has more permissions or a later expiry (S-26)."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def stored(root: Caller, key: Caller) -> Any:
 
 
 def test_a_key_inherits_the_policy_and_the_expiry_of_its_maker(root: Caller, bucket: str) -> None:
-    """Seen to fail when `inheritance.limited` returns the key as it is."""
+    """Fails if `inheritance.limited` returns the key unchanged."""
     owner, other = root.user(allow("*")).name, root.user(allow("*")).name
     maker, of_root = root.key(owner, *NO_PUT, expires=END), root.key("root", *NO_PUT, expires=END)
     for made in (
@@ -90,7 +90,7 @@ def test_the_policies_of_a_key_are_bounded(root: Caller) -> None:
 
 @pytest.mark.parametrize("limit", [{"policy": document(*NO_PUT)}, {"expires": END}])
 def test_a_key_neither_frees_itself_nor_takes_over_a_wider_one(root: Caller, limit: dict[str, Any]) -> None:
-    """Seen to fail when `inheritance.changed` returns the changed key as it is."""
+    """Fails if `inheritance.changed` returns the modified key without limiting it."""
     wide = root.user(allow("*"))
     key = root.key(wide.name, **limit)
     before = stored(root, key)
@@ -105,7 +105,7 @@ def test_a_key_neither_frees_itself_nor_takes_over_a_wider_one(root: Caller, lim
 
 @pytest.mark.parametrize("limit", [{"policy": document(*NO_PUT)}, {"expires": END}])
 def test_a_key_does_not_enable_the_user_of_a_wider_one(root: Caller, limit: dict[str, Any]) -> None:
-    """Seen to fail when `inheritance.switched` does not look at the keys."""
+    """Fails if `inheritance.switched` does not check the user's keys."""
     key, wide = root.key(root.user(allow("*")).name, **limit), root.user()
     narrow, path = key.key(wide.name), f"users/{wide.name}"
     done(key.admin("PATCH", path, {"enabled": False}))
@@ -149,7 +149,7 @@ def test_apply_names_limits_that_its_file_does_not(root: Caller, run: Run, monke
 
 
 def test_release_0_2_can_load_a_key_with_several_policies(root: Caller, administered: RunningServer) -> None:
-    """It knows these fields only, and lets a policy that is no JSON object allow nothing."""
+    """Release 0.2 knows only these fields, and treats a policy that is not a JSON object as allowing nothing."""
     owner = root.user(allow("*")).name
     made = root.key(owner, *NO_PUT).key(owner, *NO_GET)
     with identities_of(administered) as identities:
@@ -160,7 +160,7 @@ def test_release_0_2_can_load_a_key_with_several_policies(root: Caller, administ
 
 
 def test_a_key_with_the_longest_policies_gets_sessions(root: Caller, bucket: str) -> None:
-    """Seen to fail when `sessions.packed` always copies, and when `unpacked` ignores when the key was created."""
+    """Fails if `sessions.packed` always copies the policies, or if `unpacked` ignores the key's creation time."""
     owner, role, long = root.user(allow("*")).name, root.role(allow("*")), allow("*", Sid="x" * 5_900)
     key = root.key(owner, long, *NO_PUT).key(owner, long)
     own = key.session("AssumeRole", Policy=text(*NO_GET))
@@ -191,18 +191,19 @@ def test_the_log_tells_of_a_role_session_that_its_key_leaves_no_rights(
 
 
 def test_sessions_of_roles_keep_the_limits_of_the_key_along_a_chain(root: Caller, bucket: str) -> None:
-    """Seen to fail when `sts_sessions._session` leaves out the origin's limits."""
+    """Fails if `sts_sessions._session` omits the limits of the session's origin."""
     end = (datetime.now(UTC) + timedelta(minutes=30)).strftime("%Y-%m-%dT%H:%M:%S.000Z")
     key, role = root.key(root.user().name, *NO_PUT, expires=end), root.role(allow("*"))
     first = key.assume(role, Policy=text(*NO_GET))
     answer = first.sts("AssumeRole", RoleArn=role, RoleSessionName="next")
     assert may(first, bucket) == set()
-    assert may(first.with_credentials(answer), bucket) == {"GET"}  # a session policy ends with its session, as at AWS
+    # The next session does not inherit the session policy, as on AWS.
+    assert may(first.with_credentials(answer), bucket) == {"GET"}
     assert element(answer, "Expiration") == end
 
 
 def test_a_role_makes_lasting_keys_and_a_session_without_a_role_does_not(root: Caller, bucket: str) -> None:
-    """Terraform makes keys with a role. Both pass on their session policy."""
+    """Terraform creates access keys while using a role. Both kinds of session pass their session policy to the key."""
     user = root.user(allow("*"))
     made = user.session("GetSessionToken").assume(root.role(allow("*")), Policy=text(*NO_PUT)).key(user.name)
     assert (may(made, bucket), stored(root, made)["expires"]) == ({"GET"}, None)
@@ -212,7 +213,7 @@ def test_a_role_makes_lasting_keys_and_a_session_without_a_role_does_not(root: C
 
 
 def test_session_and_federation_tokens_do_nothing_with_identities(root: Caller, bucket: str) -> None:
-    """Seen to fail when `SessionSpec.may_call_iam` is always true."""
+    """Fails if `Wanted.may_call_iam` is always true."""
     role = root.role()
     for user in (root, root.user(allow("*"))):
         federated = user.session("GetFederationToken", Name="app", Policy=text(allow("*")))
@@ -228,7 +229,7 @@ def test_session_and_federation_tokens_do_nothing_with_identities(root: Caller, 
 
 
 def test_tags_of_a_federated_user_need_their_permission(root: Caller) -> None:
-    """Seen to fail without the check of sts:TagSession."""
+    """Fails if sts:TagSession is not checked."""
     federates = allow("sts:GetFederationToken")
     for caller, status in (
         (root, 200),
