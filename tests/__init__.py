@@ -1,4 +1,4 @@
-"""The tests. They, and the programs that they start, import the package from this checkout."""
+"""The test suite. The tests, and the programs that they start, import the package from this checkout."""
 
 import os
 import sys
@@ -13,7 +13,7 @@ os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, (str(ROOT / "app"), os.e
 
 
 class _MovedToSupport:
-    """Keeps paths such as `tests.fault_proxy` working for the contract tests of plug-ins."""
+    """Keeps old import paths such as `tests.fault_proxy` working, because plug-ins' contract tests use them."""
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         package, _, module = name.partition(".")

@@ -1,4 +1,4 @@
-"""Fixtures that every test may ask for, and the count of missing components in the closing summary."""
+"""Fixtures that are available to every test, and the count of missing components in the final summary."""
 
 from __future__ import annotations
 
@@ -21,35 +21,36 @@ from tests.support.components import MISSING
 from tests.support.nowhere import NO_IDENTITY
 from tests.support.servers import RunningServer
 
-# Every run draws the same examples. Only --hypothesis-seed changes them, which tests/groups.py passes with these profiles.
+# By default, every run draws the same examples. To vary them, tests/groups.py passes --hypothesis-seed together with a
+# random profile.
 settings.register_profile(
     "default", deadline=None, max_examples=100, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
 )
 settings.register_profile("random", parent=settings.get_profile("default"), derandomize=False)
 settings.register_profile("nightly", parent=settings.get_profile("random"), max_examples=2_000)
 settings.load_profile(os.environ.get("BLEEPSTORE_TEST_PROFILE", "default"))
-# Hypothesis mixes the literals of all imported modules into its examples, so these would depend on which tests ran before.
-# It has no setting against that. tests/unit/support/test_groups.py notices if this stops working.
+# Hypothesis mixes literals from all imported modules into its examples, so the examples would depend on which tests ran
+# earlier. No setting disables that. tests/unit/support/test_groups.py fails if this workaround stops working.
 providers._get_local_constants = providers.Constants
 
-# Where these say "CI", pytest shows whole differences, and takes hours for that of two large bodies.
+# If either variable is set, pytest assumes CI and prints full diffs, which takes hours for two large bodies.
 for variable in ("CI", "BUILD_NUMBER"):
     os.environ.pop(variable, None)
 
-# Before anything imports Google's library, which reads them then.
+# Set these before anything imports Google's library, which reads them at import time.
 os.environ.update(NO_IDENTITY)
-# Here and not in tests/support/servers.py, because the programs in loadtests/ start their servers with that too.
+# This is not in tests/support/servers.py, because the programs in loadtests/ also use that module to start servers.
 os.environ.update(real_timeouts())
 
 StartServer = Callable[..., RunningServer]
 
 STARTED = pytest.StashKey[list[RunningServer]]()  # the servers that a test has started
-LOG_LINES, LOG_LINE_MAX = 20, 400  # of each server, in the report of a failed test
+LOG_LINES, LOG_LINE_MAX = 20, 400  # limits per server in the report of a failed test
 
 
 @pytest.fixture(scope="session", autouse=True)
 def back_end(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str | None]:
-    """The back end that BLEEPSTORE_TEST_STORAGE names, for every server of the session; None: as each test says."""
+    """Run the backend that BLEEPSTORE_TEST_STORAGE names for all servers. If it is unset, each test chooses."""
     name = os.environ.get(storages.VARIABLE)
     if name is None:
         yield None
@@ -62,7 +63,7 @@ def back_end(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str | None]:
 
 @pytest.fixture(scope="session", autouse=True)
 def metadata_engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str | None]:
-    """The metadata engine that BLEEPSTORE_TEST_METADATA names, for every server of the session; None: as each test says."""
+    """Run the engine that BLEEPSTORE_TEST_METADATA names for all servers. If it is unset, each test chooses."""
     name = os.environ.get(engines.VARIABLE)
     if name is None:
         yield None
@@ -75,9 +76,11 @@ def metadata_engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str | 
 
 @pytest.fixture
 def start_server(request: pytest.FixtureRequest, tmp_path: Any) -> Iterator[StartServer]:
-    """Start real servers, each on data of its own unless `data_dir` is given; all are killed when the test ends.
+    """Provide a function that starts real servers, all of which are killed when the test ends.
 
-    `start_server("--server.region", "", workers=2, environ={…})` takes flags and what `RunningServer` has as fields.
+    The function takes command-line flags and `RunningServer` fields, as in
+    `start_server("--server.region", "", workers=2, environ={…})`. Each server gets its own data directory unless
+    `data_dir` is given.
     """
     running = request.node.stash[STARTED] = []
 
@@ -94,9 +97,9 @@ def start_server(request: pytest.FixtureRequest, tmp_path: Any) -> Iterator[Star
 
 @pytest.fixture(scope="session")
 def shared_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StartServer]:
-    """Like `start_server`, but all tests that give the same arguments get the same server, which saves a second each.
+    """Like `start_server`, but tests that pass the same arguments share one server, which saves a second per test.
 
-    Use bucket names of your own, and leave it running.
+    Use unique bucket names, and leave the server running.
     """
     running: dict[str, RunningServer] = {}
 
@@ -127,21 +130,21 @@ def s3(server: RunningServer) -> Any:
 
 @pytest.fixture(scope="session")
 def moto() -> Iterator[str]:
-    """The URL of an AWS that the session's tests share: use buckets of your own."""
+    """The URL of an AWS emulator that all tests in the session share. Use your own buckets."""
     with emulators.moto() as endpoint:
         yield endpoint
 
 
 @pytest.fixture(scope="session")
 def fake_gcs() -> Iterator[str]:
-    """The URL of a Google Cloud Storage that the session's tests share: use buckets of your own."""
+    """The URL of a Google Cloud Storage emulator that all tests in the session share. Use your own buckets."""
     with emulators.fake_gcs() as endpoint:
         yield endpoint
 
 
 @pytest.fixture(scope="session")
 def azurite() -> Iterator[str]:
-    """The URL of an Azure account that the session's tests share: use containers of your own."""
+    """The URL of an emulated Azure account that all tests in the session share. Use your own containers."""
     with emulators.azurite() as endpoint:
         yield endpoint
 
@@ -155,7 +158,7 @@ def bucket(s3: Any) -> str:
 
 
 def pytest_configure(config: Any) -> None:
-    """With BLEEPSTORE_TEST_RECORD, note what specs/conformance.md is made of."""
+    """If BLEEPSTORE_TEST_RECORD is set, record the requests from which specs/conformance.md is generated."""
     folder = os.environ.get("BLEEPSTORE_TEST_RECORD")
     if folder:
         from tests.conformance.recording import Recording
@@ -166,14 +169,17 @@ def pytest_configure(config: Any) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Keep the garbage collector away from modules and collected tests: each walk through them costs a second."""
+    """Exclude modules and collected tests from garbage collection, because each pass over them costs a second."""
     gc.collect()
     gc.freeze()
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Show how the logs of a failed test's servers end, without the requests that went well. CI keeps no files."""
+    """Add the end of each server's log to a failed test's report, because CI keeps no files.
+
+    Log lines for successful requests are omitted.
+    """
     report = yield
     for server in item.stash.get(STARTED, ()) if report.failed else ():
         lines = [line[:LOG_LINE_MAX] for line in server.log().splitlines() if " info request.finished " not in line]
@@ -182,7 +188,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Say how much of the suite did not run for want of a component."""
+    """Report how many tests were skipped because a component was missing."""
     reasons = [report.longrepr[2] for report in terminalreporter.stats.get("skipped", []) if report.longrepr]
     missing = [reason.split(MISSING, 1)[1].split(". Get it by", 1)[0] for reason in reasons if MISSING in reason]
     names = ", ".join(f"{name} ({missing.count(name)})" for name in sorted(set(missing)))

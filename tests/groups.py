@@ -32,7 +32,7 @@ USUAL = "not nightly and not image"
 
 @dataclass(frozen=True)
 class Group:
-    paths: str  # below tests/, separated by blanks
+    paths: str  # relative to tests/, separated by spaces
     marks: str = USUAL
     environ: Mapping[str, str] = field(default_factory=dict)
     arguments: Sequence[str] = ()
@@ -42,7 +42,7 @@ class Group:
 
 
 def on(choice: str) -> Group:
-    """The S3 tests on a back end (`aws`), an engine (`metadata-redis`), or both (`aws+metadata-redis`)."""
+    """Return the S3 tests on a backend (`aws`), an engine (`metadata-redis`), or both (`aws+metadata-redis`)."""
     environ, marks = {}, [USUAL]
     for part in choice.split("+"):
         engine = part.removeprefix("metadata-")
@@ -62,7 +62,8 @@ QUICK = "admin conformance contract iam released s3 security server unit"
 SMOKE = "clients/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
 QUICK_MARKS = f"not full and not ci and {USUAL}"
-# The engines of one process are left to tests/contract. So are DynamoDB, Firestore and Cosmos DB: their emulators take hours.
+# Single-process engines are tested only in tests/contract. So are DynamoDB, Firestore and Cosmos DB, whose emulators
+# would take hours.
 BACKENDS = (
     "local",
     "memory",
@@ -72,7 +73,7 @@ BACKENDS = (
     "gcp+metadata-raft",
     "azure+metadata-redis",
 )
-ON_BACKENDS = {f"on-{choice}": on(choice) for choice in BACKENDS}  # together they have the name "backends"
+ON_BACKENDS = {f"on-{choice}": on(choice) for choice in BACKENDS}  # the name "backends" selects all of these
 
 FULL = {
     "unit": Group("unit"),
@@ -89,7 +90,7 @@ FULL = {
     "pages": Group("pages"),
     "long-way": Group("s3", environ={"BLEEPSTORE_SERVER_SHORT_WAY": "false"}),
     **ON_BACKENDS,
-    # Mutants are left out: only the fixed examples are certain to find them.
+    # Mutants are excluded, because only the fixed examples are certain to detect them.
     "random": Group(
         "unit contract security reliability/test_reference_model.py",
         f"not full and {USUAL}",
@@ -121,13 +122,13 @@ OTHERS = {
 
 
 def group_of(name: str) -> Group:
-    """Raises: KeyError for an unknown name."""
+    """Return the group with this name. Raise KeyError if the name is unknown."""
     return on(name.removeprefix("on-")) if name.startswith("on-") else (FULL | OTHERS)[name]
 
 
 def run(group: Group, jobs: int, seed: int, arguments: Sequence[str]) -> int:
-    """Return pytest's exit code. Paths among the `arguments` take the place of the group's."""
-    # Without bytecode, each process would rewrite the assertions of all tests again.
+    """Run a group and return pytest's exit code. Paths in `arguments` replace the group's paths."""
+    # Allow bytecode caching. Otherwise each process would rewrite the assertions of all tests again.
     environ = {name: value for name, value in os.environ.items() if name not in (*ENDPOINT, "PYTHONDONTWRITEBYTECODE")}
     environ["PYTHONHASHSEED"] = str(seed if group.is_random else 0)
     paths = " ".join(f"tests/{path}" for path in group.paths.split())
@@ -143,7 +144,7 @@ def run(group: Group, jobs: int, seed: int, arguments: Sequence[str]) -> int:
     try:
         return process.wait()
     finally:
-        process.wait()  # Ctrl-C reaches pytest too, which then stops its servers and removes its buckets
+        process.wait()  # Ctrl-C also reaches pytest, so wait while it stops its servers and removes its buckets
 
 
 def main(words: list[str]) -> int:
@@ -171,7 +172,7 @@ def main(words: list[str]) -> int:
         outcomes[name] = code = run(group, options.jobs, options.seed, arguments)
         minutes = (time.monotonic() - began_s) / 60  # noqa: TID251
         lines.append(f"{name:<32}{minutes:5.1f} min  {_OUTCOMES.get(code, 'FAILED')}")
-    # A filter such as -k need not match something in every group.
+    # A filter such as -k does not have to match a test in every group.
     is_filtered = bool(arguments) and pytest.ExitCode.OK in outcomes.values()
     fine = (pytest.ExitCode.OK, *([pytest.ExitCode.NO_TESTS_COLLECTED] if is_filtered else []))
     failed = [name for name, code in outcomes.items() if code not in fine]

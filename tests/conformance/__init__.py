@@ -1,1 +1,1 @@
-"""Which of AWS's operations and parameters work here, with the test that shows it: specs/conformance.md."""
+"""Generates and checks specs/conformance.md, which lists the supported AWS operations and parameters with tests."""

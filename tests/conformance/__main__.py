@@ -1,4 +1,4 @@
-"""python -m tests.conformance DIR: write the table of specs/conformance.md from what tests have noted in DIR."""
+"""python -m tests.conformance DIR: write the table in specs/conformance.md from the test recordings in DIR."""
 
 from __future__ import annotations
 

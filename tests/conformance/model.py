@@ -1,4 +1,4 @@
-"""AWS's operations and their parameters, as the service model describes them."""
+"""Reads the S3 operations and their parameters from AWS's service model."""
 
 from __future__ import annotations
 
@@ -9,14 +9,15 @@ from typing import Any
 
 import botocore.loaders
 
-# Older names of operations, which the model keeps beside the new ones.
+# Old operation names that the model keeps alongside the new ones.
 RENAMED = {
     "GetBucketLifecycle": "GetBucketLifecycleConfiguration",
     "PutBucketLifecycle": "PutBucketLifecycleConfiguration",
     "GetBucketNotification": "GetBucketNotificationConfiguration",
     "PutBucketNotification": "PutBucketNotificationConfiguration",
 }
-# One rule of the server answers requests with and without the parameter. Without it, they are the second operation.
+# One route serves each of these operations with and without the parameter. Without it, the request is the List
+# operation.
 LISTED_WITHOUT = {
     "GetBucketAnalyticsConfiguration": ("id", "ListBucketAnalyticsConfigurations"),
     "GetBucketIntelligentTieringConfiguration": ("id", "ListBucketIntelligentTieringConfigurations"),
@@ -28,7 +29,7 @@ LISTED_WITHOUT = {
 
 @dataclass(frozen=True)
 class Operation:
-    """Each parameter is found in a request by its header's name (or the beginning of it), its query parameter, or the body."""
+    """An operation, with the location of each parameter: a header, a header prefix, the query, the body or the path."""
 
     name: str
     headers: Mapping[str, str] = field(default_factory=dict)
@@ -42,7 +43,7 @@ class Operation:
         return (*self.path, *sorted({*self.headers, *self.prefixes, *self.query, *self.body}))
 
     def sent(self, headers: Mapping[str, str], query: Any, *, has_body: bool) -> Iterator[str]:
-        """Yield the parameters that a request has. Header names are in lower case."""
+        """Yield the parameters that are present in a request. Header names must be in lower case."""
         yield from self.path
         yield from (name for name, header in self.headers.items() if header in headers)
         yield from (name for name, start in self.prefixes.items() if any(each.startswith(start) for each in headers))
@@ -53,7 +54,7 @@ class Operation:
 
 @cache
 def operations() -> dict[str, Operation]:
-    """All operations by name, except the older names of those that were renamed."""
+    """Return all operations by name, excluding the old names of renamed operations."""
     model = botocore.loaders.Loader().load_service_model("s3", "service-2")
     return {
         name: _operation(name, described, model["shapes"])

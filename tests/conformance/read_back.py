@@ -1,4 +1,4 @@
-"""Examples that use every member of the requests that set something. test_read_back.py sends them and reads back."""
+"""Example requests that together use every member that sets something. test_read_back.py sends and verifies them."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ Members = Mapping[str, Any]
 
 
 class Example(NamedTuple):
-    """A request, which `Bucket` and `Key` are added to. Each member reads back under its own name.
+    """A request, without `Bucket` and `Key`, which the test adds.
 
-    `shown` says how a member reads back if that is in another form. `refusal` is the error's code if it is refused.
+    By default, each member must read back under its own name. `shown` gives the expected result for members that read
+    back in another form. `refusal` is the error code if the request must be rejected.
     """
 
     operation: str
@@ -27,7 +28,7 @@ class Example(NamedTuple):
     refusal: str = ""
 
 
-# Members that set nothing, by their name. One with a dot is the end of a path.
+# Members that set nothing, grouped by reason. A name that contains a dot matches the end of a member's path.
 NOT_STORED = {
     "it names what is changed": ("Bucket", "Key", "VersionId", "AnnotationName", "AccountId", "ResourceArn"),
     "it is a condition": (
@@ -90,7 +91,7 @@ def new_objects(operation: str) -> Iterator[Example]:
         "SSEKMSKeyId": "main", "BucketKeyEnabled": True,
         "SSEKMSEncryptionContext": base64.b64encode(b'{"a": "b"}').decode(),
     }  # fmt: skip
-    # Only the answer to the write has the context.
+    # Only the response to the write includes the encryption context.
     yield Example(operation, described, {"Tagging": {"TagSet": TAG}, "SSEKMSEncryptionContext": {}})
     key = b"k" * 32
     customer = {
@@ -209,7 +210,10 @@ S3_CONTROL = [Example("TagResource", {"Tags": [TAG]})]
 
 
 class Change(NamedTuple):
-    """A request of IAM, and the one that reads it back. It gets those of the members that it has too, and `read_with`."""
+    """An IAM request, and the operation that reads it back.
+
+    The read request gets `read_with`, plus those of the example's members that the read operation accepts.
+    """
 
     example: Example
     read: str
@@ -217,7 +221,7 @@ class Change(NamedTuple):
 
 
 def change(operation: str, read: str, read_with: Members | None = None, /, **members: Any) -> Change:
-    """Members read back under the names in IAM_NAMES."""
+    """Build a `Change` whose members read back under the names in IAM_NAMES."""
     shown = {name: IAM_NAMES[name](value) for name, value in members.items() if name in IAM_NAMES}
     return Change(Example(operation, members, shown), read, read_with or {})
 
@@ -229,7 +233,7 @@ IAM_NAMES: dict[str, Any] = {
     "PermissionsBoundary": lambda arn: {"PermissionsBoundary": {"PermissionsBoundaryArn": arn}},
     "SetAsDefault": lambda is_default: {"IsDefaultVersion": is_default},
     "ClientID": lambda client: {"ClientIDList": client},
-    "Url": lambda url: {"Url": url.removeprefix("https://")},  # as at AWS
+    "Url": lambda url: {"Url": url.removeprefix("https://")},  # AWS also drops the scheme
 }
 
 ARN = "arn:aws:iam::000000000000"
@@ -239,7 +243,7 @@ NAMED = {"User": {"UserName": "ann"}, "Group": {"GroupName": "staff"}, "Role": {
 TRUST = {"Principal": {"AWS": f"{ARN}:root"}, "Action": "sts:AssumeRole"}
 MORE_TAGS = [{"Key": "more", "Value": ""}]
 
-# In order: later ones change what earlier ones have created.
+# The order matters, because later requests change what earlier ones created.
 IAM = [
     change("CreatePolicy", "GetPolicy", {"PolicyArn": OWN}, PolicyName="own", Path="/a/", Description="text",
            PolicyDocument=policy("first"), Tags=[TAG]),

@@ -1,4 +1,4 @@
-"""Notes which operations and parameters each test uses with success, from the requests that leave the test's process.
+"""Records which operations and parameters each test uses successfully, by observing the test process's requests.
 
 BLEEPSTORE_TEST_RECORD=DIR pytest …        writes DIR/PROCESS.json
 python -m tests.conformance DIR            writes the table
@@ -30,7 +30,7 @@ class Recording:
         self.used: dict[str, set[tuple[str, str]]] = defaultdict(set)  # (operation, parameter) by test
 
     def start(self) -> None:
-        """Listen to all connections of Python's HTTP client, on which boto3, minio-py and tests/s3/raw.py build."""
+        """Observe all connections of Python's HTTP client, which boto3, minio-py and tests/s3/raw.py are built on."""
         connection: Any = http.client.HTTPConnection
         put_request, put_header, get_response = connection.putrequest, connection.putheader, connection.getresponse
 

@@ -1,4 +1,4 @@
-"""The table of AWS's operations and parameters: what each does here, and the test that shows it."""
+"""Builds the table of AWS operations and parameters, with the status of each and the test that demonstrates it."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ELSEWHERE = {
     "ListDirectoryBuckets": "of directory buckets only",
     "WriteGetObjectResponse": "of an Object Lambda endpoint only",
 }
-# Parameters that mean the same in every operation, with the test that shows it for all of them.
+# Parameters that have the same meaning in every operation, each with the test that covers all operations.
 EVERYWHERE = {
     "Bucket": "tests/s3/test_unconfigured.py::test_no_bucket_is_no_bucket",
     "ExpectedBucketOwner": "tests/conformance/test_parameters.py::test_the_expected_owner_is_compared",
@@ -50,7 +50,7 @@ OF_UNCONFIGURED["POST"] = OF_UNCONFIGURED["PUT"]
 
 
 class Row(NamedTuple):
-    """`parameter` is empty for the operation itself. `test` is its node id, or empty."""
+    """A table row. `parameter` is empty in the operation's own row. `test` is a pytest node id, or empty."""
 
     operation: str
     parameter: str
@@ -64,7 +64,7 @@ class Row(NamedTuple):
 
 
 def recorded(folder: str) -> dict[tuple[str, str], str]:
-    """Return the test for each operation and parameter that tests used: the one that uses the least besides."""
+    """Choose a test for each recorded (operation, parameter) pair, preferring tests that use the fewest other pairs."""
     used: dict[str, set[tuple[str, str]]] = defaultdict(set)
     for path in Path(folder).glob("*.json"):
         for test, pairs in json.loads(path.read_text()).items():
@@ -79,7 +79,7 @@ def recorded(folder: str) -> dict[tuple[str, str], str]:
 
 
 def _rank(test: str) -> int:
-    """Tests of the interface are shown rather than those that use it for something else."""
+    """Rank tests of the S3 API itself ahead of tests that use it only to test something else."""
     return next((rank for rank, folder in enumerate(FOLDERS) if test.startswith(f"tests/{folder}/")), len(FOLDERS))
 
 
@@ -108,7 +108,7 @@ def _of(operation: Operation, shown: Mapping[tuple[str, str], str]) -> Iterator[
 
 
 def write(folder: str) -> list[Row]:
-    """Write the table into its page. Return the rows without a test."""
+    """Write the table into specs/conformance.md, and return the rows that have no test."""
     found = list(rows(recorded(folder)))
     page = PAGE.read_text()
     before, _, rest = page.partition(BEGIN)

@@ -1,4 +1,4 @@
-"""Parameters of operations on objects that no other test uses, each seen to have its effect."""
+"""Tests the effect of those parameters of object operations that no other test uses."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ PART = bytes(5 << 20)
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    """A server that encrypts, so that everything about encryption can be asked."""
+    """A server with encryption keys, so that every encryption parameter can be tested."""
     ring = f"one:{base64.b64encode(bytes(32)).decode()}"
     running = RunningServer(tmp_path_factory.mktemp("headers") / "data", environ={"BLEEPSTORE_ENCRYPTION_KEYS": ring})
     try:
@@ -134,7 +134,7 @@ def test_a_signed_url_chooses_the_headers_of_the_answer(s3: Any, bucket: str) ->
 
 @pytest.mark.parametrize("algorithm", CHECKSUM_ALGORITHMS)
 def test_every_checksum_is_compared(s3: Any, bucket: str, algorithm: str) -> None:
-    """Of objects, of parts, and of the whole that parts make."""
+    """This covers the checksums of objects, of parts, and of complete multipart objects."""
     name = f"Checksum{algorithm}"
     right, wrong = ({name: checksum_of(algorithm, body)} for body in (b"body", b"other"))
     s3.put_object(Bucket=bucket, Key="k", Body=b"body", **right)
@@ -148,7 +148,7 @@ def test_every_checksum_is_compared(s3: Any, bucket: str, algorithm: str) -> Non
     part = s3.upload_part(**where, PartNumber=1, Body=b"body", **right)
     assert refused(s3.upload_part, **where, PartNumber=1, Body=b"body", **wrong) == 400
     listed = {"Parts": [{"PartNumber": 1, "ETag": part["ETag"], **right}]}
-    # One part of a composite checksum: the checksum of the part's checksum.
+    # With a single part, the composite checksum is the checksum of that part's checksum.
     whole = right if kind == "FULL_OBJECT" else {name: checksum_of(algorithm, base64.b64decode(right[name]))}
     assert refused(s3.complete_multipart_upload, **where, MultipartUpload=listed, ChecksumType=kind, **wrong) == 400
     assert refused(s3.complete_multipart_upload, **where, MultipartUpload=listed, MpuObjectSize=5) == 400
@@ -233,7 +233,7 @@ def test_small_objects_move_by_the_rule_of_the_bucket(s3: Any, bucket: str) -> N
 
 
 def test_what_has_no_meaning_here_has_no_effect(s3: Any) -> None:
-    """Nobody has MFA devices here, and an upload is aborted whenever it began."""
+    """BleepStore has no MFA devices, and it aborts an upload regardless of when the upload was initiated."""
     bucket, mfa = f"headers-{secrets.token_hex(6)}", "arn:aws:iam::000000000000:mfa/me 123456"
     s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
     s3.put_bucket_versioning(Bucket=bucket, MFA=mfa, VersioningConfiguration={"Status": "Enabled"})
@@ -250,7 +250,7 @@ def test_what_has_no_meaning_here_has_no_effect(s3: Any) -> None:
 
 
 def test_event_holds_are_refused(s3: Any, bucket: str) -> None:
-    """Passed over, a hold that somebody counts on would not be there."""
+    """If the server ignored the parameter, the client would rely on a hold that does not exist."""
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     hold = {"ObjectLockEventHold": "ON", "ObjectLockEventHoldDurationDays": 1}
     for call, arguments in (

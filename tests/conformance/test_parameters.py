@@ -1,4 +1,4 @@
-"""Parameters that mean the same in every operation."""
+"""Tests of the parameters that have the same meaning in every operation."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def target_of(rule: Rule, bucket: str) -> str:
 
 @pytest.mark.parametrize("rule", RULES)
 def test_the_expected_owner_is_compared(server: RunningServer, s3: Any, bucket: str, rule: Rule) -> None:
-    """Every operation is refused on the bucket of another, before anything happens."""
+    """If the bucket has a different owner, every operation is rejected before it has any effect."""
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
     headers = {"x-amz-expected-bucket-owner": "123456789012"}
     if rule.copies:
@@ -48,7 +48,7 @@ def test_the_expected_owner_is_the_account_id_or_the_canonical_id(server: Runnin
     sts = Account(server, None).client(server.access_key, server.secret_key, "sts")
     for owner in (sts.get_caller_identity()["Account"], s3.get_bucket_acl(Bucket=bucket)["Owner"]["ID"]):
         own = {"Bucket": bucket, "ExpectedBucketOwner": owner}
-        s3.get_bucket_versioning(**own)  # by the long way
+        s3.get_bucket_versioning(**own)  # takes the WSGI path
         s3.put_object(**own, Key="k")
         s3.copy_object(**own, Key="copy", CopySource=f"{bucket}/k", ExpectedSourceBucketOwner=owner)
 

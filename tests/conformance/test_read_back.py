@@ -1,6 +1,7 @@
-"""What was set reads back: every member of AWS's service models that sets something is shown again, or is refused.
+"""Checks that every request member in AWS's service models that sets something either reads back or is rejected.
 
-Tools such as Terraform compare what they read with what they wrote. The examples are in read_back.py.
+This matters because tools such as Terraform compare what they read with what they wrote. The examples are in
+read_back.py.
 """
 
 from __future__ import annotations
@@ -25,9 +26,9 @@ from tests.s3.conftest import ring
 from tests.s3.naming import refusal
 from tests.support.servers import RunningServer, _boto_session
 
-SETTING = ("Add", "Attach", "Copy", "Create", "Put", "Set", "Tag", "Update")  # how the operations' names begin
+SETTING = ("Add", "Attach", "Copy", "Create", "Put", "Set", "Tag", "Update")  # prefixes of operation names
 OBJECT_WRITES = ("PutObject", "CopyObject", "CreateMultipartUpload")
-# The operations that read a member back if it has another form there.
+# The operations that read a member back in a different form.
 READ_BY = {
     "Grants": "Get{}Acl", "TagSet": "Get{}Tagging", "LocationConstraint": "GetBucketLocation",
     "ObjectLockConfiguration": "GetObjectLockConfiguration", "OwnershipControls": "GetBucketOwnershipControls",
@@ -36,7 +37,7 @@ READ_BY = {
 
 @pytest.fixture(scope="module")
 def server(shared_server: StartServer) -> RunningServer:
-    """A server that encrypts, has a class for transitions, and takes buckets of any region."""
+    """A server that has encryption keys and a storage class for transitions, and accepts buckets in any region."""
     backends = json.dumps({"cold": {"backend": "memory", "storage_class": "GLACIER"}})
     environ = {"BLEEPSTORE_ENCRYPTION_KEYS": ring("main"), "BLEEPSTORE_STORAGE_BACKENDS": backends}
     return shared_server("--server.region", "", environ=environ)
@@ -97,7 +98,7 @@ def test_s3(s3: Any, example: Example) -> None:
     found: dict[str, Any] = {}
     for read in reads:
         found |= call(s3, read, {**members, **where, "ChecksumMode": "ENABLED"})
-    # Some answers are the content of the request's document.
+    # Some responses contain the fields of the request's document at the top level.
     document = model.input_shape.serialization.get("payload", "")
     assert missing(expected, [found, {document: found}]) == set()
     if operation in OBJECT_WRITES:
@@ -108,7 +109,7 @@ def test_s3(s3: Any, example: Example) -> None:
 @pytest.mark.ci
 def test_s3_control(server: RunningServer, s3: Any) -> None:
     control, account = client_of(server, "s3control"), "000000000000"
-    # The SDK puts the account's id before the host name, which an address does not have.
+    # The SDK prefixes the host name with the account id, which does not work with an IP address.
     control.meta.events.register(
         "before-sign.s3-control",
         lambda request, **_: setattr(request, "url", request.url.replace(f"//{account}.", "//")),
@@ -130,10 +131,10 @@ def test_iam(server: RunningServer) -> None:
             where = {"PolicyArn": found["Policy"]["Arn"], "VersionId": found["Policy"]["DefaultVersionId"]}
             version = call(iam, "GetPolicyVersion", where)["PolicyVersion"]
             found |= {**version, "PolicyDocument": version["Document"]}
-        # The members by which the read finds the identity need not be in its answer.
+        # The members that identify the identity in the read request do not have to appear in its response.
         naming = iam.meta.service_model.operation_model(read).input_shape.members
         expected = [example.shown.get(name, {name: value}) for name, value in members.items() if name not in naming]
-        # An answer has the members at its top, or in the identities that it describes.
+        # A response has the members either at the top level or inside the identities that it describes.
         assert missing(expected, [found, *found.values()]) == set(), example.operation
 
 
@@ -167,7 +168,7 @@ def complete(s3: Any, upload: Members) -> None:
 
 
 def call(client: Any, operation: str, members: Members) -> dict[str, Any]:
-    """Send those of the members that the operation has. Return the answer, with a body read."""
+    """Call an operation with those members that it accepts. Return the response, with any streaming body read."""
     known = client.meta.service_model.operation_model(operation).input_shape.members
     answer = getattr(client, xform_name(operation))(**{name: members[name] for name in members if name in known})
     del answer["ResponseMetadata"]
@@ -179,7 +180,7 @@ def missing(expected: object, found: object) -> set[tuple[str, object]]:
 
 
 def leaves(value: object, path: str = "") -> Iterator[tuple[str, object]]:
-    """Yield each plain value with its path, such as Rules.Filter.Prefix. A policy, or metadata, is one value."""
+    """Yield each scalar value with its path, such as Rules.Filter.Prefix. A policy or Metadata counts as one value."""
     if isinstance(value, str) and value.startswith("{"):
         value = json.loads(value)
     if isinstance(value, list):
@@ -195,7 +196,7 @@ def leaves(value: object, path: str = "") -> Iterator[tuple[str, object]]:
 
 
 def paths(shape: Any, path: str = "") -> Iterator[str]:
-    """Yield the path of each plain member of a shape of the service model."""
+    """Yield the path of each scalar member of a shape in the service model."""
     if shape.type_name == "list":
         yield from paths(shape.member, path)
     elif shape.type_name == "structure" and shape.members:

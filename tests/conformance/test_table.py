@@ -1,4 +1,4 @@
-"""The table of specs/conformance.md has every operation and parameter, and its tests exist."""
+"""Checks that the table in specs/conformance.md lists every operation and parameter, and that its tests exist."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.conformance.table import BEGIN, END, EVERYWHERE, PAGE, ROOT, UNSEEN, 
 
 
 def written() -> list[tuple[str, str, str]]:
-    """The cells of each row."""
+    """Return the cells of each table row."""
     table = PAGE.read_text().partition(BEGIN)[2].partition(END)[0]
     return [
         (name, state, test)
@@ -19,7 +19,7 @@ def written() -> list[tuple[str, str, str]]:
 
 
 def test_it_has_every_operation_and_parameter() -> None:
-    """If not: `make conformance` after a run of all tests."""
+    """If this fails, regenerate the table as described in tests/README.md."""
     found = Counter(name for name, _, _ in written() if name.startswith(("**", "·")))
     expected = Counter(str(row).split(" | ")[0].removeprefix("| ") for row in rows({}))
     assert found == expected

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import atheris
 
-# Coverage of other packages would slow the fuzzer down and teach it nothing.
+# Instrumenting other packages would slow the fuzzer down without guiding it.
 with atheris.instrument_imports(include=["bleepstore", "joserfc"]):
     import joserfc.jwt  # noqa: F401 - the server imports it with the first token
 

@@ -1,6 +1,7 @@
-"""Readers of untrusted input, each as a function of bytes that raises only if it has found a fault.
+"""Fuzz targets for the parsers of untrusted input. Each takes bytes, and raises only if it has found a bug.
 
-`python -m tests.fuzz` feeds them with atheris, and tests/unit/project/test_fuzz_targets.py with seeded mutations.
+`python -m tests.fuzz` runs them with atheris, and tests/unit/project/test_fuzz_targets.py runs them with seeded
+mutations.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ ISSUER: Final = "https://issuer.test"
 
 
 class Target(NamedTuple):
-    """`seeds` are valid inputs. `words` are pieces that a mutation may insert."""
+    """A fuzz target. `seeds` are valid inputs, and `words` are fragments that a mutation may insert."""
 
     read: Callable[[bytes], object]
     seeds: Sequence[bytes]
@@ -51,10 +52,14 @@ class Target(NamedTuple):
 
 
 def read_tar(data: bytes) -> bool:
-    """Return whether the bytes are a whole tar once its checksums are right. Skipping must find what reading finds."""
+    """Return whether the bytes are a complete tar archive, after correcting their header checksums.
+
+    Skipping the files' contents must find the same entries as reading them.
+    """
     packed = bytearray(data)
     for at in range(0, len(data) - 511, 512):
-        if data.startswith(b"ustar", at + 257):  # or hardly any changed header would get past its checksum
+        # Fix the checksum, because almost no mutated header would pass otherwise.
+        if data.startswith(b"ustar", at + 257):
             packed[at + 148 : at + 156] = b" " * 8
             packed[at + 148 : at + 156] = b"%06o\0 " % sum(packed[at : at + 512])
     files = _entries(bytes(packed), reads=True)
@@ -77,13 +82,13 @@ def _entries(packed: bytes, *, reads: bool) -> list[TarEntry] | None:
 
 
 def read_token(data: bytes) -> bool:
-    """Return whether a token is accepted. `data` is its header, a line feed and its claims, which are signed here."""
+    """Return whether a token is accepted. `data` is the header, a line feed and the claims, which are signed here."""
     provider, identities = _provider()
     signed = b".".join(map(_base64, data.split(b"\n", 1)))
     token = (signed + b"." + _base64(provider.keys["ed"].private_key.sign(signed))).decode()
 
     def no_credential(access_key: str) -> None:
-        access_key.encode()  # as every engine does
+        access_key.encode()  # every engine encodes the key, so this must not raise
 
     unused: Any = None
     for text in (data.decode(errors="replace"), token):
@@ -111,7 +116,7 @@ def _base64(data: bytes) -> bytes:
 
 
 def read_admin(data: bytes) -> bool:
-    """Return whether the bytes are a body or a query of an admin API. What the readers give must be fit to store."""
+    """Return whether the bytes are a valid admin API body or query. The parsed values must be safe to store."""
     text = data.decode(errors="replace")
     found: list[object] = []
 
@@ -143,7 +148,7 @@ def read_admin(data: bytes) -> bool:
 
 
 def read_policy(data: bytes) -> int:
-    """Return how many of the three kinds of policies accept the text. What is accepted must load and give verdicts."""
+    """Return how many of the three policy types accept the text. An accepted policy must load and evaluate."""
     text = data.decode(errors="replace")
     accepted = 0
     for check, load in (
@@ -163,7 +168,7 @@ def _judge(load: Callable[[str], Policy], stored: str) -> None:
         policy = load(stored)
     except Malformed as error:
         raise AssertionError("an accepted policy does not load") from error
-    json.dumps(json.loads(stored), allow_nan=False)  # the admin APIs show it as JSON
+    json.dumps(json.loads(stored), allow_nan=False)  # the admin APIs return it as JSON
     for found in (None, ("ann",), ("10.0.0.1", "2026-01-01", "1e3", "*")):
         for caller in (ANONYMOUS, Principal("0" * 64, "ann")):
             for resource in ("b/ann/k", "arn:aws:s3:::b/ann/k"):

@@ -1,8 +1,10 @@
-"""Lengthens the fixed timeouts of every server and command that a test starts, so that a stalled machine fails no test.
+"""Lengthens the fixed timeouts in every server and command that a test starts, so that stalls do not fail tests.
 
-These timeouts have no settings. They are replaced while their module is imported, so default arguments and other
-modules get the long value too, and nothing is imported earlier than in production. A test of a timeout keeps it with
-`start_server(environ=real_timeouts(…))`. Tests without a server use tests/contract/patience.py.
+These timeouts have no settings. They are replaced while their module is being imported, so default arguments and other
+modules get the long value too, and nothing is imported earlier than in production.
+
+A test of a timeout keeps the real value with `start_server(environ=real_timeouts(…))`. Tests without a server use
+tests/contract/patience.py.
 """
 
 import os
@@ -13,9 +15,9 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import ModuleType
 
 VARIABLE = "TEST_REAL_TIMEOUTS"
-NEVER_S = 3_600  # as in tests/support/waiting.py, which is not on the path of every server
+NEVER_S = 3_600  # duplicates tests/support/waiting.py, which not every server can import
 
-# By module below `bleepstore`. Deadlines for retries are not here: they matter only after a failure.
+# The keys are modules below `bleepstore`. Retry deadlines are not listed, because they matter only after a failure.
 TIMEOUTS = {
     "admin.minio.encryption": ("KEY_WAIT_MAX_S",),
     "cli.health": ("TIMEOUT_S",),
@@ -49,7 +51,7 @@ TIMEOUTS = {
 
 
 def real_timeouts(*modules: str) -> dict[str, str]:
-    """Return the variables with which these modules of TIMEOUTS keep the product's values, and all others get long ones."""
+    """Return the variables that keep the real timeouts in these modules of TIMEOUTS and lengthen all others."""
     assert TIMEOUTS.keys() >= set(modules), modules
     return {VARIABLE: " ".join(modules)}
 
@@ -77,7 +79,7 @@ class _Loader(SourceFileLoader):
 
 
 class _Namespace(ChainMap[str, object]):
-    """Passes a module's assignments on to its globals, with another value for a timeout."""
+    """Forwards a module's assignments to its globals, substituting the long value for each timeout."""
 
     def __setitem__(self, name: str, value: object) -> None:
         if name in TIMEOUTS[str(self["__name__"]).removeprefix("bleepstore.")]:

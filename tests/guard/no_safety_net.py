@@ -1,12 +1,13 @@
-"""Turns off the sweep's last check of garbage, so that a test of another guard cannot pass because of it.
+"""Disables the sweep's final check of garbage, so that it cannot hide the failure of another safeguard in a test.
 
-A server or command runs without the whole safety net (specs/crash-only.md) if it gets `FLAGS` and `ENVIRON`. A `Store`
-that a test builds has no quarantine unless its `Limits` ask for one; `install(monkeypatch.setattr)` does the rest.
+A server or command that gets `FLAGS` and `ENVIRON` runs without the whole safety net (specs/crash-only.md). A `Store`
+that a test builds has no quarantine unless its `Limits` enable one, and `install(monkeypatch.setattr)` disables the
+rest.
 """
 
 from collections.abc import Callable
 
-FLAGS = ("--storage.orphan_grace_s", "1")  # by itself, this also turns the quarantine off
+FLAGS = ("--storage.orphan_grace_s", "1")  # this setting alone also disables the quarantine
 ENVIRON = {"TEST_NO_SAFETY_NET": "1"}
 
 

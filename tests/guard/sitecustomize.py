@@ -1,9 +1,11 @@
-"""No process of the tests may ask for an identity: a metadata service of the machine that they run on, or a cloud's own service.
+"""Blocks test processes from contacting an instance metadata service or a real cloud service for credentials.
 
-Python reads this module when it starts, where this directory is on its path (tests/support/servers.py); the tests import it. The
-variables of tests/support/nowhere.py lead the vendors' libraries elsewhere before it comes to this.
+Python loads this module at startup if this directory is on its path (see tests/support/servers.py), and the tests
+import it. It is a second line of defence: the variables in tests/support/nowhere.py normally redirect the vendors'
+libraries first.
 
-In the servers and commands of tests it also installs long_timeouts.py, and on request no_safety_net.py.
+In the servers and commands that tests start, this module also installs long_timeouts.py and, on request,
+no_safety_net.py.
 """
 
 import ipaddress
@@ -13,7 +15,7 @@ import sys
 NAMES = frozenset({"metadata", "metadata.google.internal", "instance-data", "instance-data.ec2.internal"})
 NETWORKS = tuple(ipaddress.ip_network(each) for each in ("169.254.0.0/16", "fd00:ec2::/32", "fe80::/10"))
 CLOUDS = (".googleapis.com", ".amazonaws.com", ".windows.net", ".microsoftonline.com")
-OTHERS = frozenset({"168.63.129.16", "100.100.100.200"})  # of Azure's and Alibaba's machines
+OTHERS = frozenset({"168.63.129.16", "100.100.100.200"})  # the metadata services of Azure and Alibaba Cloud
 
 
 def gives_identities(host: object) -> bool:

@@ -1,4 +1,4 @@
-"""Servers with a fault in them."""
+"""Fixtures for mutants: servers with one injected fault."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ StartMutant = Callable[..., MutantServer]
 
 @pytest.fixture
 def start_mutant(tmp_path: Path) -> Iterator[StartMutant]:
-    """`start_mutant("dots_are_resolved")`: one worker on data of its own; killed when the test ends.
+    """Provide a function that starts a mutant, as in `start_mutant("dots_are_resolved")`.
 
-    Further arguments are fields of RunningServer.
+    The server has one worker and its own data, and is killed when the test ends. Keyword arguments are `RunningServer`
+    fields.
     """
     running: list[MutantServer] = []
 

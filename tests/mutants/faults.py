@@ -1,7 +1,7 @@
-"""Faults to put into a server, each as a function that does it in the process that calls it.
+"""Faults to inject into a server. Each is a function that patches the calling process.
 
-A row's check is run against a server with each of these and must fail. They live here: the product has no switch for
-them.
+For each fault, the check of the corresponding guarantee runs against the faulty server and must fail. The faults are
+defined here so that the product needs no switches for them.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ ROOT = Principal(canonical_id("root"), "root", "", is_root=True)
 
 
 def _put(owner: Any, **changed: Any) -> None:
-    """A fault in what is not there any more would be none."""
+    """Replace attributes, asserting that they exist. Patching a renamed attribute would inject no fault."""
     for name, value in changed.items():
         assert hasattr(owner, name), f"{owner} has no {name}"
         setattr(owner, name, value)
@@ -58,7 +58,7 @@ def _put(owner: Any, **changed: Any) -> None:
 
 
 def everybody_is_root() -> None:
-    """No signature is looked at."""
+    """Treat every request as root's, without checking its signature."""
 
     def authenticate(
         self: Any, method: str, path: str, query: str, headers: Sequence[tuple[str, str]]
@@ -75,7 +75,7 @@ def any_signature_will_do() -> None:
 
 
 def origins_are_reflected() -> None:
-    """Every page may read everything, with the visitor's credentials."""
+    """Let every web origin read everything, with the visitor's credentials."""
 
     def enter(self: Any, bucket: Any) -> None:
         self._bucket = bucket
@@ -86,7 +86,7 @@ def origins_are_reflected() -> None:
 
 
 def scopes_are_not_compared() -> None:
-    """Region, service and date are whatever the client says; by these the signature is right."""
+    """Accept any region, service and date in the credential scope, as long as the signature matches them."""
     _put(signature_parser, check_scope=lambda *_: None)
 
 
@@ -95,18 +95,18 @@ def signatures_never_expire() -> None:
 
 
 def unsigned_headers_count() -> None:
-    """A header need not be among the signed ones."""
+    """Accept headers that the signature does not cover."""
     _put(sigv4, _check_signed=lambda *_: None)
     _put(signer_cache, unsigned_headers=lambda *_: [])
 
 
 def strangers_may() -> None:
-    """Callers are known, and nobody asks what they may do."""
+    """Authenticate callers, but never check their permissions."""
     _put(pipeline, authorise=authorize._require_version)
 
 
 def bucket_owners_may_all() -> None:
-    """Whoever owns a bucket reads what others have written there."""
+    """Let a bucket's owner read the objects that others have written to the bucket."""
     permits = access._permits_object
 
     def permits_more(principal: Any, grounds: Any, bucket: Any, version: Any) -> bool:
@@ -116,7 +116,7 @@ def bucket_owners_may_all() -> None:
 
 
 def absence_is_no_secret() -> None:
-    """S-11: everybody hears that a key does not exist."""
+    """S-11: reveal to every caller that a key does not exist."""
     _put(access, may_list=lambda *_: True)
 
 
@@ -138,11 +138,11 @@ def health_tells_the_environment() -> None:
     health.PROBES["/health"] = lambda _: (200, json.dumps(dict(os.environ)).encode())
 
 
-# -- Documents (S-03) --------------------------------------------------------------------------------------------
+# -- XML documents (S-03) ----------------------------------------------------------------------------------------
 
 
 def documents_follow_references() -> None:
-    """A parser that opens what a document declares."""
+    """Parse XML with a parser that opens the external entities that a document declares."""
     from xml import sax
     from xml.sax.handler import feature_external_ges
 
@@ -161,16 +161,16 @@ def documents_follow_references() -> None:
 
 
 def documents_may_be_long() -> None:
-    """S-04: nobody bounds them, neither who receives nor who parses."""
+    """S-04: remove the size limits on XML documents, both when receiving and when parsing them."""
     for module in (xml, read):
         _put(module, CONFIGURATION_MAX_BYTES=1 << 40, DELETE_MAX_BYTES=1 << 40, COMPLETE_MAX_BYTES=1 << 40)
 
 
-# -- Whatever is sent (S-24) -------------------------------------------------------------------------------------
+# -- Arbitrary input (S-24) --------------------------------------------------------------------------------------
 
 
 def numbers_are_trusted() -> None:
-    """A parameter that ought to be a number is taken for one."""
+    """Convert numeric parameters without validating them."""
     _put(common, limit_parameter=lambda query, name, maximum, **_: min(int(query.get(name) or maximum), maximum))
     _put(listing, limit_parameter=common.limit_parameter)
 
@@ -189,7 +189,7 @@ def _with_keys_by(change: Callable[[str], str]) -> None:
 
 
 def dots_are_resolved() -> None:
-    """Keys are taken for paths."""
+    """Normalise keys as if they were file paths."""
     _with_keys_by(lambda key: posixpath.normpath("/" + key).lstrip("/") or key)
 
 
@@ -198,7 +198,7 @@ def slashes_are_merged() -> None:
 
 
 def keys_are_composed() -> None:
-    """One of two normal forms is taken for the other."""
+    """Treat the two Unicode normal forms of a key as the same key."""
     _with_keys_by(lambda key: unicodedata.normalize("NFC", key))
 
 
@@ -211,7 +211,7 @@ def copy_sources_are_decoded_twice() -> None:
 
 
 def objects_are_written_by_their_key() -> None:
-    """A copy of each object lies in a file that bears its key."""
+    """Write an extra file for each object, with a path built from the object's key."""
     put = objects.put_object
 
     def put_object(store: Any, new: Any, *rest: Any) -> objects.Stored:
@@ -226,7 +226,7 @@ def objects_are_written_by_their_key() -> None:
     _put(objects, put_object=put_object)
 
 
-# -- Statements (S-27) -------------------------------------------------------------------------------------------
+# -- SQL statements (S-27) ---------------------------------------------------------------------------------------
 
 
 def keys_are_written_into_statements() -> None:
@@ -239,7 +239,7 @@ def keys_are_written_into_statements() -> None:
 
 
 def headers_set_internal_metadata() -> None:
-    """S-08: what a header says is kept, whatever its name."""
+    """S-08: store headers as metadata even if their names are reserved for internal use."""
     user_metadata = headers._user_metadata
 
     def kept(given: Any) -> tuple[tuple[str, str], ...]:
@@ -252,7 +252,7 @@ def headers_set_internal_metadata() -> None:
 
 
 def _end_quietly(is_chunked: bool) -> None:
-    """Where the connection ends, the body ends, as under gunicorn's own workers with gevent."""
+    """Treat the end of the connection as the end of the body, as Gunicorn's own gevent workers do."""
     receive, read_into, read = wire.BodyReader.receive, wire.BodyReader.read_into, wire.BodyReader.read
 
     def quiet(self: wire.BodyReader, max_bytes: int) -> bytes:
@@ -285,23 +285,23 @@ def _end_quietly(is_chunked: bool) -> None:
 
 
 def short_bodies_end_quietly() -> None:
-    """Those with a length. One of two defences is gone."""
+    """Let a body with a Content-Length end early without an error. This removes one of two defences."""
     _end_quietly(is_chunked=False)
 
 
 def bodies_are_not_counted() -> None:
-    """What has come is taken for what was declared, by the wire and by the payload (I10)."""
+    """Accept a body that is shorter than declared, both in the body reader and in the payload check (I10)."""
     short_bodies_end_quietly()
     _put(body.RequestPayload, finish=lambda self: self._chunks().finish() if self._mode.is_streaming else {})
 
 
 def chunked_bodies_end_quietly() -> None:
-    """The last chunk need not come."""
+    """Accept a chunked body without its last chunk."""
     _end_quietly(is_chunked=True)
 
 
 def aws_chunks_need_no_end() -> None:
-    """An aws-chunked body may stop anywhere."""
+    """Accept an aws-chunked body that stops at any point."""
     _put(chunked.ChunkedDecoder, finish=lambda self: self._trailers)
 
 
@@ -310,11 +310,11 @@ def digests_are_not_compared() -> None:
     _put(ingest, verify=lambda *_: None)
 
 
-# -- Requests at the same time (R-21 to R-24) --------------------------------------------------------------------
+# -- Concurrent requests (R-21 to R-24) --------------------------------------------------------------------------
 
 
 def conditions_are_looked_at_first() -> None:
-    """A condition is checked before the commit. The first request to pass waits there until a second one has passed."""
+    """Check conditions before the commit. The first request that passes waits until a second one has passed too."""
     publish = SqliteStore.publish
     passed: Counter[tuple[str, str]] = Counter()
 
@@ -332,7 +332,10 @@ def conditions_are_looked_at_first() -> None:
 
 
 def completes_are_not_fenced() -> None:
-    """The commit of a Complete does not ask whether its upload is still open. Each waits until one of another list is there."""
+    """Commit CompleteMultipartUpload without checking that the upload is still open.
+
+    Each request waits until a second request with a different part list has arrived.
+    """
     publish = SqliteStore.publish
     etags: defaultdict[str, set[str]] = defaultdict(set)
 
@@ -348,7 +351,7 @@ def completes_are_not_fenced() -> None:
 
 
 def _remembering(call: Callable[..., Any], is_kept: Callable[[Any], object]) -> Callable[..., Any]:
-    """Repeat for ever the first answer to each question for which `is_kept` holds."""
+    """Wrap `call` so that it caches for ever the first result that satisfies `is_kept`, for each set of arguments."""
     remembered: dict[str, Any] = {}
 
     def answer(self: Any, *question: Any, **options: Any) -> Any:
@@ -375,7 +378,7 @@ def nobody_makes_the_caches_stale() -> None:
 
 
 def users_are_remembered() -> None:
-    """Workers do not hear of changes that others make to users."""
+    """Hide changes to users from the other workers."""
     _put(SqliteStore, identities_generation=lambda _: 0)
 
 
@@ -383,12 +386,12 @@ def users_are_remembered() -> None:
 
 
 def nobody_else_has_a_turn() -> None:
-    """A request's work is done in one go."""
+    """Do all of a request's work without yielding to other requests."""
     _put(runtime.Yielder, pause=lambda _: None)
 
 
 def markup_may_be_long() -> None:
-    """Every tag is read to its end, with whatever is in it."""
+    """Remove the size limit on XML markup, so that every tag is read to its end."""
     _put(tree, MARKUP_MAX_BYTES=1 << 40)
 
 

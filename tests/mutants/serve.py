@@ -1,4 +1,4 @@
-"""The server with one fault in it: `python -m tests.mutants.serve NAME serve --data-dir …`."""
+"""Runs the server with one injected fault: `python -m tests.mutants.serve NAME serve --data-dir …`."""
 
 from __future__ import annotations
 

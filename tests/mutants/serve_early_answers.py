@@ -1,7 +1,7 @@
-"""A server that answers a write before it commits it: what I9 forbids. Its command line is that of `app`.
+"""A server that violates I9 by acknowledging a write before committing it. It has the `bleepstore` command line.
 
-The commit is put off for longer than any test runs, so every kill falls between the answer and the commit.
-R-02 must find writes that it lost, and R-05 answers that no commit went before.
+The commit is delayed for longer than any test runs, so every kill falls between the response and the commit. R-02 must
+find lost writes, and R-05 must find responses that no commit preceded.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""A server that lets SQLite's busy handler wait on the hub: what I8 forbids. Its command line is that of `app`."""
+"""A server that violates I8 by letting SQLite's busy handler block the gevent hub.
+
+It has the `bleepstore` command line.
+"""
 
 from __future__ import annotations
 
@@ -31,5 +34,5 @@ def submit(self: SqliteStore, request: Request) -> Any:
 
 if __name__ == "__main__":
     setattr(SqliteStore, "submit", submit)  # noqa: B010  # an assignment is no business of the type checker
-    settings.HEARTBEAT_TIMEOUT_S = NEVER_S  # or the master would end the standstill
+    settings.HEARTBEAT_TIMEOUT_S = NEVER_S  # otherwise the master would kill the stalled worker
     sys.exit(main())

@@ -1,4 +1,7 @@
-"""A server that forgets to sync a blob's directory after the rename: what I2 forbids. Its command line is that of `app`."""
+"""A server that violates I2 by not syncing a blob's directory after the rename.
+
+It has the `bleepstore` command line.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from tests.reliability import instrumented
 
 
 def sync_directory(self: object, directory: str) -> None:
-    """Forgotten."""
+    """Skip the sync."""
 
 
 if __name__ == "__main__":

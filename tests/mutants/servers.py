@@ -1,4 +1,4 @@
-"""Starting a mutant as any other server."""
+"""Starts a mutant in the same way as any other test server."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.support.servers import RunningServer
 
 @dataclass
 class MutantServer(RunningServer):
-    """A server with the fault that `tests/mutants/faults.py` has under the name `mutant`."""
+    """A server with an injected fault. `mutant` is the fault's name in `tests/mutants/faults.py`."""
 
     mutant: str = ""
 

@@ -1,4 +1,4 @@
-"""The checks of R-09 and R-10 find a server that takes a short or another body for the right one."""
+"""Verifies that the checks for R-09 and R-10 detect a server that accepts a truncated or altered body."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_a_server_that_does_not_count_stores_what_was_cut(start_mutant: StartMut
 
 
 def test_counting_holds_whatever_the_wire_believes(start_mutant: StartMutant) -> None:
-    """R-09, I10: with a wire that ends quietly when its client dies, the payload's own count still refuses."""
+    """R-09, I10: even if the body reader ignores a dead client, the payload's own byte count rejects the body."""
     server = start_mutant("short_bodies_end_quietly")
     check_cut_bodies(server, server.client())
 

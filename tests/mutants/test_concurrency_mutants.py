@@ -1,4 +1,4 @@
-"""The checks of R-21 to R-24 and of freshness find a server that does in two steps what must be one, or remembers too long."""
+"""Verifies that the checks for R-21 to R-24 and for freshness detect non-atomic operations and stale caches."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def test_a_cache_that_nobody_makes_stale_is_found_out(start_mutant: StartMutant)
 
 
 def test_a_worker_that_remembers_users_accepts_a_disabled_key(start_mutant: StartMutant) -> None:
-    """With one worker, so that the one that has seen the key is asked again."""
+    """The server has one worker, so the next request reaches the worker that has already cached the key."""
     server = start_mutant("users_are_remembered")
     with pytest.raises(AssertionError, match=r"answers are wrong: \['200"):
         check_switches(server, count=4)

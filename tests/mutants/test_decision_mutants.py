@@ -1,4 +1,4 @@
-"""The comparison with AWS's rules finds each of these faults in the server's decisions."""
+"""Verifies that the comparison with AWS's rules detects faults injected into the server's access decisions."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ from tests.security.aws_rules import Place, Question, Thing, Who
 from tests.security.decisions import ALICE, BUCKET, IAM, STORE, check_decision, questions
 
 Seed = Callable[[pytest.MonkeyPatch], None]
-# The rarest fault shows in one of about 2,000 examples, and Hypothesis draws others whenever constants in our code change.
+# The rarest fault appears in about 1 of 2,000 examples, and Hypothesis draws different examples whenever constants in
+# our code change.
 EXAMPLES_MAX = 30_000
 
 
@@ -128,7 +129,7 @@ def lets_owners_lock_themselves_out(patch: pytest.MonkeyPatch) -> None:
 
 
 def judges_many_keys_by_the_bucket_alone(patch: pytest.MonkeyPatch) -> None:
-    """DeleteObjects in the bucket of another account, whose policy leaves it to this one."""
+    """Break DeleteObjects in another account's bucket whose policy delegates the decision to this account."""
     patch.setattr(members.IamIdentity, "_bucket_for_account", lambda _, __, bucket: access.without_policy(bucket))
 
 
@@ -141,20 +142,20 @@ def policy(*statements: dict[str, Any]) -> dict[str, Any]:
 
 
 def ann(*statements: dict[str, Any], limit: dict[str, Any] | None = None) -> Who:
-    """A user of the store's account."""
+    """Return a user in the store's account."""
     return Who(
         STORE, "ann", policies=[policy(*statements)] if statements else [], limits=[[policy(limit)]] if limit else []
     )
 
 
 def ask(action: str, *statements: dict[str, Any], owner: str = STORE, writer: str = STORE) -> Question:
-    """A request in a bucket of `owner` whose policy has these statements. Its object belongs to `writer`."""
+    """Return a request to a bucket of `owner` whose policy has these statements. The object belongs to `writer`."""
     place = Place(BUCKET, owner, policy(*statements) if statements else None)
     return Question(action, place) if "Bucket" in action else Question(action, place, "k", Thing(writer))
 
 
 class Case(NamedTuple):
-    """A request that shows a fault, and how the comparison's complaint begins."""
+    """A request that exposes a fault, and the start of the comparison's failure message."""
 
     who: Who
     question: Question
@@ -188,7 +189,7 @@ MUTANTS: dict[Seed, Case] = {
         ann(ALLOW), ask("DeleteObject", rule("Allow", Principal=ACCOUNT), owner=ALICE), "expected True"
     ),
 }
-# A search finds these faults in time only among the requests for one action.
+# The search finds these faults fast enough only if it is restricted to one action.
 ACTIONS: dict[Seed, tuple[str, ...]] = {
     reads_attributes_without_the_object: ("GetObjectAttributes",),
     lets_no_policy_speak_of_itself: ("GetBucketPolicy",),
@@ -210,7 +211,7 @@ def test_a_wrong_decision_is_found(seed: Seed, monkeypatch: pytest.MonkeyPatch) 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("seed", MUTANTS, ids=lambda seed: seed.__name__)
 def test_generated_requests_reach_a_wrong_decision(seed: Seed, monkeypatch: pytest.MonkeyPatch) -> None:
-    """S-09. The search ends with the first find, which takes minutes for the rare faults together."""
+    """S-09: the search stops at the first failure. For the rare faults together, that takes minutes."""
     seed(monkeypatch)
 
     @settings(

@@ -1,4 +1,4 @@
-"""The reference model finds a server that does something else (R-01)."""
+"""Verifies that the reference model detects a server that deviates from it (R-01)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def test_a_server_that_mixes_up_keys_is_found(start_mutant: StartMutant) -> None
 
 
 def test_a_server_that_acknowledges_too_early_is_found(start_server: StartServer) -> None:
-    """R-01: by generated steps. The first write shows it, whichever that is."""
+    """R-01: the steps are generated, and the first write of any kind exposes the fault."""
     server = start_server(module="tests.mutants.serve_early_answers")
     with pytest.raises(AssertionError, match=r"^the versions differ: the server lists (the delete markers )?\[\]"):
         compare(server, runs=20, steps=30)

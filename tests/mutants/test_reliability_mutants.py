@@ -1,6 +1,7 @@
-"""R-02, R-05 and R-13 can fail: each check is run on a server that breaks what it guards, and says what is broken.
+"""Verifies that the checks for R-02, R-05 and R-13 can fail.
 
-The mutants of R-35 are found by a measurement of time, in tests/limits/test_long_work_mutants.py.
+Each check runs on a server that breaks the guarantee, and must report what is broken. The mutants for R-35 are detected
+by timing, in tests/limits/test_long_work_mutants.py.
 """
 
 from __future__ import annotations
@@ -33,12 +34,12 @@ def test_the_storm_finds_what_a_server_lost_that_answers_before_it_commits(start
 def test_the_order_of_durability_is_seen_to_be_broken(
     module: str, expected: str, start_server: StartServer, tmp_path: Path
 ) -> None:
-    """What the server itself does with the same requests, and without its WAL's syncs, is in test_durability_order.py."""
+    """test_durability_order.py runs the same requests on the real server, and on one that does not sync its WAL."""
     wrong = watch_server(tmp_path, start_server(module=module), 1)
     assert [sentence for sentence in wrong if expected in sentence], wrong
 
 
 def test_a_hub_that_waits_for_the_database_is_seen_to_stand_still(start_server: StartServer) -> None:
-    """It stands still for as long as the database is held, so this takes until the client gives up."""
+    """The hub stalls for as long as the database is locked, so this test runs until the client gives up."""
     wrong = complaints(filled(start_server(module="tests.mutants.serve_waiting_on_the_hub")))
     assert [sentence for sentence in wrong if "the hub stood still" in sentence], wrong

@@ -1,4 +1,4 @@
-"""The checks of S-01 and S-05 find a server that lacks what they ask for."""
+"""Verifies that the security checks (S-01, S-05 and others) detect a server that lacks the protection they test."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def test_a_server_that_trusts_its_clients_fails_under_odd_requests(start_mutant:
     """S-24."""
     server = start_mutant("numbers_are_trusted")
     with pytest.raises(AssertionError, match=r"^\d+ faults:\n\d+: List.*: status 500"):
-        check_nothing_hurts(server, server.client(), 6_000)  # as many as of the server itself
+        check_nothing_hurts(server, server.client(), 6_000)  # as many requests as the real server gets
 
 
 @pytest.mark.parametrize("by", [sign, presign])
@@ -114,7 +114,7 @@ def test_a_server_that_hears_unsigned_headers_is_found(start_mutant: StartMutant
 
 
 def test_a_server_without_bounds_is_found(start_mutant: StartMutant) -> None:
-    """S-04: it reads the document, and so objects to its content instead of its length."""
+    """S-04: the mutant reads the whole document, so it rejects the content instead of the length."""
     server = start_mutant("documents_may_be_long")
     scene = make_scene(server, server.client())
     with pytest.raises(AssertionError, match="^CreateBucket, 10 MiB: MalformedXML"):

@@ -1,1 +1,1 @@
-"""Stores written by released versions, and the promise that today's code opens them whole."""
+"""Stores written by released versions, and tests that the current code opens them without losing anything."""

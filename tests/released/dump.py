@@ -1,4 +1,4 @@
-"""Everything that a server holds, read through S3 alone, as data that JSON can keep."""
+"""Dumps a server's entire contents as JSON-compatible data, using only the S3 API."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError, ResponseStreamingError
 
-Dump = dict[str, Any]  # of each bucket by name
+Dump = dict[str, Any]  # keyed by bucket name
 
 OBJECT_HEADERS = (
     "ContentType", "CacheControl", "Metadata", "ETag", "ContentLength", "VersionId", "PartsCount", "LastModified",
@@ -26,9 +26,9 @@ BUCKET_SETTINGS = (
 
 
 def dump(s3: Any, *only: str, is_read: Callable[[str], bool] = bool) -> Dump:
-    """Read all buckets, or `only` these: settings, every version with a digest of its bytes, delete markers, uploads.
+    """Read all buckets, or those in `only`: settings, versions with a digest of their bytes, delete markers, uploads.
 
-    `is_read` chooses the keys whose versions are read. The others are only listed.
+    `is_read` selects the keys whose versions are read. The other keys are only listed.
     """
     names = only or [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
     found = {name: _bucket(s3, name, is_read) for name in names}
@@ -36,7 +36,7 @@ def dump(s3: Any, *only: str, is_read: Callable[[str], bool] = bool) -> Dump:
 
 
 def differences(before: Any, now: Any, where: str = "") -> list[str]:
-    """Name the places where `now` lacks or changes something of `before`. An answer may have gained fields."""
+    """Describe everything in `before` that is missing or different in `now`. New fields in a response are allowed."""
     if isinstance(before, dict) and isinstance(now, dict):
         lost = [f"{where}/{name}: lost" for name in before if name not in now]
         kept = [name for name in before if name in now]
@@ -77,7 +77,7 @@ def _version(s3: Any, bucket: str, listed: Any) -> Dump:
     try:
         content = got["Body"].read()
     except (KeyError, ResponseStreamingError):
-        return about  # refused, or cut off: a difference to any dump that has the bytes
+        return about  # rejected or truncated, so it differs from any dump that has the bytes
     return about | {
         "sha256": hashlib.sha256(content).hexdigest(),
         "headers": {name: got[name] for name in OBJECT_HEADERS if name in got},
@@ -103,7 +103,7 @@ def _upload(s3: Any, bucket: str, listed: Any) -> Dump:
 
 
 def _ask(call: Callable[..., Any], **arguments: Any) -> Dump:
-    """The fields of an answer, or the error's code under `refused`."""
+    """Return the fields of a response, or the error code under the key `refused`."""
     try:
         answer = call(**arguments)
     except ClientError as error:

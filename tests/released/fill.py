@@ -1,4 +1,4 @@
-"""Fill an empty server with a bit of everything, through S3 alone."""
+"""Fills an empty server with examples of every kind of data, using only the S3 API."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ PUBLIC_READ = {
 
 
 def fill(s3: Any, ann: Any, seed: int = 1) -> None:
-    """Make a bucket of each kind: plain, versioned, suspended, shared, empty, encrypted, locked, changed, settings, visited.
+    """Create and fill one bucket of each kind.
 
-    `ann` is the client of another user.
+    The kinds are plain, versioned, suspended, shared, empty, encrypted, locked, changed, settings and visited. `ann` is
+    the client of a second user.
     """
     rng = random.Random(seed)
     for name in ("plain", "versioned", "suspended", "empty"):
@@ -37,7 +38,7 @@ def fill(s3: Any, ann: Any, seed: int = 1) -> None:
 
 
 def _body(rng: random.Random, size: int) -> bytes:
-    """Bytes that compress well and are others for every object."""
+    """Return bytes that compress well and differ for every object."""
     return (b"%016x" % rng.getrandbits(64) * (size // 16 + 1))[:size]
 
 
@@ -75,7 +76,7 @@ def _multipart(s3: Any, rng: random.Random) -> None:
 
 
 def _versions(s3: Any, rng: random.Random) -> None:
-    """Versions, delete markers, and null versions from before and after versioning."""
+    """Create versions, delete markers, and null versions from before and after versioning was enabled."""
     for bucket in ("versioned", "suspended"):
         s3.put_object(Bucket=bucket, Key="before", Body=_body(rng, 10))
         s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -91,7 +92,7 @@ def _versions(s3: Any, rng: random.Random) -> None:
 
 
 def _shared(s3: Any) -> None:
-    """More keys than a page of a listing has."""
+    """Create more keys than fit on one page of a listing."""
     s3.create_bucket(Bucket="shared", ObjectOwnership="BucketOwnerEnforced")
     s3.put_bucket_policy(Bucket="shared", Policy=json.dumps(PUBLIC_READ))
     for number in range(1_200):
@@ -99,7 +100,7 @@ def _shared(s3: Any) -> None:
 
 
 def _encrypted(s3: Any, rng: random.Random) -> None:
-    """Objects under keys of the server, and one under a customer's key, whose bytes the dump cannot read."""
+    """Create objects encrypted with the server's keys, and one with a customer key, which the dump cannot read."""
     s3.create_bucket(Bucket="encrypted")
     rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
     s3.put_bucket_encryption(Bucket="encrypted", ServerSideEncryptionConfiguration={"Rules": [rule]})
@@ -115,7 +116,7 @@ def _encrypted(s3: Any, rng: random.Random) -> None:
 
 
 def _locked(s3: Any, rng: random.Random) -> None:
-    """Versions that nobody can delete, and a lifecycle rule that would like to."""
+    """Create locked versions, and a lifecycle rule that would otherwise delete them."""
     s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
     rules = [
         {"ID": "old", "Status": "Enabled", "Filter": {"Prefix": "log/"}, "Expiration": {"Days": 30_000}},
@@ -137,7 +138,7 @@ def _locked(s3: Any, rng: random.Random) -> None:
 
 
 def _changed(s3: Any, rng: random.Random) -> None:
-    """Objects that were annotated, appended to and renamed, without versions and with them."""
+    """Annotate, append to and rename objects, both without and with versioning."""
     s3.create_bucket(Bucket="changed")
     for prefix in ("plain/", "versioned/"):
         for name, size in (("small", 300), ("large", 90_000)):
@@ -153,7 +154,7 @@ def _changed(s3: Any, rng: random.Random) -> None:
 
 
 def _settings(s3: Any) -> None:
-    """A bucket with every configuration that the others do not have."""
+    """Create a bucket with every configuration that the other buckets lack."""
     name = {"Bucket": "settings"}
     s3.create_bucket(**name)
     rule = {"AllowedMethods": ["GET", "PUT"], "AllowedOrigins": ["https://*.example.com"], "MaxAgeSeconds": 60}
@@ -172,12 +173,12 @@ def _settings(s3: Any) -> None:
 
 
 def _of_another_user(s3: Any, ann: Any, rng: random.Random) -> None:
-    """Objects of another user, in his own bucket and in one of root's."""
+    """Create objects as a second user, in that user's own bucket and in one of root's."""
     ann.create_bucket(Bucket="anns")
     ann.put_bucket_versioning(Bucket="anns", VersioningConfiguration={"Status": "Enabled"})
     for size in (500, 70_000):
         ann.put_object(Bucket="anns", Key="k", Body=_body(rng, size))
-    ann.put_bucket_acl(Bucket="anns", ACL="public-read")  # so that the dump, which is root's, can list it
+    ann.put_bucket_acl(Bucket="anns", ACL="public-read")  # so that root can list the bucket for the dump
     s3.create_bucket(Bucket="visited")
     s3.put_bucket_acl(Bucket="visited", ACL="public-read-write")
     ann.put_object(Bucket="visited", Key="anns", Body=_body(rng, 900), ACL="bucket-owner-full-control")

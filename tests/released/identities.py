@@ -1,4 +1,4 @@
-"""The identities and the quota of a released store: made, read and tried through the server's APIs."""
+"""Creates, dumps and exercises the identities and the quota of a released store, using the server's APIs."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ ROLE = "arn:aws:iam::000000000000:role/writer"
 
 
 def fill_identities(server: RunningServer) -> dict[str, tuple[str, str]]:
-    """Make the user bob. He reads BUCKET as a member of a group, and writes to it in a role. Return his keys by status."""
+    """Create the user bob, who can read BUCKET through a group and write to it through a role.
+
+    Return bob's access keys by status.
+    """
     iam, s3, objects = _iam(server), server.client(), f"arn:aws:s3:::{BUCKET}/*"
     s3.create_bucket(Bucket=BUCKET)
     s3.put_object(Bucket=BUCKET, Key="there", Body=bytes(QUOTA_BYTES - 1))
@@ -48,7 +51,7 @@ def fill_identities(server: RunningServer) -> dict[str, tuple[str, str]]:
 
 
 def dump_identities(server: RunningServer) -> Dump:
-    """Return all users, groups, roles and policies of the store, and bob's keys, as data that JSON can keep."""
+    """Return all of the store's users, groups, roles and policies, and bob's keys, as JSON-compatible data."""
     iam = _iam(server)
     details = iam.get_paginator("get_account_authorization_details")
     found = details.paginate(Filter=["User", "Group", "Role", "LocalManagedPolicy"]).build_full_result()

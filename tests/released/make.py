@@ -1,6 +1,6 @@
-"""Write a released store with the code of this checkout: python -m tests.released.make NAME CONFIGURATION.
+"""Writes a released store with the code of this checkout: python -m tests.released.make NAME CONFIGURATION.
 
-The configuration is YAML; its paths are relative, and below ./data. tests/README.md has an example.
+The configuration is YAML. Its paths must be relative and below ./data. tests/README.md has an example.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from tests.released.stores import DATABASE_DUMP, HERE, SUFFIX, StoreServer, data
 from tests.support.servers import boto_client
 
 CONTENT = ("bleepstore.yaml", "data", "dump.json", "identities.json", DATABASE_DUMP)
-ANN = ("ann-key", "ann-secret-of-a-test")  # the configuration names this user
+ANN = ("ann-key", "ann-secret-of-a-test")  # the configuration must define this user
 
 
 def make(name: str, configuration: str) -> Path:
-    """Fill a fresh server, kill it, and pack what it left. Gives the archive's path."""
+    """Fill a new server, kill it, and pack its files. Return the path of the archive."""
     with tempfile.TemporaryDirectory() as folder:
         place = Path(folder)
         (place / "data").mkdir()

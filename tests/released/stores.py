@@ -1,13 +1,13 @@
-"""The released stores: unpacked, served where they lie, and made.
+"""Unpacks the released stores and runs servers on them.
 
-A name says in which format the metadata are, and on which back end the bytes. Each NAME.tar.xz holds what a
-server left when it was killed, and what it held then:
+A store's name gives its metadata format and its storage backend. Each NAME.tar.xz contains the files that a killed
+server left behind, and a record of the server's contents at that time:
 
-    bleepstore.yaml   its configuration, with paths relative to this folder
-    data/             its data
-    dump.json         everything that was there, read through S3 (dump.py)
-    identities.json   since schema 8: its users, groups, roles and policies, and a user's keys (identities.py)
-    database.dump     if the metadata are in a database server: that server's own backup
+    bleepstore.yaml   the configuration, with paths relative to this directory
+    data/             the data directory
+    dump.json         the server's entire contents, read through S3 (dump.py)
+    identities.json   since schema 8: the users, groups, roles and policies, and one user's keys (identities.py)
+    database.dump     if the metadata is in a database server: that server's own backup
 """
 
 from __future__ import annotations
@@ -25,17 +25,19 @@ from tests.support.servers import RunningServer
 HERE = Path(__file__).parent
 SUFFIX = ".tar.xz"
 NAMES = sorted(path.name.removesuffix(SUFFIX) for path in HERE.glob(f"*{SUFFIX}"))
-SCHEMAS = {name: int(found[1]) for name in NAMES if (found := re.match(r"schema(\d+)-", name))}  # of those in SQLite
+# The schema version of each store whose metadata is in SQLite.
+SCHEMAS = {name: int(found[1]) for name in NAMES if (found := re.match(r"schema(\d+)-", name))}
 WITHOUT_IDENTITIES = [name for name, schema in SCHEMAS.items() if schema < 8]
-DATABASES: dict[str, type[Database]] = {"postgres": Postgres, "redis": Redis, "rqlite": Rqlite}  # by a name's beginning
+# The keys are prefixes of store names.
+DATABASES: dict[str, type[Database]] = {"postgres": Postgres, "redis": Redis, "rqlite": Rqlite}
 DATABASE_DUMP = "database.dump"
-# A Python before 3.11.4 has no filter, and one since 3.12 warns without.
+# Python before 3.11.4 has no extraction filter, and Python 3.12 and later warn if none is given.
 SAFELY = {"filter": "data"} if hasattr(tarfile, "data_filter") else {}
 
 
 @dataclass
 class StoreServer(RunningServer):
-    """Today's server, started as its operator would: in the folder of its configuration file."""
+    """The current server, started as an operator would start it: in the directory of its configuration file."""
 
     def __post_init__(self) -> None:
         self.cwd = self.data_dir.parent
@@ -45,7 +47,7 @@ class StoreServer(RunningServer):
         return [interpreter, option, module, "serve", "--config", "bleepstore.yaml", "--port", str(self.port)]
 
     def _storage(self) -> dict[str, str]:
-        return {}  # the configuration says where the bytes are, whatever back end the test run has
+        return {}  # the configuration file selects the backend, regardless of the test run's backend
 
 
 def database_of(name: str) -> type[Database] | None:
@@ -53,16 +55,16 @@ def database_of(name: str) -> type[Database] | None:
 
 
 def unpack(name: str, folder: Path) -> StoreServer:
-    """Unpack a released store; gives its server, not started."""
+    """Unpack a released store, and return its server without starting it."""
     with tarfile.open(HERE / f"{name}{SUFFIX}") as archive:
         archive.extractall(folder, **SAFELY)
-    # The open upload is as old as the store.
+    # The store's open upload is as old as the store, so keep it from expiring.
     return StoreServer(folder / "data", environ={"BLEEPSTORE_STORAGE_UPLOAD_EXPIRY_DAYS": "3650"})
 
 
 @contextmanager
 def database_for(server: StoreServer, name: str) -> Iterator[Database | None]:
-    """Give the server an empty database, if the store `name` needs one. Server and database end with the block."""
+    """Give the server an empty database if the store `name` needs one. Both are stopped when the block ends."""
     kind = database_of(name)
     with kind.running(server.cwd) if kind else nullcontext() as database:
         server.environ = {**server.environ, **(database.environ if database else {})}
@@ -74,7 +76,7 @@ def database_for(server: StoreServer, name: str) -> Iterator[Database | None]:
 
 @contextmanager
 def restored(name: str, folder: Path) -> Iterator[StoreServer]:
-    """Like `unpack`, with the store's database running beside it."""
+    """Unpack a store as `unpack` does, and also run its database, loaded from the dump."""
     server = unpack(name, folder)
     with database_for(server, name) as database:
         if database:

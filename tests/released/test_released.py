@@ -1,4 +1,4 @@
-"""What a released version stored, today's server serves."""
+"""Tests that the current server can serve everything that a released version stored."""
 
 from __future__ import annotations
 
@@ -19,18 +19,19 @@ from tests.released.stores import NAMES, WITHOUT_IDENTITIES, StoreServer, databa
 from tests.support.databases import Redis
 from tests.support.waiting import PATIENCE_S
 
-# Why a command may refuse: the bytes are those of the memory back end, or the store has just come from another machine.
+# Acceptable reasons for a command to refuse: the store uses the memory backend, or it has just been moved from another
+# machine.
 REFUSALS = ("are in the memory of the server process", "may still be running elsewhere")
 
 
 def _cases(names: list[str]) -> list[Any]:
-    """`make test` has no database servers, and CI has no Redis."""
+    """Mark the cases that need a database, because `make test` has no database servers and CI has no Redis."""
     marks = {None: (), Redis: pytest.mark.full}
     return [pytest.param(name, marks=marks.get(database_of(name), pytest.mark.ci)) for name in names]
 
 
 def _is_sampled(key: str) -> bool:
-    """Of the 1,200 similar objects that make a listing long, every hundredth."""
+    """Select every hundredth of the 1,200 similar objects that exist to make a listing long, and all other keys."""
     return not key.startswith("public/") or key.endswith("00")
 
 
@@ -41,9 +42,9 @@ def _is_sampled(key: str) -> bool:
 def test_everything_that_a_released_version_stored_is_there(
     name: str, is_read: Callable[[str], bool], tmp_path: Path
 ) -> None:
-    """R-31: nothing is lost or changed by two starts and a sweep; answers may have gained fields.
+    """R-31: two starts and a sweep lose and change nothing. Responses may have gained fields.
 
-    Seen to fail: the test below takes bytes away from such a store.
+    `test_missing_bytes_are_noticed` shows that this comparison can fail.
     """
     with restored(name, tmp_path) as server:
         before = json.loads((tmp_path / "dump.json").read_text())
@@ -73,7 +74,7 @@ def test_keys_policies_and_quotas_of_a_released_store_hold(name: str, tmp_path: 
 
 
 def test_users_of_a_released_store_are_counted(tmp_path: Path) -> None:
-    """The dump says what ann has: two versions in her bucket, one object in another."""
+    """The expected usage comes from the dump: ann has two versions in her own bucket and one object in another."""
     unpack("schema7-local", tmp_path)
     metadata = SqliteStore.from_path(tmp_path / "data/metadata.db")
     metadata.migrate()

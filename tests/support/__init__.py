@@ -1,1 +1,1 @@
-"""What tests of several areas share: real servers and databases, emulators, fault injection, and waiting."""
+"""Helpers shared by all tests: real servers and databases, emulators, fault injection, and waiting."""

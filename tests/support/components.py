@@ -1,6 +1,8 @@
-"""Programs and packages from outside that a test needs: found, or the test is a counted skip that says how to get them.
+"""Locates the external programs and packages that tests need.
 
-With BLEEPSTORE_REQUIRE_COMPONENTS=1 (CI) a missing one is a failure, so that a green run cannot hide one.
+If a component is missing, the test is skipped with instructions for installing it, and the final summary counts the
+skip. With BLEEPSTORE_REQUIRE_COMPONENTS=1, as in CI, the test fails instead, so that a green run cannot hide a missing
+component.
 """
 
 from __future__ import annotations
@@ -18,9 +20,9 @@ import pytest
 
 from tests import ROOT
 
-MISSING = "component missing: "  # begins the reason of every such skip; the closing summary counts them
-PYTHON_ONLY = "BLEEPSTORE_TEST_PYTHON_ONLY"  # set by `make test`, which has to pass on a machine that has nothing else
-NODE_MAJOR_MIN = 20  # what the AWS SDK asks for
+MISSING = "component missing: "  # The prefix of these skip reasons, by which the final summary counts them.
+PYTHON_ONLY = "BLEEPSTORE_TEST_PYTHON_ONLY"  # Set by `make test`, which must pass on a machine that has only Python.
+NODE_MAJOR_MIN = 20  # required by the AWS SDK for JavaScript
 TOOLS = ROOT / ".tools"  # filled by install-components.sh
 NODE_MODULES = ROOT / "tests" / "clients" / "node_modules"
 WITH_CONDA = "make test-deps, with micromamba"
@@ -33,7 +35,7 @@ _SYSTEM_FOLDERS = ("/usr/sbin", *sorted(Path("/usr/lib/postgresql").glob("*/bin"
 
 
 def require(command: str, folder: str = "", how: str = "") -> str:
-    """The path of a program: the pinned one in `folder` of .tools (by default COMMAND/bin), or else the machine's."""
+    """Return the path of a program, preferring the pinned copy in .tools/`folder` (by default COMMAND/bin)."""
     package = _PACKAGES.get(command, command)
     return _find(command, folder) or _missing(
         command, how or f"make test-deps, or the package {package} of your distribution"
@@ -41,12 +43,12 @@ def require(command: str, folder: str = "", how: str = "") -> str:
 
 
 def require_aws_cli() -> str:
-    """The AWS CLI, unless BLEEPSTORE_TEST_AWS names another one."""
+    """Return the path of the AWS CLI. BLEEPSTORE_TEST_AWS overrides it."""
     return os.environ.get("BLEEPSTORE_TEST_AWS") or require("aws")
 
 
 def require_database(program: str) -> str:
-    """A program of PostgreSQL, Redis or rqlite."""
+    """Return the path of a PostgreSQL, Redis or rqlite program."""
     if program == "rqlited":
         return require(program, "rqlite/bin", WITH_GO)
     if program == "redis-server":
@@ -59,18 +61,18 @@ def require_nginx() -> str:
 
 
 def require_azurite() -> str:
-    """The emulator of Azure's blobs. It needs Node.js."""
+    """Return the path of Azurite, the Azure Blob Storage emulator, which needs Node.js."""
     require("node")
     return require("azurite-blob", "azurite/node_modules/.bin", "make test-deps")
 
 
 def require_fake_gcs() -> str:
-    """The emulator of Google's storage."""
+    """Return the path of fake-gcs-server, the Google Cloud Storage emulator."""
     return require("fake-gcs-server", how=WITH_GO)
 
 
 def require_firestore() -> str:
-    """The emulator's archive. `make test-deps` cannot install it, so its absence is always a skip."""
+    """Return the Firestore emulator's JAR file. `make test-deps` cannot install it, so its absence is always a skip."""
     _refuse_in_make_test("firestore")
     places = Path("/usr/lib/google-cloud-sdk").glob("platform/cloud-firestore-emulator/*.jar")
     path = next(places, None)
@@ -80,24 +82,24 @@ def require_firestore() -> str:
 
 
 def require_vault() -> str:
-    """The server of Vault or OpenBao."""
+    """Return the path of the Vault or OpenBao server."""
     return _find("vault") or _find("bao") or _missing("vault", WITH_CONDA)
 
 
 def require_mc() -> str:
-    """MinIO's client. Not the `mc` on the PATH, which is mostly Midnight Commander."""
+    """Return the path of MinIO's client in .tools. An `mc` on the PATH is usually Midnight Commander, so it is ignored."""
     path = _find("mc")
     return path if path and Path(path).is_relative_to(TOOLS) else _missing("mc", WITH_CONDA)
 
 
 def require_helm(major: int) -> str:
-    """Helm 3 or 4."""
+    """Return the path of Helm in the given major version, 3 or 4."""
     path = _find("helm", f"helm{major}/bin")
     return path if path and _helm_version(path).startswith(f"v{major}.") else _missing(f"helm {major}", WITH_CONDA)
 
 
 def require_opentofu() -> tuple[str, Path]:
-    """OpenTofu, and the folder that serves it as a `filesystem_mirror` with the AWS provider."""
+    """Return the path of OpenTofu, and a `filesystem_mirror` directory that contains the AWS provider."""
     program, mirror = require("tofu", "opentofu/bin", WITH_CONDA), TOOLS / "opentofu" / "plugins"
     return (program, mirror) if mirror.is_dir() else _missing("terraform-provider-aws", WITH_CONDA)
 
@@ -107,12 +109,12 @@ def require_prometheus() -> str:
 
 
 def require_promtool() -> str:
-    """The program that checks Prometheus' rules, metrics and configurations."""
+    """Return the path of promtool, which checks Prometheus rules, metrics and configuration files."""
     return require("promtool", "prometheus/usr/bin")
 
 
 def require_python(module: str, package: str | None = None) -> ModuleType:
-    """An importable Python module; `package` is its name for pip where that differs."""
+    """Import and return a Python module. `package` is its name for pip, if that differs."""
     try:
         return importlib.import_module(module)
     except ImportError:
@@ -120,7 +122,7 @@ def require_python(module: str, package: str | None = None) -> ModuleType:
 
 
 def require_node_module(name: str) -> Path:
-    """The directory that holds `node_modules/name`; run node there."""
+    """Return the directory that contains `node_modules/name`. Run node in that directory."""
     node = subprocess.run([require("node"), "--version"], capture_output=True, text=True, check=True).stdout.strip()
     if int(node.removeprefix("v").partition(".")[0]) < NODE_MAJOR_MIN:
         _missing(f"node {NODE_MAJOR_MIN}", f"a newer Node.js than {node}, as Debian 13 has it")
@@ -130,7 +132,10 @@ def require_node_module(name: str) -> Path:
 
 
 def require_engine() -> str:
-    """The client of a container engine that answers. DOCKER_HOST leads to it; BLEEPSTORE_TEST_DOCKER names another client."""
+    """Return the path of the client for a running container engine.
+
+    DOCKER_HOST selects the engine, and BLEEPSTORE_TEST_DOCKER selects a client other than `docker`.
+    """
     path = os.environ.get("BLEEPSTORE_TEST_DOCKER") or require("docker")
     done = subprocess.run([path, "info"], capture_output=True, check=False)
     if done.returncode:
@@ -141,14 +146,14 @@ def require_engine() -> str:
 
 
 def require_root() -> None:
-    """For what only root may do: mounts, namespaces."""
+    """Require root privileges, for example for mounts or namespaces."""
     _refuse_in_make_test("root")
     if os.geteuid() != 0:
         _missing("root", "run the tests as root")
 
 
 def require_path(path: str, how: str) -> Path:
-    """A device or file of the machine, such as /dev/fuse; `how` says what brings it."""
+    """Require a device or file, such as /dev/fuse. `how` explains how to get it."""
     if not os.path.exists(path):
         _missing(path, how)
     return Path(path)
@@ -166,7 +171,7 @@ def _helm_version(path: str) -> str:
 
 
 def _refuse_in_make_test(name: str) -> None:
-    """Fail even where the component is there, so that the mistake shows on the machine of the test's author."""
+    """Fail under `make test` even if the component is installed, so that the test's author sees the mistake."""
     if os.environ.get(PYTHON_ONLY) == "1":
         pytest.fail(f"this test needs {name}, which `make test` does not have: mark it `full`", pytrace=False)
 

@@ -1,7 +1,10 @@
-"""Services on 127.0.0.1 that give out credentials as those of the clouds do, for servers that are told to ask there.
+"""Fake AWS, Google and Azure credential services on 127.0.0.1, for servers that are configured to use them.
 
-Sources: "IAM roles for Amazon EC2" and "Container credential provider", AWS; "Using OAuth 2.0 for server to server applications",
-Google; "Managed identities in App Service" and "OAuth 2.0 client credentials flow", Microsoft.
+Sources:
+
+* AWS: "IAM roles for Amazon EC2" and "Container credential provider"
+* Google: "Using OAuth 2.0 for server to server applications"
+* Microsoft: "Managed identities in App Service" and "OAuth 2.0 client credentials flow"
 """
 
 from __future__ import annotations
@@ -21,12 +24,15 @@ LIFE = timedelta(hours=1)
 
 
 class CredentialService(ThreadingHTTPServer):
-    """`asked` are the paths of the requests so far; while it `is_unwilling` each is answered 400."""
+    """Base class of the fake services.
+
+    `asked` lists the paths requested so far. While `is_unwilling` is true, every request gets a 400 response.
+    """
 
     daemon_threads = True
 
     def __init__(self, certificate: Path | None = None) -> None:
-        """With a certificate for localhost, and its key, it speaks TLS."""
+        """Serve TLS if `certificate` is given: a file with a certificate for localhost and its private key."""
         super().__init__(("127.0.0.1", 0), _Handler)
         self.asked: list[str] = []
         self.is_unwilling = False
@@ -48,12 +54,12 @@ class CredentialService(ThreadingHTTPServer):
         self._thread.join()
 
     def answer(self, request: BaseHTTPRequestHandler) -> str | dict[str, object] | None:
-        """None: the request is not as it has to be."""
+        """Return the response body, or None if the request is invalid."""
         raise NotImplementedError
 
 
 class AwsCredentials(CredentialService):
-    """Of a machine, a container or a pod. `token` is that of the session to which credentials belong that it gives out now."""
+    """Issues credentials for an EC2 instance, a container or a pod. `token` is their current session token."""
 
     token = "first-session"
     life = LIFE
@@ -70,7 +76,7 @@ class AwsCredentials(CredentialService):
 
 
 class GoogleTokens(CredentialService):
-    """For a service account. `account` is its file, as the console gives it out."""
+    """Issues tokens for a service account. `account` returns its key file, in the Google Cloud console's format."""
 
     token = "a-token-for-an-hour"
 
@@ -87,11 +93,14 @@ class GoogleTokens(CredentialService):
 
 
 class AzureTokens(CredentialService):
-    """Of an app service (GET), which asks for SECRET, and of the authority (POST). Azurite looks into a token, and does not ask who signed it."""
+    """Issues tokens as Azure App Service does (GET, which requires SECRET), and as the OAuth authority does (POST).
+
+    The tokens are unsigned, because Azurite inspects a token's claims but not its signature.
+    """
 
     def __init__(self, certificate: Path | None = None) -> None:
         super().__init__(certificate)
-        self.oddities: dict[str, object] = {}  # of its answers
+        self.oddities: dict[str, object] = {}  # overrides fields in the responses
 
     def answer(self, request: BaseHTTPRequestHandler) -> dict[str, object] | None:
         if request.command == "GET" and request.headers["X-IDENTITY-HEADER"] != SECRET:
@@ -129,7 +138,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.do_GET()
 
     def log_message(self, *_: Any) -> None:
-        """Nobody reads it."""
+        """Suppress the request log."""
 
 
 def _encoded(part: dict[str, Any]) -> str:
@@ -137,16 +146,16 @@ def _encoded(part: dict[str, Any]) -> str:
 
 
 def without_aws(directory: Path) -> dict[str, str]:
-    """Variables by which the AWS SDK finds no credentials, and asks no address for any."""
+    """Return environment variables with which the AWS SDK finds no credentials and contacts no credential service."""
     none = str(directory / "no-such-file")
     return {"AWS_CONFIG_FILE": none, "AWS_SHARED_CREDENTIALS_FILE": none, "AWS_EC2_METADATA_DISABLED": "true"}
 
 
 def of_container(url: str, directory: Path) -> dict[str, str]:
-    """… by which it asks the service at `url`, as in ECS and with EKS Pod Identity."""
+    """Return variables that make the AWS SDK get credentials from `url`, as in ECS and with EKS Pod Identity."""
     return {**without_aws(directory), "AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{url}/credentials"}
 
 
 def of_machine(url: str, directory: Path) -> dict[str, str]:
-    """… as on EC2."""
+    """Return variables that make the AWS SDK use `url` as the EC2 instance metadata service."""
     return {**without_aws(directory), "AWS_EC2_METADATA_DISABLED": "false", "AWS_EC2_METADATA_SERVICE_ENDPOINT": url}

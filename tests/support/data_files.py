@@ -1,7 +1,9 @@
-"""The files of a server that is running. Use these instead of `rglob`, which fails if a folder vanishes during the walk.
+"""Lists the files of a running server.
 
-The server rewrites its mark (identity.json) in the background, through a temporary folder and file in objects/tmp.
-So a temporary file that is there at one moment proves nothing. Only one that stays does.
+Use these functions instead of `rglob`, which fails if a directory vanishes during the walk.
+
+The server rewrites its ownership marker (identity.json) in the background, using a temporary directory and file in
+objects/tmp. A temporary file therefore indicates a leak only if it stays.
 """
 
 from __future__ import annotations
@@ -15,12 +17,12 @@ from tests.support.waiting import wait_until
 
 
 def paths_below(folder: Path) -> set[Path]:
-    """Return all files and folders."""
+    """Return all files and directories below a directory."""
     return {Path(parent, name) for parent, folders, files in os.walk(folder) for name in (*folders, *files)}
 
 
 def blob_files(data_dir: Path) -> set[Path]:
-    """Return the files of the local back end, wherever they lie, but for its mark and temporary files."""
+    """Return all files of the local backend, except for its ownership marker and temporary files."""
     root = data_dir / "objects"
     files = {path for path in paths_below(root) if root / "tmp" not in path.parents and path.is_file()}
     return files - {root / "identity.json"}
@@ -33,7 +35,7 @@ def temporary_files(data_dir: Path) -> set[Path]:
 
 @contextmanager
 def leaves_no_files(data_dir: Path) -> Iterator[None]:
-    """Assert that the block adds, removes and resizes no blob, and that no temporary file stays."""
+    """Assert that the block does not add, remove or resize a blob, and that it leaves no temporary file."""
 
     def sizes() -> dict[Path, int]:
         return {path: path.stat().st_size for path in blob_files(data_dir)}

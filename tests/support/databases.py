@@ -1,4 +1,4 @@
-"""Databases on this machine, which keep what they acknowledge: each a process of its own on a free port of 127.0.0.1."""
+"""Runs real databases with durable commits, each in its own process on a free port of 127.0.0.1."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ NOBODY = 65534
 
 
 class Database(ABC):
-    """A database that can be killed and started again. Its data are below `folder`."""
+    """A database that can be killed and restarted. It stores its data under `folder`."""
 
-    package = ""  # with which our server speaks to it
+    package = ""  # the Python client package that BleepStore needs for this database
     url: str
-    environ: Mapping[str, str]  # makes a server of ours use it
+    environ: Mapping[str, str]  # environment variables that make BleepStore use this database
 
     def __init__(self, folder: Path) -> None:
         if self.package:
@@ -50,12 +50,12 @@ class Database(ABC):
             server.remove()
 
     def start(self, *args: str) -> None:
-        """Start it with further arguments for this time."""
+        """Start the database. `args` are extra arguments for this start only."""
         self._process = self.launch(args)
         wait_for(self._process, type(self).__name__, self.port)
 
     def kill9(self) -> None:
-        """Kill all its processes at once."""
+        """Kill all of the database's processes at once."""
         if self._process is not None:
             self._signal(signal.SIGKILL)
             self._process.wait()
@@ -63,7 +63,10 @@ class Database(ABC):
 
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
-        """Suspend it. The kernel still accepts its connections and their bytes, so clients get neither answer nor error."""
+        """Suspend the database for the duration of the block.
+
+        The kernel still accepts connections and data, so clients get neither a reply nor an error.
+        """
         self._signal(signal.SIGSTOP)
         try:
             yield
@@ -81,14 +84,14 @@ class Database(ABC):
 
     @abstractmethod
     def dump(self) -> bytes:
-        """Return all its data, in the form that its own backup tool gives."""
+        """Return all data, in the format of the database's own backup tool."""
 
     @abstractmethod
     def load(self, dump: bytes) -> None:
-        """Fill it from a dump. It has to be running and empty."""
+        """Load a dump. The database must be running and empty."""
 
     def remove(self) -> None:  # noqa: B027 - most have nothing there
-        """Delete what is not in `folder`."""
+        """Delete any data that is stored outside `folder`."""
 
 
 class Redis(Database):
@@ -105,7 +108,7 @@ class Redis(Database):
         self.environ = {f"{METADATA_PREFIX}ENGINE": "redis", f"{METADATA_PREFIX}REDIS_URL": self.url}
 
     def start(self, *args: str) -> None:
-        """It listens before it has loaded its data."""
+        """Start Redis and wait until it replies, because it listens before it has loaded its data."""
         super().start(*args)
         redis = require_python(self.package)
         for _ in attempts():
@@ -123,7 +126,7 @@ class Redis(Database):
         return self._snapshot.read_bytes()
 
     def load(self, dump: bytes) -> None:
-        """Redis reads a snapshot only at its start, and only if it has no append-only file."""
+        """Restart Redis from the snapshot. Redis reads one only at startup, and only without an append-only file."""
         self.kill9()
         self._snapshot.write_bytes(dump)
         self.start("--appendonly", "no")
@@ -133,9 +136,10 @@ class Redis(Database):
 
 
 class Postgres(Database):
-    """PostgreSQL refuses to run as root, so root runs it as the user `nobody`.
+    """A PostgreSQL server.
 
-    That user cannot enter a test's folder, so the data are elsewhere.
+    PostgreSQL refuses to run as root, so root runs it as the user `nobody`. That user cannot enter a test's directory,
+    so the data is stored elsewhere.
     """
 
     package = "psycopg"
@@ -153,7 +157,11 @@ class Postgres(Database):
         assert code == 0, f"initdb failed. May the user {self._user or os.getuid()} read {self._programs.parent}?"
 
     def start(self, *args: str) -> None:
-        """It ends at once while a process that was killed still holds its memory. Later it listens before it accepts anybody."""
+        """Start PostgreSQL, retrying until it accepts a connection.
+
+        PostgreSQL exits immediately while a killed process still holds its shared memory. It also listens for a while
+        before it accepts clients.
+        """
         psycopg = require_python(self.package)
         for _ in attempts():
             if self._process is None or self._process.poll() is not None:
@@ -164,7 +172,7 @@ class Postgres(Database):
         raise AssertionError("PostgreSQL does not answer")
 
     def launch(self, args: Sequence[str]) -> subprocess.Popen[bytes]:
-        """`args` are settings, such as "fsync=off"."""
+        """Launch the server. `args` are settings, such as "fsync=off"."""
         places = [f"port={self.port}", "listen_addresses=127.0.0.1", f"unix_socket_directories={self._folder}"]
         return self._run("postgres", *[flag for setting in (*places, *args) for flag in ("-c", setting)])
 
@@ -184,7 +192,7 @@ class Postgres(Database):
 
 
 class Rqlite(Database):
-    """A cluster of one node, or one of several: then `others` are the addresses of all nodes for each other."""
+    """An rqlite node. In a cluster of several nodes, `others` lists the Raft addresses of all of them."""
 
     def __init__(self, folder: Path, name: str = "one", raft: str = "", others: Sequence[str] = ()) -> None:
         super().__init__(folder)
@@ -216,7 +224,7 @@ class Rqlite(Database):
 
 
 class RqliteCluster:
-    """Three nodes on this machine."""
+    """An rqlite cluster of three nodes on this machine."""
 
     def __init__(self, folder: Path) -> None:
         places = [f"127.0.0.1:{free_port()}" for _ in range(3)]
@@ -238,7 +246,7 @@ class RqliteCluster:
                 node.kill9()
 
     def leader(self) -> Rqlite:
-        """The node that leads, as any other says."""
+        """Return the leader, as reported by any node."""
         for _ in attempts():
             for url in self.urls:
                 with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/nodes?ver=2", timeout=2) as answer:
@@ -249,7 +257,7 @@ class RqliteCluster:
 
 
 def wait_for_leader(url: str) -> None:
-    """Wait until this node of rqlite knows who leads."""
+    """Wait until this rqlite node knows the leader."""
     for _ in attempts():
         with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/readyz", timeout=2):
             return

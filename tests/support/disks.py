@@ -1,4 +1,4 @@
-"""File systems of their own for tests, as root."""
+"""Mounts separate file systems for tests. This requires root."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.support.components import require, require_root
 
 
 def mount_tmpfs(place: Path, size: str) -> None:
-    """A small disk in memory; `unmount` follows, whatever happens."""
+    """Mount a small in-memory file system. The caller must always call `unmount` afterwards."""
     require_root()
     made = subprocess.run([require("mount"), "-t", "tmpfs", "-o", f"size={size}", "tmpfs", str(place)], check=False)
     if made.returncode:
@@ -19,5 +19,5 @@ def mount_tmpfs(place: Path, size: str) -> None:
 
 
 def unmount(place: Path) -> None:
-    """Lazily: a failed test may still hold a file open."""
+    """Unmount lazily, because a failed test may still hold a file open."""
     subprocess.run(["umount", "-l", str(place)], check=True)

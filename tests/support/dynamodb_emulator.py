@@ -1,15 +1,22 @@
-"""moto's DynamoDB as a server that many clients can use at once: `python -m tests.support.dynamodb_emulator PORT`.
+"""A DynamoDB emulator for concurrent clients, based on moto: `python -m tests.support.dynamodb_emulator PORT`.
 
-moto validates requests, evaluates conditions, makes pages, and refuses items above 400 KB. This adds what the service has and
-moto lacks: requests are atomic, a transaction that is repeated with its ClientRequestToken happens once, and a request does
-not copy or sort the whole table. A transaction is cancelled if one of its items, also one that it only checks, is part of
-another running one. Source: "Amazon DynamoDB Transactions: How it works".
+moto validates requests, evaluates conditions, paginates, and rejects items above 400 KB. This module adds the behaviour
+of the real service that moto lacks:
 
-    GET /hold            the next transaction waits before it commits
-    GET /held            whether it is waiting
-    GET /release         it goes on
-    GET /clash           the next transaction meets another one, which is over at once
-    GET /status/STATE    every table is in this state
+* Requests are atomic.
+* A transaction that is repeated with the same ClientRequestToken is applied once.
+* A request does not copy or sort the whole table.
+* A transaction is cancelled if another running transaction uses one of its items, even an item that it only checks.
+
+Source: "Amazon DynamoDB Transactions: How it works".
+
+Tests control the emulator with these requests:
+
+    GET /hold            make the next transaction wait before it commits
+    GET /held            return whether that transaction is waiting
+    GET /release         let that transaction continue
+    GET /clash           make the next transaction conflict with another one, which ends immediately
+    GET /status/STATE    report this state for every table
 """
 
 from __future__ import annotations
@@ -31,7 +38,7 @@ _query, _transact = Table.query, DynamoDBBackend.transact_write_items
 
 
 def query(table: Table, partition: Any, comparison: str, bounds: list[Any], *args: Any, **named: Any) -> Any:
-    """Let moto query a table that has only the items in the range."""
+    """Run moto's query on a copy of the table that contains only the items in the range."""
     assert comparison == "BETWEEN"
     first, last = (bound.cast_value for bound in bounds)
     part = copy.copy(table)
@@ -42,7 +49,7 @@ def query(table: Table, partition: Any, comparison: str, bounds: list[Any], *arg
 
 
 def transact(backend: DynamoDBBackend, actions: list[dict[str, Any]]) -> None:
-    """Undo a failed transaction by putting its items back, and not from a copy of the table."""
+    """Run a transaction. If it fails, restore only its items instead of a copy of the whole table."""
     before = []
     for action in actions:
         (fields,) = action.values()

@@ -1,4 +1,4 @@
-"""AWS's, Google's and Azure's storage on this machine: the emulators, each a process of its own on a free port of 127.0.0.1."""
+"""Runs emulators of AWS, Google and Azure services, each in its own process on a free port of 127.0.0.1."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ from tests.support.ports import free_port
 from tests.support.waiting import PATIENCE_S, attempts, wait_until
 
 AZURITE_ACCOUNT = "devstoreaccount1"
-# Everybody's: Azurite's documentation has it.
+# The well-known key from Azurite's documentation.
 AZURITE_KEY = "Eby8vdM02xNOcqFlqUwJPLlmEtlCDXJ1OUzFT50uSRZ6IFsuFq2UVErCz4I6tq/K1SZFPTOtr/KBHBeksoGMGw=="
 
 
 @contextlib.contextmanager
 def moto() -> Iterator[str]:
-    """The URL of an AWS that forgets, and that believes everybody."""
+    """Run moto, an in-memory AWS emulator that accepts any credentials, and yield its URL."""
     port = free_port()
     require_python("moto.server", "moto[server]")
     with running([sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)], port):
@@ -39,7 +39,7 @@ def moto() -> Iterator[str]:
 
 @contextlib.contextmanager
 def dynamodb() -> Iterator[str]:
-    """The URL of a DynamoDB that forgets."""
+    """Run an in-memory DynamoDB emulator and yield its URL."""
     port = free_port()
     require_python("moto.server", "moto[server]")
     with running([sys.executable, "-m", "tests.support.dynamodb_emulator", str(port)], port):
@@ -48,7 +48,7 @@ def dynamodb() -> Iterator[str]:
 
 @contextlib.contextmanager
 def cosmos(consistency: str = "Strong") -> Iterator[str]:
-    """The connection string of a Cosmos DB that forgets: a double, for no emulator runs stored procedures."""
+    """Run an in-memory test double of Cosmos DB and yield its connection string. No emulator runs stored procedures."""
     port = free_port()
     double = ROOT / "tests" / "cosmos" / "double.js"
     with running([require("node"), str(double), str(port), consistency], port):
@@ -56,14 +56,14 @@ def cosmos(consistency: str = "Strong") -> Iterator[str]:
 
 
 def control(url: str, command: str) -> bool:
-    """Send a command to the double of DynamoDB or Cosmos DB. Their files list the commands."""
+    """Send a control command to the DynamoDB or Cosmos DB double. Their source files list the commands."""
     with urllib.request.urlopen(f"{url}/{command}", timeout=PATIENCE_S) as answer:
         return bool(json.load(answer))
 
 
 @contextlib.contextmanager
 def firestore() -> Iterator[str]:
-    """The URL of a Firestore that forgets."""
+    """Run an in-memory Firestore emulator and yield its URL."""
     port = free_port()
     command = [
         require("java"), "-Xmx1g", "-Duser.language=en", "-cp", require_firestore(),
@@ -75,7 +75,7 @@ def firestore() -> Iterator[str]:
 
 @contextlib.contextmanager
 def fake_gcs(scheme: str = "http") -> Iterator[str]:
-    """The URL of a Google Cloud Storage that forgets."""
+    """Run an in-memory Google Cloud Storage emulator and yield its URL."""
     port = free_port()
     command = [
         require_fake_gcs(), "-scheme", scheme, "-host", "127.0.0.1", "-port", str(port), "-backend", "memory",
@@ -87,7 +87,7 @@ def fake_gcs(scheme: str = "http") -> Iterator[str]:
 
 @contextlib.contextmanager
 def azurite(*options: str, scheme: str = "http") -> Iterator[str]:
-    """The URL of an Azure account's blobs that forgets; `azure_connection` makes a connection string of it."""
+    """Run Azurite in memory and yield the account's URL. `azure_connection` converts it to a connection string."""
     port = free_port()
     command = [
         require_azurite(), "--blobHost", "127.0.0.1", "--blobPort", str(port), "--inMemoryPersistence",
@@ -99,25 +99,25 @@ def azurite(*options: str, scheme: str = "http") -> Iterator[str]:
 
 @contextlib.contextmanager
 def vault() -> Iterator[tuple[str, str]]:
-    """The address of a Vault that forgets, and its root token."""
+    """Run an in-memory Vault server, and yield its address and root token."""
     program, requests = require_vault(), require_python("requests")
     port, token = free_port(), secrets.token_hex(16)
     command = [program, "server", "-dev", f"-dev-listen-address=127.0.0.1:{port}", f"-dev-root-token-id={token}"]
     with running([*command, "-dev-no-store-token"], port):
         address, headers = f"http://127.0.0.1:{port}", {"X-Vault-Token": token}
-        lookup = f"{address}/v1/auth/token/lookup-self"  # the port is open before the store is
+        lookup = f"{address}/v1/auth/token/lookup-self"  # Vault opens its port before its store is ready.
         wait_until(lambda: requests.get(lookup, headers=headers, timeout=PATIENCE_S).ok, "Vault to know its root token")
         yield address, token
 
 
 def create_gcs_bucket(endpoint: str, name: str) -> None:
-    """That it is there already is fine."""
+    """Create a bucket unless it already exists."""
     requests = require_python("requests")
     requests.post(f"{endpoint}/storage/v1/b", json={"name": name}, timeout=PATIENCE_S)
 
 
 def create_azure_container(endpoint: str, name: str) -> None:
-    """That it is there already is fine."""
+    """Create a container unless it already exists."""
     blobs = require_python("azure.storage.blob", "azure-storage-blob")
     with blobs.ContainerClient.from_connection_string(azure_connection(endpoint), name) as client:
         if not client.exists():

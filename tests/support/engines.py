@@ -1,7 +1,7 @@
-"""In which engine the servers of a test run keep their metadata: `BLEEPSTORE_TEST_METADATA=redis pytest tests/s3`.
+"""Selects the metadata engine for the servers of a test run: `BLEEPSTORE_TEST_METADATA=redis pytest tests/s3`.
 
-Without the variable it is the default one. A database server is started once a session, and each of our servers gets a
-place of its own in it.
+Without the variable, servers use the default engine. A database server is started once per session, and each BleepStore
+server gets its own namespace in it.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ from tests.support.servers import METADATA_PREFIX
 
 VARIABLE = "BLEEPSTORE_TEST_METADATA"
 
-Place = str | Callable[[str], str]  # a function gives each server its own, by the server's name
+Place = str | Callable[[str], str]  # a function maps a server's name to a value for that server alone
 Running = contextlib.AbstractContextManager[Mapping[str, Place]]
 
 
 @contextlib.contextmanager
 def running(name: str, directory: Path) -> Iterator[Mapping[str, str]]:
-    """The variables that make a server keep its metadata in the engine `name`, which is there until the context ends."""
+    """Run the engine `name` until the context ends, and yield the environment variables that make a server use it."""
     chosen = {f"{METADATA_PREFIX}ENGINE": name}
     if name not in SERVICES:
-        yield chosen  # it keeps them in the server's data directory
+        yield chosen  # the engine stores its data in the server's data directory
         return
     with SERVICES[name](directory) as places:
         servers.OWN.update({variable: place for variable, place in places.items() if callable(place)})
@@ -50,7 +50,7 @@ def _postgres(directory: Path) -> Iterator[Mapping[str, Place]]:
 @contextlib.contextmanager
 def _raft(directory: Path) -> Iterator[Mapping[str, Place]]:
     with contextlib.ExitStack() as nodes:
-        # A cluster holds one store, so each of our servers gets a node of its own.
+        # A cluster holds only one store, so each BleepStore server gets its own node.
         own = functools.cache(lambda name: nodes.enter_context(databases.Rqlite.running(directory / name)).url)
         yield {f"{METADATA_PREFIX}RAFT_URLS": own}
 

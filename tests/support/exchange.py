@@ -1,4 +1,4 @@
-"""Many raw requests in little time: pipelined, on several connections at once, each answer in its request's place."""
+"""Sends many raw requests quickly, pipelined over several connections, and returns the responses in request order."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from itertools import islice
 from tests.server.wire import Answer, Truncated, Wire
 
 LANES = 4
-IN_FLIGHT_MAX = 16  # requests on one connection
+IN_FLIGHT_MAX = 16  # per connection
 
 
 @dataclass
 class _Lane:
-    """One connection and what was asked on it: (place, method, bytes)."""
+    """One connection and its pending requests, each as (index, method, bytes)."""
 
     port: int
     wire: Wire | None = None
@@ -26,10 +26,10 @@ class _Lane:
         try:
             self.wire.send(b"".join(data for _, _, data in self.asked))
         except ConnectionError:
-            pass  # the answer that closed the connection can be read all the same
+            pass  # the response that closed the connection can still be read
 
     def receive(self) -> Iterator[tuple[int, Answer]]:
-        """Answers until all are here or the server has closed; what is left is asked again on a fresh connection."""
+        """Yield the responses to the pending requests. If the server closes the connection, resend the rest."""
         while self.asked:
             assert self.wire is not None
             place, method, _ = self.asked[0]
@@ -57,7 +57,7 @@ class _Lane:
 def exchange(
     port: int, requests: Iterable[tuple[str, bytes]], *, lanes: int = LANES, in_flight: int = IN_FLIGHT_MAX
 ) -> list[Answer]:
-    """The answers to (method, bytes) in the requests' order. A server that closes early is connected to again."""
+    """Send (method, bytes) requests and return the responses in order. Reconnect if the server closes early."""
     waiting = enumerate(requests)
     answers: dict[int, Answer] = {}
     each = [_Lane(port) for _ in range(lanes)]

@@ -1,10 +1,11 @@
-"""A proxy between a back end and its service that does to requests what networks and services do.
+"""An HTTP proxy that injects network and service faults between a backend and its service.
 
     with FaultProxy("http://127.0.0.1:4566") as proxy:
         proxy.add(Fault(cut_upload(1_000), method="PUT"))          # once
         proxy.add(Fault(answer(503, b"…"), times=ALWAYS))
 
-One request a connection; a fault that matches it is used up by it. What came is in `proxy.seen`.
+Each connection carries one request. A request that matches a fault uses up one of the fault's `times`. `proxy.seen`
+lists the requests received.
 """
 
 from __future__ import annotations
@@ -24,12 +25,12 @@ from tests.support.waiting import PATIENCE_S
 
 ALWAYS = 1 << 30
 RECEIVE_BYTES = 1 << 16
-_RESET = struct.pack("ii", 1, 0)  # linger for no time: closing sends a reset
+_RESET = struct.pack("ii", 1, 0)  # SO_LINGER with a timeout of 0, so that closing sends a reset
 
 
 @dataclass
 class Exchange:
-    """One request on its way. `head` ends with the empty line; `rest` is what came behind it."""
+    """One request in transit. `head` includes the blank line, and `rest` holds the bytes received after it."""
 
     client: socket.socket
     proxy: FaultProxy
@@ -52,7 +53,7 @@ class Exchange:
         return ""
 
     def body(self, limit: int | None = None) -> bytes:
-        """The body as it is framed, or its first bytes. A client that asks first is told to go on."""
+        """Return the body with its framing, or stop after about `limit` bytes. Send 100 Continue if it is expected."""
         if "100-continue" in self.header("expect").lower():
             self.client.sendall(b"HTTP/1.1 100 Continue\r\n\r\n")
         is_chunked = "chunked" in self.header("transfer-encoding").lower()
@@ -69,7 +70,7 @@ class Exchange:
         return b"".join(pieces)
 
     def forward(self, body: bytes) -> socket.socket:
-        """The request as it would have arrived; the socket gives the answer, and then its end."""
+        """Forward the request to the service. The returned socket delivers the response, followed by EOF."""
         lines = [
             line
             for line in self.head.rstrip(b"\r\n").split(b"\r\n")
@@ -81,9 +82,10 @@ class Exchange:
         return upstream
 
     def answer_head(self, upstream: socket.socket) -> tuple[bytes, bytes]:
-        """The answer's head, which names us where it named the service, and what came behind it.
+        """Return the response head, with the service's address replaced by the proxy's, and the bytes after it.
 
-        It says that the connection ends. Otherwise the client may send its next request before it notices, and lose it.
+        The head gets `Connection: close`. Otherwise the client might send its next request before it notices that the
+        connection is closed, and lose that request.
         """
         head, rest = receive_head(upstream)
         head = re.sub(rb"\r\nconnection:[^\r]*", b"", head, flags=re.IGNORECASE)
@@ -99,15 +101,18 @@ Action = Callable[[Exchange], None]
 
 @dataclass
 class Fault:
-    """What happens to the next `times` requests of this method whose target holds all of `contains`, after `skip` of them."""
+    """Applies `action` to the next `times` matching requests, after skipping `skip` of them.
+
+    A request matches if it has the given method and its target contains every string in `contains`.
+    """
 
     action: Action
     method: str = ""
     contains: tuple[str, ...] = ()
     times: int = 1
     skip: int = 0
-    least_bytes: int = 0  # of the body
-    met: int = field(default=0, init=False)  # requests that it was used on
+    least_bytes: int = 0  # matches only bodies of at least this size
+    met: int = field(default=0, init=False)  # the number of requests that the fault was applied to
 
     def takes(self, exchange: Exchange) -> bool:
         if self.method and exchange.method not in self.method.split("|"):
@@ -125,15 +130,15 @@ class Fault:
 
 class FaultProxy:
     def __init__(self, url: str) -> None:
-        """`url` is the service's, plain HTTP on 127.0.0.1."""
+        """Proxy the service at `url`, which must use plain HTTP on 127.0.0.1."""
         parts = urlsplit(url)
         self.upstream = parts.hostname or "127.0.0.1", parts.port or 80
         self._path = parts.path
         self.seen: list[tuple[str, str]] = []  # method and target
         self._faults: list[Fault] = []
         self._lock = threading.Lock()
-        self.is_over = threading.Event()  # ends whatever hangs
-        # Bound but not listening: it keeps other processes from taking the port while the proxy is away.
+        self.is_over = threading.Event()  # releases every hanging request
+        # This socket is bound but not listening. It keeps other processes from taking the port while the proxy is down.
         self._holder = socket.socket()
         self._holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         self._holder.bind(("127.0.0.1", 0))
@@ -142,7 +147,7 @@ class FaultProxy:
 
     @property
     def url(self) -> str:
-        """Where the back end goes instead."""
+        """The URL that the backend should use instead of the service's."""
         return f"http://127.0.0.1:{self.port}{self._path}"
 
     def __enter__(self) -> Self:
@@ -159,7 +164,7 @@ class FaultProxy:
         return fault
 
     def clear(self) -> None:
-        """No faults any more, and nothing was seen; what hangs goes on to hang."""
+        """Remove all faults and clear `seen`. Requests that are already hanging keep hanging."""
         with self._lock:
             self._faults.clear()
             self.seen.clear()
@@ -169,7 +174,7 @@ class FaultProxy:
             return sum(contains in target and seen in (method or seen) for seen, target in self.seen)
 
     def go_away(self) -> None:
-        """From now on connections are refused."""
+        """Refuse connections until `come_back` is called."""
         with contextlib.suppress(OSError):
             self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
@@ -204,11 +209,11 @@ class FaultProxy:
             return next((fault.action for fault in self._faults if fault.takes(exchange)), passing)
 
 
-# -- what can happen ---------------------------------------------------------------------------------------------
+# -- actions -----------------------------------------------------------------------------------------------------
 
 
 def passing(exchange: Exchange) -> None:
-    """Nothing."""
+    """Forward the request and its response without a fault."""
     with exchange.forward(exchange.body()) as upstream:
         head, rest = exchange.answer_head(upstream)
         exchange.client.sendall(head + rest)
@@ -217,7 +222,7 @@ def passing(exchange: Exchange) -> None:
 
 
 def answer(status: int, body: bytes = b"", content_type: str = "application/xml") -> Action:
-    """The service says this, whatever was asked, and sees nothing of it."""
+    """Return an action that sends this response to any request, without contacting the service."""
 
     def act(exchange: Exchange) -> None:
         body_given = b"" if exchange.method == "HEAD" else body
@@ -232,7 +237,7 @@ def answer(status: int, body: bytes = b"", content_type: str = "application/xml"
 
 
 def cut_upload(after_bytes: int) -> Action:
-    """The connection is reset in the middle of the request's body."""
+    """Return an action that resets the connection in the middle of the request body."""
 
     def act(exchange: Exchange) -> None:
         exchange.body(after_bytes)
@@ -242,7 +247,7 @@ def cut_upload(after_bytes: int) -> Action:
 
 
 def cut_download(after_bytes: int, *, is_reset: bool = True) -> Action:
-    """The answer begins, and after so much of its body the connection is reset, or just ends."""
+    """Return an action that resets or closes the connection after `after_bytes` of the response body."""
 
     def act(exchange: Exchange) -> None:
         with exchange.forward(exchange.body()) as upstream:
@@ -250,31 +255,31 @@ def cut_download(after_bytes: int, *, is_reset: bool = True) -> Action:
             body = rest + b"".join(receive_all(upstream))
             exchange.client.sendall(head + body[:after_bytes])
         if is_reset:
-            exchange.proxy.is_over.wait(0.05)  # a reset throws away what was not read yet
+            exchange.proxy.is_over.wait(0.05)  # a reset discards data that the client has not read yet
             exchange.reset()
 
     return act
 
 
 def swallow(exchange: Exchange) -> None:
-    """The service does it, and its answer is lost with the connection."""
+    """Let the service execute the request, then reset the connection so that the response is lost."""
     _done(exchange)
     exchange.reset()
 
 
 def swallow_and_hang(exchange: Exchange) -> None:
-    """The service does it, and its answer never comes."""
+    """Let the service execute the request, but never send the response."""
     _done(exchange)
     exchange.proxy.is_over.wait()
 
 
 def hang(exchange: Exchange) -> None:
-    """Nothing comes back and nothing happens."""
+    """Neither forward the request nor respond to it."""
     exchange.proxy.is_over.wait()
 
 
 def late(seconds: float) -> Action:
-    """The service does it, and its answer takes so long."""
+    """Return an action that lets the service execute the request, but delays the response by `seconds`."""
 
     def act(exchange: Exchange) -> None:
         with exchange.forward(exchange.body()) as upstream:
@@ -286,7 +291,7 @@ def late(seconds: float) -> Action:
 
 
 def spoil_upload(exchange: Exchange) -> None:
-    """One bit of the request's body is turned over on its way."""
+    """Flip one bit in the request body."""
     body = bytearray(exchange.body())
     body[len(body) // 2] ^= 1
     with exchange.forward(bytes(body)) as upstream:
@@ -295,7 +300,7 @@ def spoil_upload(exchange: Exchange) -> None:
 
 
 def spoil_download(exchange: Exchange) -> None:
-    """One bit of the answer's body is turned over on its way."""
+    """Flip one bit in the response body."""
     with exchange.forward(exchange.body()) as upstream:
         head, rest = exchange.answer_head(upstream)
         body = bytearray(rest + b"".join(receive_all(upstream)))
@@ -304,7 +309,7 @@ def spoil_download(exchange: Exchange) -> None:
 
 
 def sometimes(share: float, actions: Sequence[Action], dice: random.Random) -> Action:
-    """One of these, for so large a share of the requests."""
+    """Return an action that applies a random one of `actions` to the fraction `share` of requests."""
 
     def act(exchange: Exchange) -> None:
         action = dice.choice(actions) if dice.random() < share else passing
@@ -320,7 +325,7 @@ def _done(exchange: Exchange) -> None:
 
 
 def receive_head(connection: socket.socket) -> tuple[bytes, bytes]:
-    """A head with the empty line behind it, and what else has come; both empty where nothing came."""
+    """Return an HTTP head, including its blank line, and the bytes after it. Both are empty if no head arrives."""
     received = b""
     while b"\r\n\r\n" not in received:
         piece = connection.recv(RECEIVE_BYTES)
@@ -332,7 +337,7 @@ def receive_head(connection: socket.socket) -> tuple[bytes, bytes]:
 
 
 def receive_body(connection: socket.socket, head: bytes, rest: bytes) -> Iterator[bytes]:
-    """What comes behind `rest`. Some services keep the connection although they were asked to close it."""
+    """Yield the body after `rest`, up to Content-Length. Some services ignore `Connection: close`."""
     told = re.search(rb"\r\ncontent-length: *(\d+)", head, re.IGNORECASE)
     missing = int(told[1]) - len(rest) if told else None
     while missing is None or missing > 0:

@@ -1,4 +1,4 @@
-"""A back end or engine that dies at a chosen call, as a process would that is killed there."""
+"""Wraps a backend or an engine so that a chosen call crashes, as if the process were killed at that point."""
 
 from __future__ import annotations
 
@@ -11,13 +11,14 @@ T = TypeVar("T")
 
 
 class Crash(BaseException):
-    """The end of a process: no `except Exception` sees it."""
+    """Simulates the death of the process. `except Exception` does not catch it."""
 
 
 class Countdown:
-    """Counts the calls of everything that shares it; the one numbered `fail_at` (from 1) dies.
+    """Counts the calls to all objects that share it, and crashes call number `fail_at` (counting from 1).
 
-    `after`: it dies when the call has had its effect, else before. `error` makes it fail instead of die.
+    The crash happens before the call takes effect, or afterwards if `after` is true. Pass `error` to raise an ordinary
+    error instead of `Crash`.
     """
 
     def __init__(self, fail_at: int, *, after: bool = False, error: Callable[[], BaseException] = Crash) -> None:
@@ -40,7 +41,7 @@ class Countdown:
 
 
 def faulty(target: T, countdown: Countdown, methods: Collection[str]) -> T:
-    """`target` as it is, but for calls of `methods`, which the countdown counts."""
+    """Wrap `target` so that calls to `methods` go through the countdown. Everything else is unchanged."""
     return cast("T", _Faulty(target, countdown, methods))
 
 
@@ -51,7 +52,7 @@ class _Faulty:
         self._methods = methods
 
     def holder(self, ref: BlobRef) -> Any:
-        """What the target keeps itself is asked for here."""
+        """Return this wrapper for blobs that the target itself stores, so that calls for them are counted too."""
         found = self._target.holder(ref)
         return self if found is self._target else found
 

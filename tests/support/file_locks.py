@@ -1,4 +1,4 @@
-"""Whether somebody holds the `flock` of a file."""
+"""Checks whether any process holds the `flock` on a file."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How much memory processes take, and took at most while something happened."""
+"""Measures the current and peak memory use of processes."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ from tests.support.process_tree import tree
 MIB = 1 << 20
 PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
-# Of an entry of /proc/PID/pagemap, see proc(5).
+# Flag bits in an entry of /proc/PID/pagemap. See proc(5).
 PRESENT, OF_A_FILE = 1 << 63, 1 << 61
 
 
 @dataclass
 class Growth:
-    """`peak_bytes` is set at the end: by how much the resident memory of the process that grew most had grown at most."""
+    """The result of `growth`. When the block ends, `peak_bytes` is the largest peak RSS increase of any process."""
 
     peak_bytes: int = 0
 
 
 @contextmanager
 def growth(pids: Iterable[int]) -> Iterator[Growth]:
-    """Measures each process from here to the end of the block, by the kernel's own high-water mark."""
+    """Measure each process's memory growth during the block, using the kernel's high-water mark."""
     measured = Growth()
     before = {}
     for pid in pids:
-        Path(f"/proc/{pid}/clear_refs").write_text("5")  # the mark starts anew from what is resident now
+        Path(f"/proc/{pid}/clear_refs").write_text("5")  # resets the high-water mark to the current RSS
         before[pid] = resident_bytes(pid)
     yield measured
     measured.peak_bytes = max(_status_bytes(pid, "VmHWM") - resident for pid, resident in before.items())
@@ -42,10 +42,11 @@ def resident_bytes(pid: int) -> int:
 
 
 def own_bytes(pid: int) -> int:
-    """Memory of a tree as if it were alone on the machine: what its processes share counts once, with others in full.
+    """Return the memory that a process tree would use if it were alone on the machine.
 
-    The kernel's proportional set size divides the pages of libraries among all who map them, a test's Python included, so
-    that it is some 15 MB less here and another figure there.
+    Pages shared within the tree count once, and pages shared with other processes count in full. The kernel's
+    proportional set size divides library pages among all processes that map them, including the test's own Python. That
+    makes it about 15 MB lower in tests, and different in other environments.
     """
     anonymous, of_files = 0, set[tuple[str, int]]()
     for each in tree(pid):
@@ -56,13 +57,13 @@ def own_bytes(pid: int) -> int:
 
 
 def _file_pages(pid: int) -> Iterator[tuple[str, int]]:
-    """File and page number of every resident page that is the file's: none that was written to since it was mapped."""
+    """Yield (file, page number) for every resident file-backed page that is unmodified since it was mapped."""
     with open(f"/proc/{pid}/pagemap", "rb", buffering=0) as pagemap:
         for line in Path(f"/proc/{pid}/maps").read_text().splitlines():
             # 7f0c2a000000-7f0c2a021000 r-xp 00002000 08:01 1835 /usr/lib/…
             span, _, offset, _, inode, *path = line.split(maxsplit=5)
             if inode == "0" or path[0].startswith(("/dev/shm/", "/dev/zero", "/memfd:", "/SYSV")):
-                continue  # anonymous, or shared memory, which has been counted
+                continue  # anonymous and shared memory have already been counted
             start, end = (int(address, 16) // PAGE_BYTES for address in span.split("-"))
             pagemap.seek(start * 8)
             entries = array.array("Q", pagemap.read((end - start) * 8))
@@ -76,5 +77,5 @@ def _status_bytes(pid: int, field: str) -> int:
 
 
 def _field_bytes(text: str, field: str) -> int:
-    """Of a file that says `Field:  123 kB` in a line."""
+    """Return a field's value in bytes from text with lines like `Field:  123 kB`."""
     return int(text.partition(f"{field}:")[2].split()[0]) * 1024

@@ -1,4 +1,4 @@
-"""Our server as a gateway: the objects' bytes lie in a bucket of another service."""
+"""Configures BleepStore as a gateway that stores object data in a bucket of another service."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ BUCKET = "bytes-of-a-gateway"
 
 
 def aws_environment(url: str, credentials: RunningServer, **settings: str) -> dict[str, str]:
-    """Variables of a server that keeps its bytes in BUCKET at `url`, with the keys of that server of ours."""
+    """Return the environment for a server that stores its blobs in BUCKET at `url`, with the keys of `credentials`."""
     aws = {
         "bucket": BUCKET, "endpoint_url": url, "use_path_style": "true", "region": "us-east-1",
         "access_key_id": credentials.access_key, "secret_access_key": credentials.secret_key, **settings,

@@ -1,4 +1,4 @@
-"""The identities of a running server, changed from the test's own process as another worker would change them."""
+"""Changes a running server's identities from the test process, in the same way as another worker would."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ BY = Actor("root")
 
 @contextmanager
 def identities_of(server: RunningServer) -> Iterator[Identities]:
-    """The server's database is open until the block ends."""
+    """Yield the server's identities. Its metadata store stays open until the block ends."""
     from bleepstore import build_store
     from bleepstore.config import load_config
 

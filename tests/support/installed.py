@@ -1,4 +1,4 @@
-"""The package as an installation lays it out, without an environment of its own."""
+"""Lays out the package as an installation would, without creating a virtual environment."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _SCRIPT = "#!{python}\nimport sys\nfrom bleepstore.cli import main\nsys.exit(mai
 
 
 def install(place: Path) -> Path:
-    """Return a folder with the wheel's content."""
+    """Build and unpack the wheel, and return the directory with its contents."""
     command = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(place)]
     subprocess.run(command, cwd=ROOT, check=True, capture_output=True, timeout=120)
     (wheel,) = place.glob("*.whl")
@@ -29,10 +29,10 @@ def install(place: Path) -> Path:
 
 
 def command_of(site: Path) -> str:
-    """The console script, for an environment that `environ_of` gives."""
+    """Return the path of the console script. Run it with the environment from `environ_of`."""
     return str(site.parent / "bin" / "bleepstore")
 
 
 def environ_of(site: Path, *further: Path) -> dict[str, str]:
-    """`further` are folders with other installed packages."""
+    """Return the environment for the installation. `further` lists directories with other installed packages."""
     return {"PATH": os.environ["PATH"], "PYTHONPATH": os.pathsep.join(map(str, (site, *further)))}

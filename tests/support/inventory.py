@@ -1,4 +1,4 @@
-"""Everything that a server holds, for "nothing was stored and nothing changed"."""
+"""Takes a snapshot of a server's contents, so that a test can assert that nothing was stored or changed."""
 
 from __future__ import annotations
 
@@ -10,8 +10,9 @@ Inventory = dict[str, Any]
 
 
 def inventory(s3: Any, *only: str) -> Inventory:
-    """The names of all buckets of the client's user; of each, or of `only` these, settings, versions, markers, uploads
-    and parts.
+    """Return the settings, versions, delete markers, uploads and parts of each of the client's buckets, by name.
+
+    If `only` is given, the other buckets are listed by name only.
     """
     names = [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]]
     return {name: _bucket(s3, name) if name in only or not only else None for name in names}

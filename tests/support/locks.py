@@ -1,4 +1,4 @@
-"""The lock files, as pip reads them."""
+"""Parses the requirements lock files as pip does."""
 
 from __future__ import annotations
 
@@ -26,20 +26,20 @@ class Pin(NamedTuple):
 
     @property
     def applies(self) -> bool:
-        """Whether this Python, on this machine, gets it."""
+        """Whether the pin applies to this Python on this machine."""
         return self.marker is None or self.marker.evaluate()
 
 
 def pins(text: str) -> list[Pin]:
-    """The pins of a lock file's text. Raises: ValueError for a line that pins no exact version."""
+    """Parse the text of a lock file. Raise ValueError for a line that does not pin an exact version."""
     joined = text.replace("\\\n", " ").splitlines()
     return [_pin(line) for line in joined if line.strip() and not line.lstrip().startswith("#")]
 
 
 def unpinned(locked: list[Pin], wanted: list[Requirement]) -> Iterator[str]:
-    """Name what `wanted` and its dependencies need here and `locked` lacks.
+    """Yield the requirements in `wanted`, and their dependencies on this machine, that `locked` does not satisfy.
 
-    Reads the metadata of installed packages, so the locked versions must be installed.
+    This reads the metadata of installed packages, so the locked versions must be installed.
     """
     versions = {pin.name: pin.version for pin in locked if pin.applies}
     seen, waiting = set[str](), list(wanted)
@@ -59,7 +59,7 @@ def unpinned(locked: list[Pin], wanted: list[Requirement]) -> Iterator[str]:
 
 
 def wanted_by(lock: str) -> list[Requirement]:
-    """The project's own requirements that a lock file serves."""
+    """Return the requirements in pyproject.toml that a lock file must satisfy."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"]
     further = {
@@ -79,7 +79,7 @@ def _is_asked(requirement: Requirement, extra: str) -> bool:
 def _pin(line: str) -> Pin:
     text, *hashes = line.split(" --hash=")
     requirement = Requirement(text.strip())
-    (exact,) = requirement.specifier  # ValueError for none and for several
+    (exact,) = requirement.specifier  # raises ValueError unless there is exactly one
     if exact.operator != "==" or exact.version.endswith("*"):
         raise ValueError(f"{text.strip()} pins no exact version")
     return Pin(

@@ -1,4 +1,4 @@
-"""S-14: what no log may hold. Every server of the suite is looked at when it ends."""
+"""S-14: scans logs for secrets. The log of every test server is scanned when the server stops."""
 
 from __future__ import annotations
 
@@ -8,19 +8,20 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 PIECE_BYTES = 1 << 20
-OVERLAP_BYTES = 512  # longer than anything that is looked for
+OVERLAP_BYTES = 512  # longer than any string that is searched for
 
-# Signatures of both versions in URLs and headers, tokens, and credentials as headers have them.
+# Matches V2 and V4 signatures in URLs and headers, tokens, and credentials in header form.
 _PATTERNS = re.compile(
     rb"[Ss]ignature=[0-9a-f]{64}|AWSAccessKeyId=[^ &]+&(?:[^ ]*&)?Signature=|Authorization: |(?i:bearer) [\w.~+/-]{8,}"
     rb"|X-Amz-Security-Token=[^ &]"
 )
-# A key is what a client named, and may be spelled like anything: fuzzers' are. Secrets are looked for in it all the same.
+# Clients choose object keys, so a key can look like any of the patterns, and fuzzed keys do. Keys are therefore
+# excluded from the pattern search, but are still searched for the server's secrets.
 _KEYS = re.compile(rb'\bkey(?:="(?:[^"\\\n]|\\.)*"|=[^ \n]*|": "(?:[^"\\\n]|\\.)*")')
 
 
 def secrets_in(environ: Mapping[str, str]) -> list[str]:
-    """The secrets that a server was started with."""
+    """Return the secrets in the environment that a server was started with."""
     found = [value for name, value in environ.items() if name.endswith(("SECRET_KEY", "ROOT_PASSWORD", "_TOKEN"))]
     for name in ("BLEEPSTORE_AUTH_USERS",):
         users = json.loads(environ.get(name) or "[]")
@@ -29,7 +30,7 @@ def secrets_in(environ: Mapping[str, str]) -> list[str]:
 
 
 def leaks(path: Path, secrets: Iterable[str], begin: int = 0) -> tuple[list[str], int]:
-    """What of a log from byte `begin` on should not be there, and how long the log is."""
+    """Return the log excerpts from byte `begin` onwards that leak a secret, and the length of the log."""
     secret_patterns = [re.compile(re.escape(secret.encode())) for secret in secrets]
     found: list[str] = []
     at = max(0, begin - OVERLAP_BYTES)

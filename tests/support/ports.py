@@ -1,7 +1,8 @@
-"""Ports for the servers that tests start.
+"""Allocates ports for the servers that tests start.
 
-A port that the kernel has chosen is free again until its server listens, and during each restart: a test in another process
-may be given it too. So each process reserves a block below the kernel's range, and hands out its ports in turn.
+A port chosen by the kernel is free until its server listens, and again during each restart, so a test in another
+process could get the same port. Each process therefore reserves a block below the kernel's ephemeral range, and hands
+out the block's ports in rotation.
 """
 
 from __future__ import annotations
@@ -12,15 +13,15 @@ from collections.abc import Iterator
 from functools import cache
 from itertools import cycle, islice
 
-FIRST, END = 11_000, 32_000  # browsers refuse some ports below, and Linux chooses from those above
+FIRST, END = 11_000, 32_000  # browsers block some lower ports, and Linux uses higher ones as ephemeral ports
 BLOCK = 1_000
-STEP = 3  # with `server.admin_bind: auto` a server also takes the next port but one
+STEP = 3  # with `server.admin_bind: auto`, a server also uses its port + 2
 
 _choosing = threading.Lock()
 
 
 def free_port() -> int:
-    """A port that nobody listens on now, and that no other test is given."""
+    """Return a port that is not in use and that no other test will get."""
     with _choosing:
         for port in islice(_own_ports(), BLOCK // STEP):
             with socket.socket() as probe:

@@ -1,4 +1,4 @@
-"""What a process and all that it started use, as the kernel counts it: for tests and for the benchmark."""
+"""Reads the resource usage of a process and its descendants from /proc, for tests and benchmarks."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
 def tree(pid: int) -> list[int]:
-    """The process and its living descendants."""
+    """Return the ids of the process and its living descendants."""
     found, waiting = [], [pid]
     while waiting:
         each = waiting.pop()
@@ -18,60 +18,61 @@ def tree(pid: int) -> list[int]:
         try:
             threads = os.listdir(f"/proc/{each}/task")
         except OSError:
-            continue  # the process has ended meanwhile
+            continue  # the process has exited in the meantime
         for thread in threads:
             try:
                 waiting += map(int, Path(f"/proc/{each}/task/{thread}/children").read_text().split())
             except OSError:
-                continue  # the thread has
+                continue  # the thread has exited in the meantime
     return found
 
 
 def pss_bytes(pid: int) -> int:
-    """Memory of a tree, each shared page counted in parts that add up to one (proportional set size)."""
+    """Return a process tree's proportional set size, which divides each shared page among the processes using it."""
     return sum(_pss_bytes(each) for each in tree(pid))
 
 
 def own_bytes(pid: int) -> int:
-    """Memory of a tree that no other program shares: all but the pages of files, each page counted once."""
+    """Return a process tree's private memory: all pages that are not file-backed, each counted once."""
     return sum(_pss_bytes(each, "Pss_Anon") + _pss_bytes(each, "Pss_Shmem") for each in tree(pid))
 
 
 def cpu_s(pid: int) -> float:
-    """Seconds of processor time of a tree, of its children that have ended and were waited for too."""
+    """Return a process tree's CPU time in seconds, including children that have exited and been waited for."""
     ticks = 0
     for each in tree(pid):
-        # 4242 (name (with) brackets) S …: the fields are counted behind the last bracket.
+        # The name can contain brackets, as in "4242 (name (with) brackets) S …", so count fields from the last one.
         fields = Path(f"/proc/{each}/stat").read_text().rpartition(") ")[2].split()
         ticks += sum(map(int, fields[11:15]))
     return ticks / TICKS_PER_S
 
 
 def running_s(pid: int) -> float:
-    """Seconds that the living threads of one process have run. Finer than `cpu_s`, which counts ticks."""
+    """Return the seconds that a process's living threads have run. This is finer than `cpu_s`, which counts ticks."""
     return _scheduled_s(pid, 0)
 
 
 def queued_s(pid: int) -> float:
-    """Seconds that the living threads of one process have waited for a processor."""
+    """Return the seconds that a process's living threads have waited for a CPU."""
     return _scheduled_s(pid, 1)
 
 
 def open_files(pid: int | str = "self") -> set[tuple[str, str]]:
-    """The descriptors of a process, each with what it refers to.
+    """Return a process's file descriptors, each with its target.
 
-    Look for new ones. Old ones may go at any moment, when the garbage of an earlier test is collected.
+    Check only for new descriptors. Old ones can close at any moment, when an earlier test's objects are
+    garbage-collected.
     """
     found = set()
     for descriptor in os.listdir(f"/proc/{pid}/fd"):
-        with suppress(FileNotFoundError):  # it has just been closed
+        with suppress(FileNotFoundError):  # the descriptor has just been closed
             found.add((descriptor, os.readlink(f"/proc/{pid}/fd/{descriptor}")))
     return found
 
 
 def machine_cpu_s() -> tuple[float, float]:
-    """Seconds that all processors were busy, and that they were there, since the machine started."""
-    # cpu user nice system idle iowait irq softirq steal …: guests' time is in user's already.
+    """Return the busy time and the total time of all CPUs since boot, in seconds."""
+    # The fields are: cpu user nice system idle iowait irq softirq steal … Guest time is already included in user.
     ticks = [int(field) for field in Path("/proc/stat").read_text().split("\n", 1)[0].split()[1:9]]
     return (sum(ticks) - ticks[3] - ticks[4]) / TICKS_PER_S, sum(ticks) / TICKS_PER_S
 
@@ -79,7 +80,7 @@ def machine_cpu_s() -> tuple[float, float]:
 def _scheduled_s(pid: int, field: int) -> float:
     total_ns = 0
     for thread in Path(f"/proc/{pid}/task").iterdir():
-        with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
+        with suppress(FileNotFoundError, ProcessLookupError):  # the thread has just exited
             total_ns += int((thread / "schedstat").read_text().split()[field])
     return total_ns / 1e9
 

@@ -1,8 +1,12 @@
-"""Resumable uploads as Google documents them, before fake-gcs-server, which keeps to less.
+"""A proxy in front of fake-gcs-server that implements resumable uploads as Google documents them.
 
-There, asking for an upload's state ends it, and bytes that come twice are kept twice. So this proxy keeps the sessions
-itself and hands a finished object on; every other request it passes on as it is. It is strict: bytes that come again are
-left out, a gap or a chunk of an odd size is refused, and of a chunk that breaks off whole 256 KiB are kept.
+In fake-gcs-server, querying an upload's state ends the upload, and bytes that are sent twice are stored twice. This
+proxy therefore keeps the sessions itself, and forwards each finished object. All other requests pass through unchanged.
+The proxy is strict:
+
+* It ignores bytes that it has already received.
+* It rejects a gap, and a chunk of an invalid size.
+* Of an interrupted chunk, it keeps only whole units of 256 KiB.
 
 Source: "Perform resumable uploads", Google Cloud documentation.
 """
@@ -30,14 +34,14 @@ _HOP_BY_HOP = {"connection", "transfer-encoding", "keep-alive", "content-length"
 
 @dataclass
 class Session:
-    target: str  # of the request that hands the object on
+    target: str  # the target of the request that forwards the finished object
     name: str
     content: bytearray = field(default_factory=bytearray)
-    answer: tuple[int, bytes] | None = None  # once it is finished
+    answer: tuple[int, bytes] | None = None  # set when the upload is finished
 
 
 class ResumableProxy(ThreadingHTTPServer):
-    """`breaks` says of which chunks, counted from 0, how many bytes come before the connection breaks."""
+    """The proxy. `breaks` maps a chunk's number (from 0) to the bytes that arrive before the connection breaks."""
 
     daemon_threads = True
 
@@ -51,7 +55,7 @@ class ResumableProxy(ThreadingHTTPServer):
         self.aborted = 0
 
     def handle_error(self, *_: Any) -> None:
-        """Connections that break are what this is for."""
+        """Ignore errors, because this proxy breaks connections on purpose."""
 
     @property
     def endpoint(self) -> str:
@@ -81,11 +85,11 @@ def resumable_proxy(upstream: str) -> Iterator[ResumableProxy]:
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    wbufsize = -1  # a head and its body leave together
+    wbufsize = -1  # sends the head and the body together
     server: ResumableProxy
 
     def log_message(self, *_: Any) -> None:
-        """Nobody reads it."""
+        """Suppress the request log."""
 
     def do_GET(self) -> None:
         self._pass_on()
@@ -126,7 +130,7 @@ class _Handler(BaseHTTPRequestHandler):
         self._tell(session)
 
     def _take(self, session: Session, start: int, is_more_to_come: bool) -> bool:
-        """The chunk's bytes. Whether there is to be an answer."""
+        """Store a chunk's bytes, and return whether the caller should send a response."""
         chunk = self._body()
         if start > len(session.content) or (is_more_to_come and len(chunk) % UNIT_BYTES):
             self._answer(400, b'{"error": {"message": "not a chunk that follows"}}')

@@ -1,4 +1,4 @@
-"""The ways in which people hand a text to a program."""
+"""Provides text to a program in the ways that users do: as files in various encodings, or through a pipe."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ WAYS = (*ENCODED, "pipe")
 
 @contextmanager
 def saved_as(way: str, text: str, path: Path) -> Iterator[str]:
-    """Give a path with the text. That of a pipe is what a shell's `<(…)` gives."""
+    """Yield a path from which the text can be read. For a pipe, the path is like the one from a shell's `<(…)`."""
     if way != "pipe":
         path.write_bytes(ENCODED[way](text))
         yield str(path)

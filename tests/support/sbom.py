@@ -1,6 +1,8 @@
-"""A software bill of materials (CycloneDX 1.6, JSON) from a lock file: python -m tests.support.sbom requirements-image.lock.
+"""Generates a software bill of materials (CycloneDX 1.6, JSON) from a lock file.
 
-Lists what this Python gets of it, with the dependencies between the packages that `make lock` notes in comments.
+    python -m tests.support.sbom requirements-image.lock
+
+It lists the packages that apply to this Python. Their dependencies come from the comments that `make lock` writes.
 """
 
 from __future__ import annotations
@@ -15,11 +17,11 @@ from bleepstore.version import __version__
 from tests.support.locks import Pin, pins
 
 ROOT = f"pkg:pypi/bleepstore@{__version__}"
-PROJECT = "bleepstore (pyproject.toml)"  # how the comments call it
+PROJECT = "bleepstore (pyproject.toml)"  # the project's name in the lock file's comments
 
 
 def bill_of_materials(lock: str) -> dict[str, Any]:
-    """The document for a lock file's text."""
+    """Return the bill of materials for the text of a lock file."""
     packages = [pin for pin in pins(lock) if pin.applies]
     urls = {pin.name: _url(pin) for pin in packages}
     users = {name: _users(lock, name) for name in urls}
@@ -43,7 +45,7 @@ def _url(pin: Pin) -> str:
 
 
 def _users(lock: str, name: str) -> set[str]:
-    """Who needs a package, by the comments behind its pins: `# via flask`, or one a line."""
+    """Return the packages that need `name`, from the comments after its pins: `# via flask`, or one name per line."""
     blocks = re.findall(rf"^{re.escape(name)}==.*\n((?:[ #].*\n)*)", lock, re.MULTILINE)
     return {user for block in blocks for user in re.findall(r"^    #(?: via|  ) (\S.*)$", block, re.MULTILINE)}
 

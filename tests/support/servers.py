@@ -1,4 +1,4 @@
-"""The real server as a process of its own, for tests that speak HTTP to it."""
+"""Runs the real server as a separate process, for tests that use it over HTTP."""
 
 from __future__ import annotations
 
@@ -26,34 +26,36 @@ from tests.support.ports import free_port
 from tests.support.waiting import PATIENCE_S, attempts
 
 GUARD = ROOT / "tests" / "guard"
-STOP_TIMEOUT_S = 30 + PATIENCE_S  # a server gives its requests 30 s to end
-ENGINE_TIMEOUT_S = 280.0  # for an answer where the metadata are in a database: an archive takes a thousand commits
+STOP_TIMEOUT_S = 30 + PATIENCE_S  # a stopping server gives its requests 30 s to finish
+# The client's read timeout when the metadata is in a database, where an archive takes a thousand commits.
+ENGINE_TIMEOUT_S = 280.0
 ACCESS_KEY = "test-access-key"
 SECRET_KEY = "test-secret-key-0123456789"
-# All that a server has of the tests' environment. The last lets the whole suite run without the short way.
+# The only variables that a server inherits from the test environment. BLEEPSTORE_SERVER_SHORT_WAY lets the whole suite
+# run without the fast path.
 PASSED_ON = ("PATH", "HOME", "LANG", "TMPDIR", "PYTHONHASHSEED", long_timeouts.VARIABLE, "BLEEPSTORE_SERVER_SHORT_WAY")
 STORAGE_PREFIX = "BLEEPSTORE_STORAGE_"
 METADATA_PREFIX = "BLEEPSTORE_METADATA_"
-EMBEDDED_ENGINES = ("local", "memory", "rocksdb")  # only one process can use them
-# Further variables, of which each server gets a value of its own: a function's, of the server's name (tests/support/engines.py).
+EMBEDDED_ENGINES = ("local", "memory", "rocksdb")  # only one process can use these
+# Variables that differ for each server, as functions of the server's name (see tests/support/engines.py).
 OWN: dict[str, Callable[[str], str]] = {}
-# Tests of signatures send more wrong ones in a minute than any client.
+# Disables the failure rate limit, because signature tests send more bad signatures per minute than any real client.
 ANY_FAILURES = {"BLEEPSTORE_SERVER_LIMITS_ADDRESS_FAILURES_PER_MIN": "0"}
 
 
 class ServerDied(AssertionError):
-    """The server ended or never answered; the message ends with its log."""
+    """The server exited or never responded. The message ends with the server's log."""
 
 
 def with_own_place(chosen: Mapping[str, str], name: str) -> dict[str, str]:
-    """Variables that choose a back end or an engine, with a place in it for the server `name` alone."""
+    """Return the variables that select a backend or an engine, with a separate namespace for the server `name`."""
     own = {each: f"{name}/" for each in chosen if each.endswith("_PREFIX")}
     return {**chosen, **own, **{each: place(name) for each, place in OWN.items()}}
 
 
 @dataclass
 class RunningServer:
-    """One master with its workers. `args` are further flags, `environ` further variables; both survive a restart."""
+    """A master process and its workers. The extra flags in `args` and variables in `environ` survive a restart."""
 
     data_dir: Path
     args: Sequence[str] = ()
@@ -64,16 +66,16 @@ class RunningServer:
     access_key: str = ACCESS_KEY
     secret_key: str = SECRET_KEY
     scheme: str = "http"
-    module: str = "bleepstore"  # what is run; a mutant's has the same command line
+    module: str = "bleepstore"  # the module to run; a mutant's module accepts the same command line
     cwd: Path = ROOT
     process: subprocess.Popen[bytes] | None = None
-    scanned_bytes: int = 0  # of the log
-    started_s: float = 0.0  # from the start of the process to the first answer
+    scanned_bytes: int = 0  # how much of the log has been scanned for secrets
+    started_s: float = 0.0  # seconds from the start of the process to its first response
 
     def __post_init__(self) -> None:
         storage, metadata = os.environ.get(f"{STORAGE_PREFIX}BACKEND"), os.environ.get(f"{METADATA_PREFIX}ENGINE")
         if storage == "memory" or metadata in EMBEDDED_ENGINES:
-            self.workers = 1  # all that it can have
+            self.workers = 1  # these support only one worker
 
     @property
     def endpoint(self) -> str:
@@ -85,7 +87,7 @@ class RunningServer:
 
     @property
     def pid(self) -> int:
-        """The master's."""
+        """The process id of the master."""
         assert self.process is not None, "not started"
         return self.process.pid
 
@@ -103,13 +105,16 @@ class RunningServer:
         return kept | {"PYTHONPATH": f"{ROOT}:{ROOT}/app:{GUARD}"} | keys | dict(self.environ)
 
     def _storage(self) -> dict[str, str]:
-        """What chooses the run's back end and engine (tests/support/storages.py, engines.py), with a place of their own for these data."""
+        """Return the variables that select the test run's backend and engine, with a namespace for this server.
+
+        See tests/support/storages.py and engines.py.
+        """
         prefixes = (STORAGE_PREFIX, METADATA_PREFIX)
         chosen = {name: value for name, value in os.environ.items() if name.startswith(prefixes)}
         return with_own_place(chosen, hashlib.md5(str(self.data_dir).encode(), usedforsecurity=False).hexdigest())
 
     def start(self, *, wait: bool = True) -> RunningServer:
-        """Start, and wait for the first answer. A process group of its own, so that `kill9` reaches everybody in it."""
+        """Start the server in its own process group, so that `kill9` reaches every process, and wait for it."""
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
                 self.command(), cwd=self.cwd, env=self.environment(), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
@@ -134,12 +139,12 @@ class RunningServer:
         return self._answers() and len(self.worker_pids()) >= self.workers
 
     def worker_pids(self) -> list[int]:
-        """Children of the master that live."""
+        """Return the process ids of the master's living children."""
         path = f"/proc/{self.pid}/task/{self.pid}/children"
         return [int(pid) for pid in Path(path).read_text().split()]
 
     def kill9(self) -> None:
-        """SIGKILL to master and workers at once, as a power cut would end them."""
+        """Send SIGKILL to the master and the workers at once, as a power cut would stop them."""
         if self.process is not None:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self.process.pid, signal.SIGKILL)
@@ -148,7 +153,7 @@ class RunningServer:
             self._refuse_leaks()
 
     def terminate(self, timeout_s: float = STOP_TIMEOUT_S) -> int:
-        """SIGTERM to the master; its exit code."""
+        """Send SIGTERM to the master, and return its exit code."""
         assert self.process is not None, "not started"
         self.process.terminate()
         status = self.process.wait(timeout_s)
@@ -156,13 +161,13 @@ class RunningServer:
         return status
 
     def _refuse_leaks(self) -> None:
-        """S-14: no secret, signature or token in what was logged since the last look."""
+        """S-14: assert that no secret, signature or token was logged since the last scan."""
         if self.log_path.exists():
             found, self.scanned_bytes = leaks(self.log_path, secrets_in(self.environment()), self.scanned_bytes)
             assert not found, f"logged: {found}"
 
     def restart(self) -> RunningServer:
-        """kill -9, then a start on the same data and port."""
+        """Kill the server with SIGKILL, then start it on the same data and port."""
         self.kill9()
         return self.start()
 
@@ -170,7 +175,7 @@ class RunningServer:
         return self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
 
     def client(self, **options: Any) -> Any:
-        """A boto3 client of this server. `options` go to its Config; retries are off unless they say otherwise."""
+        """Return a boto3 client for this server. `options` go to its Config. Retries are off by default."""
         return boto_client(self.endpoint, self.access_key, self.secret_key, **options)
 
     def _answers(self) -> bool:
@@ -181,7 +186,7 @@ class RunningServer:
         )
         try:
             connection.request("GET", "/healthz")
-            return connection.getresponse().status > 0  # a refusal is an answer: health_check may be off
+            return connection.getresponse().status > 0  # an error also counts, because health_check may be off
         except (OSError, http.client.HTTPException):
             return False
         finally:
@@ -189,9 +194,10 @@ class RunningServer:
 
 
 def boto_client(endpoint: str, access_key: str, secret_key: str, **options: Any) -> Any:
-    """A boto3 S3 client by path style; `verify=` takes a certificate for TLS, `region=` what it signs for.
+    """Return a boto3 S3 client that uses path-style addressing.
 
-    `token=` is the token of temporary credentials.
+    `verify=` takes a certificate for TLS, `region=` the signing region, and `token=` the session token of temporary
+    credentials.
     """
     from botocore.config import Config
 
@@ -207,19 +213,19 @@ def boto_client(endpoint: str, access_key: str, secret_key: str, **options: Any)
         )  # fmt: skip
 
 
-_making_clients = threading.Lock()  # sessions are for one thread at a time, clients for any
+_making_clients = threading.Lock()  # boto3 sessions are not thread-safe, although clients are
 
 
 @cache
 def _boto_session() -> Any:
-    """One for all clients: a fresh one reads botocore's description of S3 again, which takes a tenth of a second."""
+    """Return the session that all clients share. A new one takes a tenth of a second to load botocore's S3 model."""
     import boto3
 
     return boto3.session.Session()
 
 
 def _wait_for_port(host: str, port: int) -> None:
-    """Orphans of a killed master end a moment after it."""
+    """Wait until nothing listens on the port. A killed master's workers exit a moment after it."""
     for _ in attempts(pause_s=0.01):
         with socket.socket() as probe:
             if probe.connect_ex((host, port)) != 0:

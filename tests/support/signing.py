@@ -1,6 +1,8 @@
-"""Signature Version 4 from the published description alone: what a test sends owes nothing to the code under test.
+"""An independent implementation of Signature Version 4, so that test requests do not depend on the code under test.
 
-A `Draft` is a request before it is signed; a test may spoil any part of it, before or after. `wire` is what goes out.
+A `Draft` is an unsigned request. A test can corrupt any part of it, before or after signing. `Signed.wire` returns the
+bytes to send.
+
 Source: "Authenticating Requests (AWS Signature Version 4)", AWS S3 API reference.
 """
 
@@ -32,7 +34,10 @@ class Keys:
 
 @dataclass
 class Draft:
-    """`target` is sent as it stands, `headers` in order. `payload_hash` None is the hash of the body."""
+    """An unsigned request.
+
+    `target` is sent unchanged, and `headers` are sent in order. If `payload_hash` is None, the body's hash is used.
+    """
 
     method: str
     target: str
@@ -43,9 +48,9 @@ class Draft:
     region: str = "us-east-1"
     service: str = "s3"
     moment_s: float = field(default_factory=time.time)
-    scope_date: str = ""  # the moment's
+    scope_date: str = ""  # defaults to the date of `moment_s`
     expires_s: int = EXPIRES_S
-    is_chunked: bool = False  # the body is sent without a length, as it stands
+    is_chunked: bool = False  # send the body unchanged, without a Content-Length
 
     @property
     def timestamp(self) -> str:
@@ -65,7 +70,7 @@ class Draft:
 
 @dataclass
 class Signed:
-    """A draft with its signature; `wire` gives the bytes. `headers` and `query` may be spoiled still."""
+    """A signed request. `wire` returns its bytes. A test can still corrupt `headers` and `query`."""
 
     method: str
     path: str
@@ -80,7 +85,7 @@ class Signed:
         return self.path + ("?" + "&".join(self.query) if self.query else "")
 
     def wire(self, body: bytes | None = None, *, length: int | None = None) -> bytes:
-        """The whole request. `length` is what Content-Length says, the body's unless given."""
+        """Return the whole request. `length` overrides Content-Length, which defaults to the body's length."""
         return self.head(length=length, body=body) + (self.body if body is None else body)
 
     def head(self, *, length: int | None = None, body: bytes | None = None) -> bytes:
@@ -96,7 +101,7 @@ class Signed:
 
 
 class Chain:
-    """Signs the chunks of one body, each with the signature before it."""
+    """Signs the chunks of one body. Each signature covers the previous one."""
 
     def __init__(self, key: bytes, timestamp: str, scope: str, seed: str) -> None:
         self._key, self._context, self._last = key, f"{timestamp}\n{scope}", seed
@@ -115,7 +120,7 @@ class Chain:
 
 
 def sign(draft: Draft, keys: Keys, *, unsigned: Iterable[str] = ()) -> Signed:
-    """By the Authorization header. Headers named in `unsigned` are sent and not signed."""
+    """Sign a request with the Authorization header. Headers named in `unsigned` are sent but not signed."""
     headers = [
         ("Host", draft.host), ("x-amz-date", draft.timestamp), ("x-amz-content-sha256", draft.declared_hash),
         *draft.headers,
@@ -132,7 +137,10 @@ def sign(draft: Draft, keys: Keys, *, unsigned: Iterable[str] = ()) -> Signed:
 
 
 def presign(draft: Draft, keys: Keys, *, unsigned: Iterable[str] = ()) -> Signed:
-    """By the query. The payload hash is UNSIGNED-PAYLOAD unless the draft has one, which then is a parameter."""
+    """Sign a request with query parameters.
+
+    The payload hash is UNSIGNED-PAYLOAD, unless the draft has a hash, which is then sent as a parameter.
+    """
     headers = [("Host", draft.host), *draft.headers]
     path, _, query = draft.target.partition("?")
     left_out = {name.lower() for name in unsigned}
@@ -157,7 +165,7 @@ Sign = Callable[..., Signed]
 
 
 def anonymous(draft: Draft) -> Signed:
-    """Without any signature; a payload hash that the draft has is sent."""
+    """Return the request without a signature. If the draft has a payload hash, it is sent."""
     headers = [("Host", draft.host), *draft.headers]
     if draft.payload_hash is not None:
         headers.append(("x-amz-content-sha256", draft.payload_hash))
@@ -173,9 +181,9 @@ def aws_chunked(
     signs_trailer: bool = False,
     like_minio_go: bool = False,
 ) -> bytes:
-    """A body in aws-chunked encoding, with chunk signatures where there is a chain.
+    """Encode a body as aws-chunked, with chunk signatures if `chain` is given.
 
-    With `like_minio_go` the trailers' lines end with LF, and an empty line follows the last one.
+    With `like_minio_go`, trailer lines end with LF, and an empty line follows the last one.
     """
     body = b""
     for piece in (*pieces, b""):

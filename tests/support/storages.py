@@ -1,7 +1,7 @@
-"""On which back end the servers of a test run keep their bytes: `BLEEPSTORE_TEST_STORAGE=gcp pytest tests/s3`.
+"""Selects the storage backend for the servers of a test run: `BLEEPSTORE_TEST_STORAGE=gcp pytest tests/s3`.
 
-Without the variable it is the default one. With it nothing is inline, so that every byte takes the way; a service is
-started once a session, and each server gets a prefix of its own in it.
+Without the variable, servers use the default backend. With it, inline storage is disabled, so that every byte goes
+through the backend. A storage service is started once per session, and each server gets its own prefix in it.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ Running = contextlib.AbstractContextManager[Environment]
 
 @contextlib.contextmanager
 def running(name: str, directory: Path) -> Iterator[Environment]:
-    """The variables that make a server keep its bytes on the back end `name`, which is there until the context ends."""
+    """Run the backend `name` until the context ends, and yield the environment variables that make a server use it."""
     with SERVICES[name](directory) as variables:
         yield {f"{STORAGE_PREFIX}{key}": value for key, value in {"INLINE_MAX_BYTES": "0", **variables}.items()}
 

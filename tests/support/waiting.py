@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TypeVar
 
-# For something that takes a moment on an idle machine. It ends a test that hangs, and is no bound on speed.
+# The timeout for something that takes a moment on an idle machine. It only ends a hanging test, and does not test
+# speed.
 PATIENCE_S = 60.0
 NEVER_S = 3_600  # a timeout that must not fire during a test
 POLL_S = 0.02
@@ -16,7 +17,7 @@ T = TypeVar("T")
 
 
 def wait_until(condition: Callable[[], T | None], what: str, timeout_s: float = PATIENCE_S) -> T:
-    """Return the first true value of `condition`. `what` completes the failure's message "gave up waiting for …"."""
+    """Return the first true value of `condition`. `what` completes the failure message "gave up waiting for …"."""
     for _ in attempts(timeout_s):
         if found := condition():
             return found
@@ -24,12 +25,12 @@ def wait_until(condition: Callable[[], T | None], what: str, timeout_s: float = 
 
 
 def eventually(condition: Callable[[], object], timeout_s: float = PATIENCE_S) -> bool:
-    """Return whether the condition comes to hold. Use it in an `assert`."""
+    """Return whether the condition becomes true within the timeout. Use it in an `assert`."""
     return any(condition() for _ in attempts(timeout_s))
 
 
 def attempts(timeout_s: float = PATIENCE_S, pause_s: float = POLL_S) -> Iterator[None]:
-    """Pace a polling loop. The last attempt begins after the deadline, so a stalled test still looks once more."""
+    """Pace a polling loop. The last attempt starts after the deadline, so a stalled test still checks once more."""
     until_s = time.monotonic() + timeout_s
     while True:
         is_late = time.monotonic() > until_s
@@ -40,16 +41,17 @@ def attempts(timeout_s: float = PATIENCE_S, pause_s: float = POLL_S) -> Iterator
 
 
 def let_pass(seconds: float) -> None:
-    """Let at least this much time pass: until something has expired, or to pace a load.
+    """Sleep for at least `seconds`, to let something expire or to pace a load.
 
-    The test must still pass if it is a minute more. Never use it to give another process time to do something.
+    The test must still pass if the sleep takes a minute longer. Never use this to give another process time to do
+    something.
     """
     time.sleep(seconds)
 
 
 @contextmanager
 def takes_at_least(seconds: float) -> Iterator[None]:
-    """Assert that a timeout does not fire early. Start its timer inside the block."""
+    """Assert that a timeout does not fire early. Start the timeout's timer inside the block."""
     began_s = time.monotonic()
     yield
     took_s = time.monotonic() - began_s
