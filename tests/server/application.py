@@ -1,6 +1,6 @@
-"""A WSGI application for the tests of the server process: each path provokes one behaviour of the wire.
+"""A WSGI application for testing the server process. Each path triggers one behaviour of the HTTP layer.
 
-Run as a program it is served: `python -m tests.server.application '{"port": 9123, "workers": 1, …}'`.
+To serve it, run `python -m tests.server.application '{"port": 9123, "workers": 1, …}'`.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ from bleepstore.s3.response import SentBody
 
 Start = Callable[..., Any]
 
-READY = "the worker is ready"  # logged once by each worker, when it handles signals
+READY = "the worker is ready"  # logged once by each worker, as soon as it handles signals
 
 noted: ContextVar[str | None] = ContextVar("noted", default=None)
 
 
 class Span:
-    """A body as the real application gives it: `span` for sendfile, iterable where there is none."""
+    """A file body like the real application's. The server uses `span` for sendfile, or iterates if it cannot."""
 
     def __init__(self, path: str, offset: int, length: int) -> None:
         self.span = FileSpan(os.open(path, os.O_RDONLY), offset, length)
@@ -56,7 +56,7 @@ def application(environ: dict[str, Any], start: Start) -> Iterable[bytes]:
 
 
 def facts(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """What reached the application, as JSON. The body is read to its end."""
+    """Read the whole body, and return everything that the application received as JSON."""
     wire = environ["bleepstore.body"]
     digest, pieces = hashlib.sha256(), []
     while piece := wire.receive(int(query.get("piece", 1 << 20))):
@@ -71,7 +71,10 @@ def facts(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Itera
 
 
 def take(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """The body taken in by threads, into a room of `room` bytes; `pieces` as they came. Not more than `enough` bytes."""
+    """Receive the body in pool threads, into a buffer of `room` bytes, and stop after `enough` bytes.
+
+    The response lists the size of each read in `pieces`.
+    """
     wire, enough = environ["bleepstore.body"], int(query.get("enough", 1 << 60))
     room, digest, threads = memoryview(bytearray(int(query.get("room", 1 << 20)))), hashlib.sha256(), set()
     pieces: list[int] = []
@@ -96,13 +99,13 @@ def answer(start: Start, value: object) -> list[bytes]:
 
 
 def deny(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """An answer that does not wait for the body."""
+    """Respond with 403 without reading the body."""
     start("403 Forbidden", [("Content-Type", "application/xml"), ("Content-Length", "6")])
     return [b"denied"]
 
 
 def read_input(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """The body through wsgi.input, as applications that know nothing of ours read it."""
+    """Read the body through wsgi.input, as an ordinary WSGI application does."""
     lines = environ["wsgi.input"].readlines()
     return answer(start, [line.decode() for line in lines])
 
@@ -114,7 +117,7 @@ def span(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterab
 
 
 def whole(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """`size` bytes that are here at once, numbered by eights, as an answer of ours."""
+    """Return an in-memory `S3Response` of `size` bytes, filled with consecutive eight-digit numbers."""
     size = int(query["size"])
     body = b"".join(b"%08d" % number for number in range(size // 8 + 1))[:size]
     sent = SentBody(S3Response(body=body, content_length=size), lambda _: None)
@@ -123,7 +126,10 @@ def whole(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Itera
 
 
 def pieces(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """`count` pieces of `size` bytes; `declared` is the Content-Length, "" for none; fails before piece `fail`."""
+    """Stream `count` chunks of `size` bytes, and raise before chunk number `fail`.
+
+    `declared` is the Content-Length, or "" to omit it.
+    """
     declared = query.get("declared", str(int(query["count"]) * int(query["size"])))
     start("200 OK", [("Content-Length", declared)] if declared else [])
 
@@ -137,7 +143,7 @@ def pieces(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iter
 
 
 def bare(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """A status with the headers and body that the query names, fitting or not."""
+    """Respond with the status, headers and body given in the query, even if they are inconsistent."""
     start(query["status"], [(name, value) for name, value in query.items() if name not in ("status", "body")])
     return [query.get("body", "").encode()]
 
@@ -159,21 +165,24 @@ def twice(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Itera
 
 
 def slow(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """Waits, and lets other requests go on."""
+    """Wait without blocking other requests."""
     _wait(environ, query, gevent.sleep)
     return answer(start, "slept")
 
 
 def stuck(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """Holds the hub, as nothing should."""
+    """Block the gevent hub, which real code must never do."""
     _wait(environ, query, time.sleep)  # noqa: TID251 - the fault that this view provokes
     return answer(start, "awake")
 
 
 def _wait(environ: dict[str, Any], query: dict[str, str], sleep: Callable[[float], object]) -> None:
-    """Wait for `seconds`, and then until the file `until` exists. A client can ask for 100 Continue to see it begin."""
+    """Wait for `seconds`, and then until the file `until` exists.
+
+    A client can send `Expect: 100-continue` to learn when the wait begins.
+    """
     environ["bleepstore.body"].receive(1)
-    # In slices: a signal that arrives just before a blocking sleep begins is handled only when that sleep ends.
+    # Sleep in short steps. A signal that arrives just before a blocking sleep is only handled when that sleep ends.
     whole_s, rest_s = divmod(float(query.get("seconds", 0)), 1)
     for _ in range(int(whole_s)):
         sleep(1)
@@ -187,7 +196,7 @@ def boom(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterab
 
 
 def process(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """What this worker is like inside."""
+    """Return details of this worker process: pid, switch interval, frozen objects, threads and monkey-patching."""
     import gc
 
     from gevent import monkey
@@ -199,12 +208,12 @@ def process(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Ite
 
 
 def turn(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """How often the loop has looked at its sockets so far."""
+    """Return the number of event loop iterations so far."""
     return answer(start, gevent.get_hub().loop.iteration)
 
 
 def own(environ: dict[str, Any], start: Start, query: dict[str, str]) -> Iterable[bytes]:
-    """What an earlier request has left in a variable that a request has for itself; then leaves its own there."""
+    """Set a context variable, and report any value that an earlier request leaked into it."""
     found = noted.get()
     noted.set(query["note"])
     gevent.sleep(float(query.get("seconds", 0)))

@@ -1,4 +1,4 @@
-"""Certificates for tests that speak TLS."""
+"""Certificates for TLS tests."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ LOOPBACK = x509.IPAddress(IPv4Address("127.0.0.1"))
 
 
 def self_signed(directory: Path, host: x509.GeneralName = LOCALHOST) -> Path:
-    """One file with a fresh key and its certificate for `host`, which is its own authority too."""
+    """Write a new key and a self-signed certificate for `host` to one file. The certificate is also its own CA."""
     key = ec.generate_private_key(ec.SECP256R1())
     name, now = x509.Name.from_rfc4514_string(f"CN={host.value}"), datetime.now(UTC)
     certificate = (

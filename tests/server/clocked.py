@@ -1,8 +1,8 @@
-"""The server with a clock that the test advances: `start_server(**clock.fields)`.
+"""Runs the server with a clock that the test controls: `start_server(**clock.fields)`.
 
-Request limits and the retries of identity providers see no time pass but what the test adds. The wall clock runs,
-and is ahead by what the test has added. The store's clock takes that for time that has passed, unless the test says that
-the wall clock was only set.
+For rate limits and identity provider retries, time only passes when the test advances it. The wall clock keeps running,
+offset by the time that the test has added. The store's clock treats that offset as elapsed time, unless the test uses
+`jump` to change only the wall clock.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from pathlib import Path
 from typing import Any
 
 VARIABLE = "TEST_CLOCK_FILE"
-TEN_MINUTES_S = 600  # a jump after which signatures are still valid: their time may differ by 15 minutes
+TEN_MINUTES_S = 600  # signatures survive a jump of this size, because they allow 15 minutes of skew
 
 
 class Clock:
-    """The seconds that the test has added, in a file that all workers read."""
+    """The time that the test has added, stored in a file that all workers read."""
 
     def __init__(self, folder: Path) -> None:
         self._path, self._added_s, self._lock = folder / "clock", 0.0, threading.Lock()
@@ -33,11 +33,11 @@ class Clock:
         return self.with_environ({})
 
     def with_environ(self, environ: dict[str, str]) -> dict[str, Any]:
-        """As `fields`, with further variables."""
+        """Return `fields` with additional environment variables."""
         return {"module": __name__, "environ": {VARIABLE: str(self._path), **environ}}
 
     def jump(self, seconds: float) -> None:
-        """Set the wall clock, although no time passes."""
+        """Change the wall clock without letting any time elapse."""
         self.advance(0, wrong_s=seconds)
 
     def advance(self, seconds: float, *, wrong_s: float = 0) -> None:
@@ -58,7 +58,7 @@ def main() -> int:
     def monotonic() -> float:
         return time.monotonic() + added_s()  # noqa: TID251 - the server's clock, not the test's
 
-    # Before the imports, which take these as default arguments.
+    # Patch before the imports, because modules bind these functions as default arguments.
     time.time_ns = lambda: wall_ns() + int(sum(map(float, path.read_bytes().split())) * 1e9)
     time.time = lambda: time.time_ns() / 1e9
 

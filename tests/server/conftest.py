@@ -1,6 +1,6 @@
-"""Servers that run the tests' own WSGI application under our worker, each with the limits a test asks for.
+"""Fixtures that run the test WSGI application under BleepStore's worker, with the limits that each test needs.
 
-No deadline of these servers ever passes, unless a test shortens it.
+No timeout of these servers ever expires unless a test shortens it.
 """
 
 from __future__ import annotations
@@ -26,20 +26,21 @@ DEADLINES = (
     "head_timeout_ms", "idle_timeout_ms", "body_stall_ms", "body_window_ms", "send_stall_ms", "linger_timeout_ms",
     "fresh_grace_ms", "evictable_after_ms",
 )  # fmt: skip
-SHORT_MS = 200  # for the one deadline that a test waits for
+SHORT_MS = 200  # for the one timeout that a test waits for
 SHORT_S = SHORT_MS / 1_000
 
-# A scenario wraps a step in this, so that a benchmark in tests/limits can pass a stopwatch.
+# A scenario wraps a step in this context manager, so that a benchmark in tests/limits can pass in a stopwatch.
 Timed = AbstractContextManager[object]
 UNTIMED: Timed = nullcontext()
 
 
 @dataclass
 class AppServer(RunningServer):
-    """Master and workers with the application of tests/server/application.py.
+    """A master and workers that serve tests/server/application.py.
 
-    `limits` are fields of WireLimits, and `settings` are gunicorn's. `constants` replace those of modules in
-    bleepstore.server: {"worker.HEARTBEAT_S": 5}. The application stores nothing, so `data_dir` only locates the log.
+    `limits` are fields of WireLimits, and `settings` are Gunicorn settings. `constants` override module constants in
+    bleepstore.server, for example {"worker.HEARTBEAT_S": 5}. The application stores nothing, so `data_dir` only
+    determines where the log is written.
     """
 
     shutdown_timeout_s: int = NEVER_S
@@ -65,7 +66,7 @@ class AppServer(RunningServer):
         return dict(os.environ)
 
     def is_ready(self) -> bool:
-        """Read it from the log, because a probe would be a connection that the test does not expect."""
+        """Check the log for readiness, because a probe would open a connection that the test does not expect."""
         return self.log().count(READY) >= (self.workers if self.shared else 1)
 
     def ask(self, data: bytes, method: str = "GET") -> Any:
@@ -80,19 +81,19 @@ class AppServer(RunningServer):
         return Wire(self.port)
 
     def catch_up(self) -> None:
-        """Return when the only worker has seen what was sent to it so far. Two answers take two turns of its loop."""
+        """Wait until the only worker has seen everything sent so far. Two responses take two event loop iterations."""
         with self.wire() as wire:
             for _ in range(2):
                 wire.send(get("/turn"))
                 wire.answer()
 
     def paused(self) -> AbstractContextManager[None]:
-        """Stop the only worker for the block. It then finds all that was sent in the meantime at once."""
+        """Pause the only worker during the block. On resuming, it finds everything that was sent meanwhile at once."""
         (pid,) = self.worker_pids()
         return paused(pid)
 
     def wait(self) -> int:
-        """Wait for the master to end, and return its exit code."""
+        """Wait for the master to exit, and return its exit code."""
         assert self.process is not None
         return self.process.wait(PATIENCE_S)
 
@@ -101,7 +102,7 @@ StartApp = Callable[..., AppServer]
 
 
 def state_of(pid: int) -> str:
-    """Return the kernel's letter for a process: "T" if it is stopped, "Z" for a zombie, "" if it is gone."""
+    """Return the kernel's state letter for a process: "T" if it is stopped, "Z" for a zombie, "" if it is gone."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
     except OSError:
@@ -110,7 +111,7 @@ def state_of(pid: int) -> str:
 
 @contextmanager
 def paused(*pids: int) -> Iterator[None]:
-    """Stop these processes for the block."""
+    """Pause these processes with SIGSTOP during the block."""
     try:
         for pid in pids:
             os.kill(pid, signal.SIGSTOP)
@@ -122,7 +123,7 @@ def paused(*pids: int) -> Iterator[None]:
 
 
 def connect_with(server: RunningServer, sent: bytes) -> Wire:
-    """Open a connection whose first bytes are there before a worker accepts it, so it cannot time out as silent."""
+    """Open a connection whose first bytes arrive before a worker accepts it, so that it cannot time out as silent."""
     with paused(*server.worker_pids()):
         wire = Wire(server.port)
         wire.send(sent)
@@ -130,12 +131,12 @@ def connect_with(server: RunningServer, sent: bytes) -> Wire:
 
 
 def announced(target: str, length: int = 0) -> bytes:
-    """Return the head of a request that gets 100 Continue as soon as the application has begun it."""
+    """Return a request head that gets 100 Continue as soon as the application starts to handle it."""
     return get(target, "Expect: 100-continue", f"Content-Length: {length}", method="PUT")
 
 
 def begin(wire: Wire, target: str, length: int = 0) -> Wire:
-    """Send the head of a request, and return the connection when the application has begun the request."""
+    """Send a request head, wait until the application starts to handle it, and return the connection."""
     wire.send(announced(target, length))
     assert wire.answer().status == 100
     return wire
@@ -143,7 +144,7 @@ def begin(wire: Wire, target: str, length: int = 0) -> Wire:
 
 @pytest.fixture
 def start_app(tmp_path: Path) -> Iterator[StartApp]:
-    """Start servers of one's own; all are killed when the test ends."""
+    """Yield a function that starts servers for this test alone. All are killed when the test ends."""
     running: list[AppServer] = []
 
     def start(**fields: Any) -> AppServer:
@@ -157,7 +158,7 @@ def start_app(tmp_path: Path) -> Iterator[StartApp]:
 
 @pytest.fixture(scope="session")
 def shared_app(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StartApp]:
-    """Like `start_app`, but all tests that give the same arguments get the same server. Leave it running."""
+    """Yield a function like `start_app`, but tests with the same arguments share a server and must not stop it."""
     running: dict[str, AppServer] = {}
 
     def share(**fields: Any) -> AppServer:
@@ -180,6 +181,6 @@ def app_server(shared_app: StartApp) -> AppServer:
 
 @pytest.fixture
 def opened() -> Iterator[ExitStack]:
-    """Closes connections when the test ends: `opened.enter_context(server.wire())`."""
+    """Yield an ExitStack that closes connections when the test ends: `opened.enter_context(server.wire())`."""
     with ExitStack() as stack:
         yield stack

@@ -1,4 +1,4 @@
-"""nginx as people put it before the server, as one process that a test starts: what it asked of the server, and how often."""
+"""Runs a single nginx process as a reverse proxy for the server, and reports which requests it forwarded."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.support.components import require_nginx
 from tests.support.ports import free_port
 from tests.support.waiting import attempts
 
-# {site} is what stands in a file of sites-enabled/.
+# {site} is the content of a file in sites-enabled/.
 _CONFIG = """
 daemon off;
 master_process off;
@@ -29,7 +29,7 @@ http {{
 }}
 """
 
-# As much as possible reaches the server as the client sent it, and connections to the server are kept and shared.
+# Forward requests with as few changes as possible, and reuse upstream connections across clients.
 _SHARING = """
     upstream server {{ server 127.0.0.1:{upstream}; keepalive 1; }}
     server {{
@@ -54,14 +54,17 @@ class Nginx:
     home: Path
 
     def asked(self) -> list[tuple[str, str]]:
-        """(target, request id of the server's answer) of each request that was passed on; "-" where it gave none of ours."""
+        """Return (target, the server's request id) for each forwarded request. The id is "-" if none was returned."""
         lines = (line.rsplit(" ", 2) for line in (self.home / "access.log").read_text().splitlines())
         return [(target, request_id) for target, upstream, request_id in lines if upstream != "-"]
 
 
 @contextlib.contextmanager
 def running_nginx(home: Path, upstream: int, *, buffers: bool) -> Iterator[Nginx]:
-    """`buffers`: it reads a request's whole body before it asks the server, and makes a length of chunks."""
+    """Run nginx in front of the server on port `upstream`.
+
+    With `buffers`, nginx reads the whole request body before forwarding it, and replaces chunked coding with a length.
+    """
     port = free_port()
     site = _SHARING.format(upstream=upstream, port=port, buffering="on" if buffers else "off")
     with serving_site(home, site, port) as nginx:
@@ -70,7 +73,7 @@ def running_nginx(home: Path, upstream: int, *, buffers: bool) -> Iterator[Nginx
 
 @contextlib.contextmanager
 def serving_site(home: Path, site: str, port: int) -> Iterator[Nginx]:
-    """nginx with a `server` block that listens on `port`."""
+    """Run nginx with `site`, a `server` block that listens on `port`."""
     program = require_nginx()
     home.mkdir()
     config = home / "nginx.conf"

@@ -1,6 +1,7 @@
-"""S-21: requests of which two parsers might make two different things. Behind each, or inside, stands one that must never be served.
+"""S-21: request smuggling cases that two parsers could read differently.
 
-What is refused as malformed is in test_framing.py; here are those that are right, or that proxies make right.
+Each case has a hidden request, in its body or after it, that must never be served. test_framing.py has the requests
+that are rejected as malformed. This module adds requests that are valid, or that proxies normalise into valid ones.
 """
 
 from __future__ import annotations
@@ -9,11 +10,11 @@ from collections.abc import Iterator
 
 from tests.server.test_framing import BROKEN_CHUNKS, CHUNKED, REFUSED
 
-BUCKET = "open"  # everybody may write to it
+BUCKET = "open"  # publicly writable
 
 
 def smuggled(name: str) -> bytes:
-    """The request that must not be served; its key says where it came from."""
+    """Return the hidden request, which must never be served. Its key identifies where it was hidden."""
     return b"GET /open/smuggled-%b HTTP/1.1\r\nHost: localhost\r\n\r\n" % name.replace(" ", "-").encode()
 
 
@@ -22,7 +23,7 @@ def request(method: bytes, *lines: bytes, body: bytes = b"") -> bytes:
 
 
 def ambiguous() -> Iterator[tuple[str, bytes]]:
-    """(name, bytes): where the hidden request is inside a body, what is sent is one whole request."""
+    """Yield (name, bytes) for each case. If the hidden request is inside a body, the bytes are a single request."""
     for name, (sent, _, _) in REFUSED.items():
         yield name, sent + smuggled("behind")
     for name, body in BROKEN_CHUNKS.items():
@@ -33,7 +34,7 @@ def ambiguous() -> Iterator[tuple[str, bytes]]:
 
 
 def _inside(method: bytes) -> Iterator[tuple[str, bytes]]:
-    """The hidden request is the body, or in it."""
+    """Yield requests whose body is or contains the hidden request."""
     hidden = smuggled("inside")
     named = method.decode()
     length = b"Content-Length: %d"
@@ -53,7 +54,10 @@ def _inside(method: bytes) -> Iterator[tuple[str, bytes]]:
 
 
 def _disguised() -> Iterator[tuple[str, bytes]]:
-    """Lengths and codings that one of two may overlook: the hidden request is inside for whoever sees the first."""
+    """Yield requests with a disguised length or coding that only one of two parsers may notice.
+
+    A parser that uses the plain Content-Length sees the hidden request as part of the body.
+    """
     hidden = smuggled("inside")
     length = b"Content-Length: %d" % len(hidden)
     ended = b"0\r\n\r\n" + hidden

@@ -1,4 +1,4 @@
-"""`server.admin_bind: auto`, as the image has it: administration from the same machine, which never stands in the way of S3."""
+"""Tests for `server.admin_bind: auto`, the image's setting: local-only administration that never blocks S3."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The audit log and trusted proxies, on a real server with two workers."""
+"""Tests for the audit log and trusted proxies, on a real server with two workers."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def audited(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]
 
 @pytest.fixture
 def path(audited: RunningServer) -> Path:
-    """The audit log, emptied. Each test waits for all its lines, so none arrives during the next test."""
+    """Empty the audit log and return its path. Each test waits for all its lines, so none leaks into the next test."""
     found = audited.data_dir.parent / "audit.log"
     found.write_bytes(b"")
     return found
@@ -82,7 +82,7 @@ def test_changes_of_identities_are_there_with_who_made_them_and_those_that_were_
     key = root.create_access_key(UserName="ann")["AccessKey"]
     with pytest.raises(ClientError, match="EntityAlreadyExists"):
         root.create_user(UserName="ann")
-    wait_for(path, 6)  # another worker may answer her, and its lines could overtake these
+    wait_for(path, 6)  # another worker may serve Ann, and its lines could overtake these
     ann = iam(audited, key["AccessKeyId"], key["SecretAccessKey"])
     with pytest.raises(ClientError, match="AccessDenied"):
         ann.delete_user(UserName="ann")
@@ -146,7 +146,7 @@ def test_the_log_says_who_is_behind_a_proxy_and_believes_no_other(audited: Runni
 def test_a_file_that_cannot_be_written_stops_no_request(tmp_path: Path) -> None:
     now_s = 100.0
     audit = AuditFile(str(tmp_path / "missing" / "audit.log"), monotonic=lambda: now_s)
-    # A handler of the test's own: what earlier tests have made of the loggers above is no matter here.
+    # Use a separate handler, so that it does not matter how earlier tests configured the parent loggers.
     kept, logger = BufferingHandler(100), logging.getLogger("bleepstore.observe")
     logger.addHandler(kept)
     try:

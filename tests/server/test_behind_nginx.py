@@ -1,6 +1,6 @@
-"""S-21 behind a proxy that shares its connections: what it takes for one request, the server takes for one.
+"""S-21 behind a proxy that reuses upstream connections: proxy and server agree on where each request ends.
 
-Seen to fail: with a server that reads a GET's body as its next request.
+The test is known to fail with a server that reads a GET's body as the next request.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ WAYS = {"short": "true", "long": "false"}
 
 @pytest.fixture(params=WAYS)
 def server(request: pytest.FixtureRequest, start_server: StartServer) -> RunningServer:
-    """One worker, so that all of nginx's connections lead to it."""
+    """Start a server with one worker, so that all of nginx's connections reach the same process."""
     environ = {"BLEEPSTORE_SERVER_SHORT_WAY": WAYS[request.param]}
     started = start_server("--server.log_format", "json", environ=environ)
     started.client().create_bucket(Bucket=BUCKET)
@@ -43,7 +43,7 @@ def nginx(request: pytest.FixtureRequest, server: RunningServer, tmp_path: Path)
 
 
 def test_server_and_proxy_never_disagree_on_where_a_request_ends(server: RunningServer, nginx: Nginx) -> None:
-    """S-21: each request that nginx passed on was served once, none besides, and a stranger behind gets his own answer."""
+    """S-21: each forwarded request is served once, nothing else is served, and the next client gets its own response."""
     for number, (name, sent) in enumerate(ambiguous()):
         stream_of(nginx.port, sent)
         answer = ask(nginx.port, get(f"/{BUCKET}/marker-{number}"))
@@ -52,7 +52,7 @@ def test_server_and_proxy_never_disagree_on_where_a_request_ends(server: Running
 
 
 def _unlike(server: RunningServer, nginx: Nginx) -> list[str]:
-    """Objects that were asked for otherwise than nginx did, or not by it at all."""
+    """Return a message for each object request that the server served but nginx did not forward in that form."""
     asked = {request_id: path_of(target) for target, request_id in nginx.asked() if request_id != "-"}
     given_up = Counter(path_of(target) for target, request_id in nginx.asked() if request_id == "-")
     found = []
@@ -61,7 +61,7 @@ def _unlike(server: RunningServer, nginx: Nginx) -> list[str]:
         if event.get("event") != "request.finished" or not event.get("key"):
             continue
         served, wanted = f"/{event['bucket']}/{event['key']}", asked.pop(event["request_id"], "")
-        if not wanted:  # nginx went away in the middle of a body that it found broken
+        if not wanted:  # nginx disconnected in the middle of a body that it found malformed
             given_up[served] -= 1
         if wanted not in ("", served) or given_up[served] < 0:
             found.append(f"{served} was served, {wanted or 'nothing'} was asked for")
@@ -69,6 +69,6 @@ def _unlike(server: RunningServer, nginx: Nginx) -> list[str]:
 
 
 def path_of(target: str) -> str:
-    """Decoded, of a target that may have an origin in front."""
+    """Return the decoded path of a request target, which may be an absolute URL."""
     path = target.partition("?")[0]
     return unquote(path if path.startswith("/") else "/" + path.split("/", 3)[-1])

@@ -1,4 +1,7 @@
-"""Request bodies: counted, decoded, timed; 100 Continue only when somebody reads (I10; R-08, R-09, R-19)."""
+"""Tests for request bodies: lengths, chunked coding, timeouts and 100 Continue (I10; R-08, R-09, R-19).
+
+The server sends 100 Continue only when the application reads the body.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ from tests.server.wire import get
 from tests.support.waiting import attempts, eventually, takes_at_least
 
 CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
-# A client that was held up for longer than the stall time can still send the rest, and then read its answer.
+# The large linger limit lets a client that exceeded the stall timeout still send the rest and read the response.
 SHORT_STALL = {"body_stall_ms": SHORT_MS, "linger_max_bytes": 1 << 30}
 SILENT_BODIES = ["Content-Length: 100", "Transfer-Encoding: chunked"]
 
@@ -117,7 +120,7 @@ def test_expectation_of_http_1_0_is_ignored(app_server: AppServer) -> None:
 
 
 def test_an_empty_body_is_continued_too(app_server: AppServer) -> None:
-    """botocore takes a final answer instead of 100 Continue, and then for its connection's next answers too."""
+    """If botocore gets a final response instead of 100 Continue, it reuses it for later responses on the connection."""
     with app_server.wire() as wire:
         for _ in range(2):
             wire.send(get("/x", "Expect: 100-continue", "Content-Length: 0", method="PUT"))
@@ -133,7 +136,7 @@ def test_an_empty_body_that_is_refused_closes(app_server: AppServer) -> None:
         assert wire.is_closed()
 
 
-# -- Answers without a read --------------------------------------------------------------------------------------
+# -- Responses without reading the body --------------------------------------------------------------------------
 
 
 def test_a_small_unread_body_keeps_the_connection(app_server: AppServer) -> None:
@@ -145,7 +148,7 @@ def test_a_small_unread_body_keeps_the_connection(app_server: AppServer) -> None
 
 
 def test_a_large_unread_body_is_not_drained(app_server: AppServer) -> None:
-    """The answer comes at once, and so does the end, long before the declared bytes."""
+    """The server responds at once, and closes the connection long before the declared bytes have been sent."""
     with app_server.wire() as wire:
         wire.send(get("/deny", "Content-Length: 5000000000", method="PUT"))
         answer = wire.answer()
@@ -173,7 +176,7 @@ def test_an_unread_chunked_body_ends_the_connection(app_server: AppServer) -> No
         assert wire.is_closed()
 
 
-# -- Clients that die or dawdle ----------------------------------------------------------------------------------
+# -- Clients that disconnect or are too slow ---------------------------------------------------------------------
 
 
 def framings(body: bytes) -> dict[str, bytes]:
@@ -185,7 +188,7 @@ def framings(body: bytes) -> dict[str, bytes]:
 
 @pytest.mark.parametrize("framing", ["sized", "chunked"])
 def test_a_body_cut_anywhere_is_incomplete(app_server: AppServer, framing: str) -> None:
-    """R-09: the application is told without a timeout, at every byte; a short body never passes as whole (I10)."""
+    """R-09: a cut at any byte is reported without a timeout. A short body never passes as complete (I10)."""
     cut_anywhere(app_server, framing)
 
 
@@ -200,7 +203,7 @@ def cut_anywhere(server: AppServer, framing: str, timed: Timed = UNTIMED) -> Non
 
 
 def test_aborting_clients_leave_nothing_behind(app_server: AppServer) -> None:
-    """R-08: 200 resets at random bytes, of uploads and downloads: no descriptor stays open."""
+    """R-08: 200 uploads and downloads are reset at random bytes, and no file descriptor stays open."""
     before, errors = app_server.get("/x").json["fds"], app_server.log().count("Traceback")
     dice = random.Random(8)
     upload = get("/x", method="PUT", body=bytes(300_000))
@@ -226,7 +229,7 @@ def test_a_silent_body_times_out(shared_app: StartApp, framing: str) -> None:
 
 
 def fall_silent(server: AppServer, sent: bytes) -> None:
-    """Send the beginning of a request, and wait for its timeout."""
+    """Send the start of a request, and check that it times out."""
     with server.wire() as wire:
         wire.send(sent)
         answer = wire.answer()
@@ -242,14 +245,14 @@ def test_200_unfinished_bodies_keep_nobody_waiting(app_server: AppServer, opened
 
 
 def test_200_dripping_bodies_are_cut_while_others_are_served(shared_app: StartApp) -> None:
-    """R-19, with a short window in place of half a minute: each sends in time, but too little."""
+    """R-19, with a short window instead of 30 seconds. No client stalls, but all are below the minimum rate."""
     server = shared_app(limits={"body_window_ms": SHORT_MS})
     with takes_at_least(SHORT_S):
         drip_bodies(server, "/x", 200)
 
 
 def drip_bodies(server: AppServer, path: str, count: int, timed: Timed = UNTIMED) -> None:
-    """Send bodies byte by byte until all have timed out. Another client makes a request after each round."""
+    """Send bodies byte by byte until all have timed out. Another client sends a request after each round."""
     with contextlib.ExitStack() as opened:
         left = [begin(opened.enter_context(server.wire()), path, 1_000_000) for _ in range(count)]
         for _ in attempts(pause_s=0.05):
@@ -267,7 +270,7 @@ def drip_bodies(server: AppServer, path: str, count: int, timed: Timed = UNTIMED
 
 
 def test_a_head_that_is_never_finished_times_out(shared_app: StartApp) -> None:
-    """Slow loris: a byte now and then does not prolong the deadline."""
+    """Slowloris: sending an occasional byte does not extend the deadline."""
     server = shared_app(limits={"head_timeout_ms": SHORT_MS})
     with takes_at_least(SHORT_S):
         drip_head(server)
@@ -285,7 +288,7 @@ def drip_head(server: AppServer) -> None:
 
 
 def test_a_new_connection_that_stays_silent_is_closed_without_a_word(shared_app: StartApp) -> None:
-    """The deadline of a first request does not apply to further ones."""
+    """The timeout for a connection's first request does not apply to later ones."""
     server = shared_app(limits={"head_timeout_ms": SHORT_MS})
     with connect_with(server, get("/x")) as kept:
         assert kept.answer().status == 200

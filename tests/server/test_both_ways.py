@@ -1,7 +1,7 @@
-"""A request is answered the same whichever way the server takes: every byte, the connection's end, log and counts.
+"""The fast path and the WSGI path must agree on response bytes, connection closing, log events and metrics.
 
-Seen to fail with each of these changes to the short way: a header left out, a connection kept that has to end, an event not
-written, a byte counted that was not sent, a client's address lost.
+The tests are known to fail for each of these faults in the fast path: a missing header, a connection that stays open
+when it must close, a missing log event, a byte that is counted but not sent, and a lost client address.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ STALL_TIMEOUT = "--server.limits.body_stall_timeout_s"
 FLAGS = (STALL_TIMEOUT, str(NEVER_S), "--server.domain", DOMAIN)
 PIPELINED = 12
 FUZZ_SEED = 20
-AGAIN = 3  # the first is noted, the second remembered, the third found
-ONE_BY_ONE = AGAIN + 2  # and from the fourth on the answer is repeated, where a request comes alone
+AGAIN = 3  # a request head is noted the first time, cached the second time, and a cache hit the third time
+ONE_BY_ONE = AGAIN + 2  # From the fourth time on, a request that is not pipelined gets a cached response.
 
 
 class Scenes:
-    """Seeds the first server, and keeps what requests need to know of it."""
+    """Seeds the first server, and keeps the upload id that the fuzzer's requests need."""
 
     def __init__(self) -> None:
         self.upload_id = ""
@@ -76,7 +76,7 @@ def test_both_ways_answer_the_same(ways: Ways, group: str) -> None:
 
 @pytest.mark.parametrize("group", ["reads", "writes", "callers"])
 def test_both_ways_answer_the_same_on_a_connection_that_takes_turns(ways: Ways, group: str) -> None:
-    """Requests of either way behind each other, more of them here than are answered."""
+    """Requests for both paths are pipelined, so the server has received more of them than it has served."""
     wires = [case.steps[0] for case in cases_of(group) if not case.ends]
     streams = [b"".join(wires[at : at + PIPELINED]) for at in range(0, len(wires), PIPELINED)]
     listing = b"GET /public?list-type=2 HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -115,7 +115,7 @@ def test_both_ways_answer_the_same_with_other_settings(tmp_path: Path, flags: tu
     "group", [each if each == "callers" else pytest.param(each, marks=pytest.mark.full) for each in GROUPS]
 )
 def test_both_ways_answer_what_comes_again_the_same(ways: Ways, group: str) -> None:
-    """Heads that come again are remembered, on the short way only."""
+    """Repeated request heads are cached, but only on the fast path."""
     check_repeated(ways, [case for case in cases_of(group) if len(case.steps) == 1 and not case.ends])
 
 
@@ -135,13 +135,13 @@ def check_repeated(ways: Ways, cases: list[Case]) -> None:
 
 
 def test_both_ways_refuse_the_same_heads(ways: Ways) -> None:
-    """S-21: and what stands behind them is answered by neither."""
+    """S-21: neither path serves the request that follows a rejected head."""
     check(ways.differences([Case(name, status, (sent + SMUGGLED,)) for name, (sent, status, _) in REFUSED.items()]))
     assert "smuggled" not in ways.short.log() + ways.long.log()
 
 
 def test_both_ways_find_the_same_end_of_a_request(ways: Ways) -> None:
-    """S-21: what is hidden in a body or behind a broken one is served by neither."""
+    """S-21: neither path serves a request that is hidden inside a body or after a malformed one."""
     found = [f"{name}: {difference}" for name, sent in ambiguous() if (difference := ways.streams_differ(sent))]
     check(found + ways.differences_in_log() + ways.differences_in_metrics())
     assert "smuggled" not in ways.short.log() + ways.long.log()
@@ -156,7 +156,7 @@ def test_both_ways_find_the_same_end_of_a_request(ways: Ways) -> None:
     ],
 )
 def test_both_ways_answer_the_same_to_anything(ways: Ways, scenes: Scenes, count: int) -> None:
-    """S-24, of both ways: 0 differences over requests changed before and after they were signed, each sent again and again."""
+    """S-24: both paths agree on requests that were mutated before and after signing, each sent several times."""
     found = []
     for attempt in Fuzzer(scenes.scene(), FUZZ_SEED).attempts(count):
         difference = ways.streams_differ(attempt.wire * AGAIN)

@@ -1,4 +1,4 @@
-"""`make compare` works: cases are measured in turn at our server and at another, and nothing is left behind."""
+"""Tests that `make compare` measures each case on BleepStore and on a peer, and cleans up afterwards."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ pytestmark = [pytest.mark.full, pytest.mark.timeout(1_800)]
 
 
 def command(peer: RunningServer, tmp_path: Path, *flags: str, secret_key: str = "") -> list[str]:
-    """A peer by URL and no other, whatever is installed."""
+    """Return the command line to compare with this peer only, ignoring any other installed servers."""
     named = f"other={peer.endpoint},{peer.access_key},{secret_key or peer.secret_key},{peer.pid}"
     places = ["--data-dir", str(tmp_path / "work"), "--output", str(tmp_path / "out" / "all.json")]
     return [sys.executable, "-m", "loadtests.compare", "--peers=", "--peer", named, "--rounds", "1", *places, *flags]
 
 
 def compared(peer: RunningServer, tmp_path: Path, *flags: str) -> Any:
-    """What was written as JSON, of a run that ends well."""
+    """Run a comparison that must succeed, and return its JSON output."""
     asked = command(peer, tmp_path, "--duration", "0.3", *flags)
     done = subprocess.run(asked, cwd=ROOT, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -97,7 +97,7 @@ def test_an_interrupted_comparison_leaves_no_process_and_no_data(
 
 
 def those_that_name(path: Path) -> list[str]:
-    """Command lines of processes that do: our server's, and the clients', which are forked."""
+    """Return the command lines that mention `path`. This finds the server and the forked clients."""
     lines = []
     for each in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):

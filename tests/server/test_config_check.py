@@ -35,7 +35,7 @@ def bleepstore(data: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.fixture(scope="module")
 def used(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The data of a server that had an encrypted object and a user."""
+    """Return the data directory of a stopped server that has an encrypted object and a user."""
     server = RunningServer(tmp_path_factory.mktemp("used") / "data", secret_key=SECRET, workers=1, environ=KEYS)
     try:
         s3 = server.start().client()
@@ -88,7 +88,7 @@ def file_for_objects(data: Path) -> list[str]:
 
 
 def unreadable_mark(data: Path) -> list[str]:
-    """This stands for any error of the system, such as missing rights, which root would not get."""
+    """Use a symlink loop to stand in for any OS error. A permission error would not occur for root."""
     mark = data / "objects" / "identity.json"
     mark.unlink()
     mark.symlink_to(mark)
@@ -147,7 +147,7 @@ def test_it_creates_no_store(tmp_path: Path) -> None:
 
 
 def test_it_records_no_master_key(data: Path) -> None:
-    """A key that was only tried must not keep the right one from being used under its name."""
+    """A key that was only used in a check must not prevent the correct key from being used under the same name."""
     for key in (bytes([1] * 32), bytes([2] * 32)):
         keys = f"{KEYS['BLEEPSTORE_ENCRYPTION_KEYS']},new:{base64.b64encode(key).decode()}"
         done = bleepstore(data, "config", "check", "--encryption.keys", keys)
@@ -167,7 +167,7 @@ def test_it_passes_beside_the_running_server(start_server: StartServer, engine: 
 
 
 def test_a_database_that_is_away_is_a_warning(tmp_path: Path) -> None:
-    """The server would wait for it."""
+    """It is not an error, because the server would wait for the database."""
     flags = ["--metadata.engine", "raft", "--metadata.raft.urls", f"http://127.0.0.1:{free_port()}"]
     done = bleepstore(tmp_path / "data", "config", "check", *flags)
     assert done.returncode == 0
@@ -175,7 +175,7 @@ def test_a_database_that_is_away_is_a_warning(tmp_path: Path) -> None:
 
 
 def refusal(data: Path, engine: str, url: str) -> str:
-    """Return why the check says that a server with this database would not start; empty if it has no complaint at all."""
+    """Return the check's reason why a server with this database would not start, or "" if it reports nothing."""
     done = bleepstore(data, "config", "check", "--metadata.engine", engine, f"--metadata.{engine}.url", url)
     assert done.returncode == (1 if done.stderr else 0), done.stderr
     return done.stderr

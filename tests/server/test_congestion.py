@@ -1,4 +1,4 @@
-"""Who is sent to without pauses: clients on this machine, and nobody else."""
+"""Tests that TCP pacing is disabled for clients on the same machine, and only for them."""
 
 from __future__ import annotations
 

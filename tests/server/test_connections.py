@@ -1,4 +1,4 @@
-"""How connections are spread over workers, given up, and served by greenlets that are used again and again."""
+"""Tests for balancing connections across workers, evicting idle connections, and reusing greenlets."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from tests.server.wire import Wire, get
 from tests.support.waiting import NEVER_S, PATIENCE_S, let_pass, wait_until
 
 CONNECTIONS = 16
-UNEVEN_MAX = 4  # a worker that the kernel lets wait for longer than the others do gets less than its share
+UNEVEN_MAX = 4  # a worker that the kernel schedules later than the others gets less than its share
 
 
 def wires_to(server: AppServer, count: int, opened: ExitStack) -> list[Wire]:
@@ -39,7 +39,7 @@ def pid_of(wire: Wire) -> int:
     return int(wire.answer().json["pid"])
 
 
-# -- Shares ------------------------------------------------------------------------------------------------------
+# -- Balancing ---------------------------------------------------------------------------------------------------
 
 
 def test_a_worker_is_ahead_while_another_holds_fewer() -> None:
@@ -80,9 +80,9 @@ def test_there_are_so_many_slots() -> None:
 
 
 def test_connections_are_spread_evenly_and_a_new_worker_catches_up(start_app: StartApp, opened: ExitStack) -> None:
-    """One listener wakes every worker; without shares the first one takes all.
+    """A shared listener wakes every worker. Without balancing, the first worker would accept every connection.
 
-    Here a worker that is ahead waits for the other without limit, so that the scheduler has no say.
+    In this test a worker that is ahead waits for the other indefinitely, so the result does not depend on scheduling.
     """
     server = start_app(workers=2, constants={"http.accept.YIELDS_MAX": NEVER_S * 1_000})
     held = spread(server, opened)
@@ -99,12 +99,12 @@ def spread(server: AppServer, opened: ExitStack) -> Counter[int]:
 
 
 def difference(held: Counter[int]) -> int:
-    """Return how many more connections one of two workers holds."""
+    """Return the difference between the connection counts of the two workers."""
     return max(held.values()) - (min(held.values()) if len(held) == 2 else 0)
 
 
 def replace_the_fullest(server: AppServer, held: Counter[int]) -> Counter[int]:
-    """Kill the worker that holds most, wait until its successor accepts, and return what the other one holds."""
+    """Kill the worker with the most connections, wait until its replacement accepts, and return the other's count."""
     before = server.worker_pids()
     dead = held.most_common(1)[0][0]
     os.kill(dead, signal.SIGKILL)
@@ -114,7 +114,7 @@ def replace_the_fullest(server: AppServer, held: Counter[int]) -> Counter[int]:
 
 
 def test_a_worker_that_stands_still_is_not_waited_for(shared_app: StartApp) -> None:
-    """It holds fewer than the other, and takes none."""
+    """The paused worker has fewer connections than the other, but accepts none."""
     connect_beside_a_paused_worker(shared_app(workers=2))
 
 
@@ -124,12 +124,12 @@ def connect_beside_a_paused_worker(server: AppServer) -> None:
         assert spread(server, opened) == {other: CONNECTIONS}
 
 
-# -- Giving up ---------------------------------------------------------------------------------------------------
+# -- Eviction ----------------------------------------------------------------------------------------------------
 
 
 def test_a_full_worker_gives_up_those_that_are_idle_for_longest(start_app: StartApp, opened: ExitStack) -> None:
     server = start_app(limits={"connections_max": 40, "evictable_after_ms": SHORT_MS})
-    wires = wires_to(server, 39, opened)  # with the fortieth, the worker may begin to make room
+    wires = wires_to(server, 39, opened)  # with the fortieth, the worker may start evicting
     for wire in wires:
         pid_of(wire)
     let_pass(SHORT_S)
@@ -153,10 +153,10 @@ def test_a_full_worker_keeps_those_that_were_served_just_now(start_app: StartApp
 
 @pytest.mark.parametrize("requests_served", [0, 1])
 def test_a_request_that_has_just_come_is_served_and_not_given_up(opened: ExitStack, requests_served: int) -> None:
-    """The time of two connections is over. On one of them a request has come that the loop has not seen yet."""
+    """Two connections have timed out, but one of them has a new request that the event loop has not seen yet."""
     service = Service(application, WireLimits())
     opened.enter_context(closing(service._idle_watch))
-    service._idle_watch.stop()  # the test says when the service looks at the time
+    service._idle_watch.stop()  # the test decides when the service checks for timeouts
     clients = []
     for _ in range(2):
         ours, theirs = map(opened.enter_context, gevent.socket.socketpair())
@@ -173,7 +173,7 @@ def test_a_request_that_has_just_come_is_served_and_not_given_up(opened: ExitSta
     assert service.is_empty.wait(PATIENCE_S)
 
 
-# -- Runners -----------------------------------------------------------------------------------------------------
+# -- The greenlet pool -------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
@@ -182,7 +182,7 @@ def runners() -> GreenletPool:
 
 
 def in_the_hub(*functions: Callable[[], object]) -> None:
-    """Call them as the loop does, one after the other, and wait until the last has returned."""
+    """Call the functions in order from an event loop callback, and wait until the last one has returned."""
     done = gevent.event.Event()
 
     def call() -> None:
@@ -231,7 +231,7 @@ def test_a_failure_is_the_loops_to_report_and_the_runner_serves_on(
 def test_a_runner_on_the_shelf_keeps_nothing(runners: GreenletPool) -> None:
     class Request:
         def serve(self) -> None:
-            """Nothing waits."""
+            """Return without waiting."""
 
     gone = []
 
@@ -248,14 +248,14 @@ def test_no_more_runners_are_kept_than_the_bound(runners: GreenletPool) -> None:
     free = gevent.event.Event()
     in_the_hub(*[partial(runners.run, free.wait)] * (IDLE_GREENLETS_MAX + 10))
     free.set()
-    in_the_hub()  # the loop wakes all runners first
+    in_the_hub()  # the loop wakes all pooled greenlets first
     assert len(runners._idle) == IDLE_GREENLETS_MAX
 
 
 @pytest.mark.parametrize("seconds", [0, 0.001])
 @pytest.mark.parametrize("fails", ["", "&fails"])
 def test_no_request_finds_what_another_has_left(app_server: AppServer, seconds: float, fails: str) -> None:
-    """Neither on its connection nor on others, whether the one before waited, ended well or failed."""
+    """No context leaks on the same or another connection, whether the earlier request waited, succeeded or failed."""
     for number in range(20):
         app_server.get(f"/own?note=first-{number}&seconds={seconds}{fails}")
     with app_server.wire() as wire:

@@ -1,4 +1,4 @@
-"""Where a server has its data: told at the start, and the same from whichever folder it and the commands are started."""
+"""The server logs where its data is, and that location does not depend on the working directory of any command."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from tests.support.nowhere import ADDRESS
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
-BODY = b"x" * 100_000  # too long for the metadata: it is a file
+BODY = b"x" * 100_000  # too large to be stored inline
 
 
 class FromFolder(RunningServer):
-    """Started in `folder`, and with `file` alone to say where data are."""
+    """A server that is started in `folder`, and takes its data locations only from the configuration file `file`."""
 
     folder: Path
     file: str = "conf/bleepstore.yaml"
@@ -38,7 +38,7 @@ class FromFolder(RunningServer):
         return kept | {"BLEEPSTORE_SERVER_WORKERS": str(self.workers)}
 
     def run(self, *arguments: str, folder: Path) -> subprocess.CompletedProcess[str]:
-        """A command from another folder."""
+        """Run a command with the same configuration file from another directory."""
         return subprocess.run(
             [sys.executable, "-m", "bleepstore", *arguments, "--config", os.path.join(self.folder, self.file)],
             cwd=folder, env=self.environment(), capture_output=True, text=True, timeout=PATIENCE_S,
@@ -59,14 +59,14 @@ def conf(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def away(tmp_path: Path) -> Path:
-    """Another folder to start something in, as "/" is for systemd and the home folder for cron. It stays empty."""
+    """Return an unrelated working directory, like "/" for systemd or the home directory for cron. It must stay empty."""
     (tmp_path / "away").mkdir()
     return tmp_path / "away"
 
 
 @pytest.fixture
 def start(tmp_path: Path, conf: Path) -> Iterator[Start]:
-    """Starts a server from a folder, with the text of its configuration file."""
+    """Yield a function that writes the configuration file and starts a server from a given directory."""
     started: list[FromFolder] = []
 
     def begin(folder: Path, text: str = "", kind: type[FromFolder] = FromFolder) -> FromFolder:
@@ -95,7 +95,7 @@ def read(server: FromFolder) -> bytes:
 
 @pytest.mark.full
 def test_a_server_has_the_same_data_from_every_folder(start: Start, conf: Path, away: Path) -> None:
-    """The file names the objects alone."""
+    """The configuration file sets only the location of the objects."""
     text = "storage: {local: {root_dir: objects}}"
     first = start(away, text)
     put(first)
@@ -133,7 +133,7 @@ def test_a_start_says_once_where_it_listens_and_where_data_are(start: Start, con
 def test_data_in_the_folder_where_it_is_started_are_still_served(
     start: Start, conf: Path, away: Path, tmp_path: Path
 ) -> None:
-    """Earlier versions had them there. The warning has the lines that make the folder unimportant."""
+    """Earlier releases kept data in the working directory. The warning gives the settings that fix its location."""
     (tmp_path / "old").mkdir()
     old = start(tmp_path / "old", f'metadata: {{sqlite: {{path: "{tmp_path}/old/data/metadata.db"}}}}\n'
                                   f'storage: {{local: {{root_dir: "{tmp_path}/old/data/objects"}}}}')  # fmt: skip
@@ -151,7 +151,7 @@ def test_data_in_the_folder_where_it_is_started_are_still_served(
 
 
 def test_a_bucket_is_moved_where_the_server_looks(start: Start, conf: Path, away: Path) -> None:
-    """The only copies must not go to a folder below the one where the command was run."""
+    """The only copies of the blobs must not end up under the command's working directory."""
     server = start(conf, "storage: {garbage_grace_s: 1, backends: {cold: {backend: local, local: {root_dir: ./cold}}}}")
     put(server)
     for command in (["move-bucket", "bucket", "cold"], ["sweep"]):
@@ -163,7 +163,7 @@ def test_a_bucket_is_moved_where_the_server_looks(start: Start, conf: Path, away
 
 
 class Gunicorn(FromFolder):
-    """`gunicorn --chdir FOLDER -c gunicorn.conf.py wsgi:app`, started elsewhere."""
+    """`gunicorn --chdir FOLDER -c gunicorn.conf.py wsgi:app`, started from another directory."""
 
     def command(self) -> list[str]:
         options = ["--chdir", str(self.folder), "-c", str(CONF), "wsgi:app"]
@@ -176,7 +176,7 @@ class Gunicorn(FromFolder):
 
 @pytest.mark.full
 def test_gunicorn_finds_data_in_the_folder_that_it_changes_to(start: Start, conf: Path, tmp_path: Path) -> None:
-    """It reads its configuration before it changes the folder, and the application behind that."""
+    """Gunicorn reads its configuration before it changes directory, and loads the application afterwards."""
     (tmp_path / "old" / "data" / "objects" / "blobs").mkdir(parents=True)
     (tmp_path / "old" / "data" / "metadata.db").touch()
     server = start(tmp_path / "old", kind=Gunicorn)
@@ -187,7 +187,10 @@ def test_gunicorn_finds_data_in_the_folder_that_it_changes_to(start: Start, conf
 
 
 def refusal(*arguments: str, folder: Path) -> str:
-    """What a start says as somebody who may not write everywhere. Root is one without two of its rights."""
+    """Start a server as a user who cannot write everywhere, and return its error message.
+
+    For root, this drops the two capabilities that override file permissions.
+    """
     command = [sys.executable, "-m", "bleepstore", "serve", *arguments]
     if os.geteuid() == 0:
         command = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", *command]
@@ -206,7 +209,7 @@ def take_away(path: Path) -> None:
 
 @pytest.mark.full
 def test_a_folder_that_may_not_be_written_is_named_with_what_to_do(conf: Path, tmp_path: Path) -> None:
-    """A configuration in /etc, and a server that is not root."""
+    """This models a configuration file in /etc and a server that does not run as root."""
     (conf / "bleepstore.yaml").write_text("")
     take_away(conf)
     said = refusal("--config", str(conf / "bleepstore.yaml"), folder=tmp_path)
@@ -218,7 +221,7 @@ def test_a_folder_that_may_not_be_written_is_named_with_what_to_do(conf: Path, t
 
 @pytest.mark.full
 def test_a_store_that_sudo_has_made_is_named_with_what_to_do(tmp_path: Path) -> None:
-    """`sudo bleepstore serve` once, and without it the next time."""
+    """This models running `sudo bleepstore serve` once, and then running it without sudo."""
     store = tmp_path / "store"
     store.mkdir()
     (store / ".lock").touch()

@@ -1,4 +1,4 @@
-"""Buckets that are there from the first answer on."""
+"""Tests for `server.default_buckets`: buckets that exist before the first request is served."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_where_nothing_outlives_the_process(start_server: StartServer) -> None:
 
 @pytest.mark.full
 def test_one_without_its_versioning_gets_it(start_server: StartServer) -> None:
-    """As a kill between the two leaves it, or an operator who changes his mind."""
+    """This happens after a kill between creating the bucket and enabling versioning, or when the setting changes."""
     server = start_server("--server.default_buckets", "photos")
     server.kill9()
     server.args = ("--server.default_buckets", "photos:versioned")
@@ -83,7 +83,7 @@ def test_access_for_everybody_comes_with_the_bucket(
     assert status_of(anyone.list_objects_v2) == reads
     assert status_of(anyone.put_object, Key="new", Body=b"") == writes
     assert status_of(anyone.put_bucket_versioning, VersioningConfiguration={"Status": "Enabled"}) == 403
-    # Whoever closes it has closed it for good.
+    # Once public access is removed, a restart does not restore it.
     s3.delete_bucket_policy(Bucket="site")
     server.restart()
     assert status_of(anyone.get_object, Key="index.html") == 403

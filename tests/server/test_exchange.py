@@ -1,4 +1,4 @@
-"""`bleepstore export` and `import` from outside: a store changes its engine, and files that are not as they should be."""
+"""End-to-end tests for `bleepstore export` and `import`: changing the metadata engine, and damaged files."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def iam_of(server: RunningServer) -> Any:
 @pytest.mark.parametrize("kind", [Postgres, Rqlite])
 @pytest.mark.full
 def test_a_store_changes_its_engine(start_server: StartServer, tmp_path: Path, kind: type[Database]) -> None:
-    """Objects, versions and users are there afterwards, and nothing is left that nobody knows."""
+    """Objects, versions and users survive the change, and no orphans are left."""
     old = start_server(data_dir=tmp_path / "old")
     s3 = old.client()
     s3.create_bucket(Bucket="photos")
@@ -78,7 +78,7 @@ def exported(source: RunningServer) -> bytes:
     source.client().create_bucket(Bucket="photos")
     source.client().put_object(Bucket="photos", Key="k\u00e9y", Body=b"small")
     file = source.data_dir.parent / "file"
-    run(source, "export", str(file))  # beside the running server
+    run(source, "export", str(file))  # while the server is running
     return file.read_bytes()
 
 

@@ -1,4 +1,4 @@
-"""What `bleepstore export` writes to, and what it refuses to overwrite."""
+"""Tests for the destinations that `bleepstore export` accepts, and the files that it refuses to overwrite."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.full
 
 
 def test_an_export_replaces_other_files_but_not_those_of_the_store(start_server: StartServer, tmp_path: Path) -> None:
-    """Seen to fail without `require_replaceable`."""
+    """The test is known to fail without `require_replaceable`."""
     server = start_server()
     server.client().create_bucket(Bucket="photos")
     server.kill9()
@@ -30,6 +30,6 @@ def test_an_export_replaces_other_files_but_not_those_of_the_store(start_server:
 
 
 def test_an_export_goes_into_a_pipe_that_has_a_name(start_server: StartServer) -> None:
-    """Shells give such a name to `>(gzip)`. Seen to fail when only `-` counts as a stream."""
+    """Shells pass such a path for `>(gzip)`. The test is known to fail if only `-` is treated as a stream."""
     lines = run(start_server(), "export", "/dev/fd/1").splitlines()
     assert json.loads(lines[-1]) == {"kind": "end", "lines": len(lines) - 1}

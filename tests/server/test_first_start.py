@@ -1,4 +1,4 @@
-"""What somebody sees who starts the server for the first time: where it is, and why it does not start."""
+"""Tests for what a first-time user sees: the start page, and the reasons why the server does not start."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ BROWSER = {"Accept": "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;
 
 
 def get(server: RunningServer, target: str, headers: dict[str, str]) -> tuple[int, str | None, bytes]:
-    """Status, Location and body."""
+    """Send a GET, and return the status, the Location header and the body."""
     connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request("GET", target, headers=headers)
@@ -35,7 +35,7 @@ def test_a_port_in_use_is_named_with_the_setting_that_changes_it(start_server: S
 
 
 def start_on_a_port_in_use(start_server: StartServer, option: str) -> tuple[int, str]:
-    """Return the port and the log, when the server has given up."""
+    """Start a server on a port that is in use, wait until it exits, and return the port and the log."""
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = other.getsockname()[1]
         server = start_server(option, str(port) if option == "--port" else f"127.0.0.1:{port}", wait=False)

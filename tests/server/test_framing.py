@@ -1,4 +1,4 @@
-"""What two HTTP implementations might read differently is refused, in S3's words (S-21, S-29; S-12)."""
+"""Requests that two HTTP implementations could read differently are rejected with S3 errors (S-21, S-29; S-12)."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def head(*lines: bytes) -> bytes:
 
 CHUNKED = b"Transfer-Encoding: chunked"
 
-# Name -> (what is sent, status, S3 code). Every one ends the connection: no byte behind it is read as a request.
+# Name -> (bytes sent, status, S3 code). Each case closes the connection, so nothing after it is read as a request.
 REFUSED = {
     # The request line
     "no request line": (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", 400, "BadRequest"),
@@ -119,7 +119,7 @@ REFUSED = {
     ),
 }  # fmt: skip
 
-# A head that is right over a body that is not: what the application learns, and what becomes of the connection.
+# Malformed chunked bodies, which are sent after a valid request head.
 BROKEN_CHUNKS = {
     "no size": b"\r\nabc\r\n0\r\n\r\n",
     "not hexadecimal": b"g\r\nabc\r\n0\r\n\r\n",
@@ -145,7 +145,7 @@ BROKEN_CHUNKS = {
 
 @pytest.mark.parametrize("name", REFUSED)
 def test_an_ambiguous_or_oversized_head_is_refused_and_ends_the_connection(app_server: AppServer, name: str) -> None:
-    """S-21, S-29: the refusal does not wait for more input, and whatever follows is never answered."""
+    """S-21, S-29: the rejection does not wait for more input, and anything that follows is never served."""
     assert_refused(app_server, name)
 
 
@@ -161,7 +161,7 @@ def assert_refused(server: AppServer, name: str) -> None:
 
 @pytest.mark.parametrize("name", BROKEN_CHUNKS)
 def test_broken_chunks_are_refused_and_end_the_connection(app_server: AppServer, name: str) -> None:
-    """S-21: nothing behind a broken body is read as a request."""
+    """S-21: nothing after a malformed body is read as a request."""
     with app_server.wire() as wire:
         wire.send(put(CHUNKED, body=BROKEN_CHUNKS[name]) + SMUGGLED)
         answer = wire.answer()
@@ -171,7 +171,7 @@ def test_broken_chunks_are_refused_and_end_the_connection(app_server: AppServer,
 
 
 def check_refusal(answer: Answer) -> None:
-    """The envelope of every answer that no application gave."""
+    """Check the headers and XML of an error response that the HTTP layer generates itself."""
     assert answer.header("content-type") == "application/xml"
     assert answer.header("connection") == "close"
     assert answer.header("server") == "BleepStore"
@@ -217,7 +217,7 @@ def test_one_empty_line_before_a_request_is_forgiven(app_server: AppServer) -> N
 
 
 def test_headers_reach_the_application_exactly(app_server: AppServer) -> None:
-    """Underscores, repeated names, case, order, bytes above 127 and inner blanks; WSGI's own view cannot be forged."""
+    """Underscores, repeats, case, order, bytes above 127 and inner spaces survive. The WSGI environ cannot be forged."""
     sent = [
         "x-amz-meta-my_key: one", "x-amz-meta-my-key: two", "X-Amz-Meta-Caf\xe9s:  a \t b ".replace("\xe9", "e"),
         "x-amz-meta-bytes: \xff\xfe", "x-repeated: 1", "X-Repeated: 2", "X_Forwarded_For: 6.6.6.6", "empty:",
@@ -236,7 +236,7 @@ def test_headers_reach_the_application_exactly(app_server: AppServer) -> None:
 
 
 def test_forwarding_headers_change_nothing(app_server: AppServer) -> None:
-    """S-12: neither the scheme, nor the peer, nor the script's name."""
+    """S-12: they change neither the scheme, the peer address nor the script name."""
     environ = app_server.get(
         "/x", "X-Forwarded-For: 6.6.6.6", "X-Forwarded-Proto: https", "X-Forwarded-Host: evil", "Forwarded: for=6.6.6.6",
         "Script-Name: /x", "Path-Info: /y", "Remote-User: root",
@@ -272,7 +272,7 @@ def test_a_1024_byte_key_with_a_presigned_query_and_token_fits(app_server: AppSe
 
 
 def test_200_headers_and_long_values_fit(app_server: AppServer) -> None:
-    """S-04: the bounds are where the documentation says."""
+    """S-04: the limits match the documentation."""
     assert app_server.get("/x", *["X: y"] * 199).status == 200
     assert app_server.get("/x", "X: " + "a" * 8_187).status == 200
 

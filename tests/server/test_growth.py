@@ -1,4 +1,4 @@
-"""`make growth` works: every axis is climbed, every question answered without errors, and nothing is left behind."""
+"""Tests that `make growth` scales along every axis, measures every operation without errors, and cleans up."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A real server with variables in its configuration, users in a list, and a pipe."""
+"""Tests a real server with variables in its configuration, a users file, and a configuration read from a pipe."""
 
 from __future__ import annotations
 

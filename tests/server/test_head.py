@@ -1,4 +1,4 @@
-"""The parser of request heads as a pure function: whatever comes, an S3 error or a head (S-23, S-24, S-29)."""
+"""Tests for the request head parser: any input gives either a parsed head or an S3 error (S-23, S-24, S-29)."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def test_a_good_head_is_read() -> None:
     assert head.headers[3] == ("x-amz-meta-my_key", "\xff")
 
 
-# Patterns that could backtrack would take very long for these. tests/limits measures what they cost.
+# A regular expression that backtracks would take very long on these inputs. tests/limits measures their cost.
 HOSTILE_SECTIONS = [
     b"X:" + b" " * 8_000 + b"\x01",
     (b"X: " + b"a\t" * 4_000 + b"\r\n") * 4 + b"\x01",

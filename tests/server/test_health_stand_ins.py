@@ -1,4 +1,4 @@
-"""The image's stand-ins for curl, wget and mc, with health checks as Compose files have them."""
+"""Tests the image's stand-ins for curl, wget and mc with health checks that are typical of Compose files."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ EACH = pytest.mark.parametrize(
 
 @pytest.fixture
 def check(tmp_path: Path) -> Check:
-    """Return the exit code of a shell's line, in which `port` takes the place of 9000."""
+    """Return a function that runs a shell command line, with `port` in place of 9000, and returns its exit code."""
     command = tmp_path / "bleepstore"
     command.write_text(f'#!/bin/sh\nexec {sys.executable} -m bleepstore "$@"\n')
     command.chmod(0o755)

@@ -1,4 +1,4 @@
-"""`bleepstore healthcheck` against real servers."""
+"""Tests for `bleepstore healthcheck` against real servers."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def test_it_speaks_tls_where_the_server_does(start_server: StartServer, tmp_path
 
 
 def test_no_other_command_does_without_credentials(tmp_path: Path) -> None:
-    """What lets this one pass must not let a server start that believes everybody."""
+    """The exemption that lets `healthcheck` run without credentials must not let an unprotected server start."""
     for command in ("serve", "fsck", "sweep"):
         done = subprocess.run(
             [sys.executable, "-m", "bleepstore", command, "--host", "0.0.0.0", "--data-dir", str(tmp_path)],

@@ -1,4 +1,4 @@
-"""`bleepstore import` from outside: what it reads from, and what an unfinished one keeps from happening."""
+"""End-to-end tests for `bleepstore import`: its input sources, and the operations that an unfinished import blocks."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def begin_an_import(metadata: MetadataStore) -> None:
     ],
 )
 def test_an_export_can_come_through_a_pipe(tmp_path: Path, path: str, data: bytes) -> None:
-    """Seen to fail when the pipe is not copied to a file."""
+    """The test is known to fail if the pipe is not copied to a file."""
     target = RunningServer(tmp_path / "data")
     done = subprocess.run(
         [sys.executable, "-m", "bleepstore", "import", "--data-dir", str(target.data_dir), path],
@@ -61,7 +61,7 @@ def test_a_file_that_is_cut_anywhere_is_refused(tmp_path: Path, data: bytes) -> 
 
 
 def test_a_sweep_that_is_running_deletes_nothing_until_the_import_is_finished() -> None:
-    """Seen to fail when `Permission` does not ask."""
+    """The test is known to fail if `DeleteGuard` does not check for a running import."""
     world = World()
     sweeper = Sweeper(world.store, "test")
     sweeper.run_once()
@@ -79,7 +79,7 @@ def test_a_sweep_that_is_running_deletes_nothing_until_the_import_is_finished() 
 
 @pytest.mark.full
 def test_half_an_import_is_not_served_exported_or_backed_up(start_server: StartServer, tmp_path: Path) -> None:
-    """Seen to fail without the check at the start."""
+    """The test is known to fail without the check at start-up."""
     server = start_server()
     server.kill9()
     metadata = SqliteStore(str(server.data_dir / "metadata.db"))

@@ -1,4 +1,4 @@
-"""What the operator is told when an import cannot bring everything back."""
+"""Tests for the messages that the operator gets when an import cannot restore everything."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ from tests.support.servers import RunningServer
 def test_a_bucket_whose_bytes_were_swept_is_refused_before_the_import_begins(
     start_server: StartServer, tmp_path: Path
 ) -> None:
-    """Seen to fail when only `--replace` looks for the bytes: the import could not end, and no server started."""
+    """The test is known to fail if only `--replace` checks for the blobs.
+
+    The import then cannot finish, and no server can start.
+    """
     server = start_server("--storage.inline_max_bytes", "0")
     s3, file = server.client(), tmp_path / "file"
     s3.create_bucket(Bucket="photos")
@@ -37,7 +40,7 @@ def test_a_bucket_whose_bytes_were_swept_is_refused_before_the_import_begins(
     server.kill9()
     metadata = SqliteStore(str(server.data_dir / "metadata.db"))
     metadata.open()
-    try:  # as with a storage that cannot be asked beforehand
+    try:  # as with a backend that cannot be checked beforehand
         with pytest.raises(ImportRefused, match="this store has deleted.*--abandon"):
             load(metadata, file.read_text().splitlines(keepends=True))
     finally:
@@ -46,7 +49,7 @@ def test_a_bucket_whose_bytes_were_swept_is_refused_before_the_import_begins(
 
 @pytest.mark.full
 def test_giving_up_names_the_bucket_that_may_be_incomplete(tmp_path: Path) -> None:
-    """Seen to fail when `--abandon` does not read the note."""
+    """The test is known to fail if `--abandon` does not read the import's system property."""
     server = RunningServer(tmp_path / "data")
     server.data_dir.mkdir(exist_ok=True)
     metadata = SqliteStore(str(server.data_dir / "metadata.db"))

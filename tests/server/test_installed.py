@@ -1,4 +1,4 @@
-"""The installed command, in folders that hold anything, and with packages of others."""
+"""Tests for the installed command, in directories with conflicting module names and with third-party packages."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.nowhere import NO_IDENTITY, NO_WAY_OUT
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
-# Names of our own modules, of modules that Python's library has, and of packages that the server needs.
+# Names of BleepStore's own modules, of standard library modules, and of the server's dependencies.
 NAMES = (
     "app.py",
     "bleepstore.py",
@@ -66,7 +66,7 @@ def test_every_command_works_in_a_folder_of_any_project(site: Path, crowded: Pat
         s3 = server.start().client()
         s3.create_bucket(Bucket="bucket")
         s3.put_object(Bucket="bucket", Key="k", Body=bytes(100_000))
-        server.restart()  # with a recovery
+        server.restart()  # includes crash recovery
         where = ["--data-dir", str(server.data_dir)]
         address = ["--port", str(server.port)]
         for arguments in (

@@ -1,4 +1,4 @@
-"""Bodies that threads take in: the same bytes, deadlines and connections as bodies that the hub receives."""
+"""Bodies received in pool threads behave like those received on the gevent hub: bytes, timeouts and connections."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_chunked_body_arrives_whole(app_server: AppServer) -> None:
 
 
 def test_requests_behind_a_large_body_are_answered(app_server: AppServer) -> None:
-    """Sent in one go, and once more behind an answer: what rouses the server is one byte again."""
+    """Requests follow the body both pipelined and after a response. A single byte must wake the server again."""
     put = get("/take", method="PUT", body=BODY)
     with app_server.wire() as wire:
         wire.send(put + get("/y") + put)
@@ -66,7 +66,7 @@ def test_requests_behind_a_large_body_are_answered(app_server: AppServer) -> Non
 
 
 def test_a_request_behind_a_body_that_was_not_read_to_its_end_is_answered(app_server: AppServer) -> None:
-    """The rest is here and dropped, and what rouses the server is one byte again."""
+    """The rest of the body has arrived and is discarded. Afterwards a single byte must wake the server again."""
     body = BODY[:100_000]
     with app_server.wire() as wire:
         begin(wire, "/take?enough=1&room=65536", len(body))
@@ -80,7 +80,7 @@ def test_a_request_behind_a_body_that_was_not_read_to_its_end_is_answered(app_se
 
 
 def test_pieces_with_pauses_between_them_arrive(app_server: AppServer) -> None:
-    """Fewer bytes than rouse a thread, and the last ones alone."""
+    """Some chunks are too small to wake a thread, and the last bytes arrive on their own."""
     with app_server.wire() as wire:
         wire.send(get("/take", "Content-Length: 400100", method="PUT"))
         for count in (1, 99_999, 300_000, 99, 1):
@@ -115,7 +115,7 @@ def test_a_silent_body_times_out(shared_app: StartApp, sent: int) -> None:
 
 
 def test_a_dripping_body_is_cut(shared_app: StartApp) -> None:
-    """Never silent for long, and far below the rate that is asked."""
+    """The client never stalls for long, but stays far below the minimum rate."""
     drip_bodies(shared_app(limits={"body_window_ms": SHORT_MS}), "/take", 1)
 
 
@@ -131,7 +131,7 @@ def body_in_process(framing: bytes) -> Iterator[tuple[BodyWire, socket.socket]]:
 
 @pytest.mark.parametrize("reader", ["hub", "thread"])
 def test_a_steady_body_outlives_every_window(monkeypatch: pytest.MonkeyPatch, reader: str) -> None:
-    """The server asks for a rate and not for an end. Each wait takes a tenth of a window on this clock."""
+    """The server enforces a minimum rate, not a total time. On this fake clock, each wait takes a tenth of a window."""
     monkeypatch.setattr(receiver, "monotonic", itertools.count(0, WireLimits().body_window_ms / 10_000).__next__)
     with body_in_process(b"Content-Length: 1000000") as (wire, client):
 
@@ -142,11 +142,11 @@ def test_a_steady_body_outlives_every_window(monkeypatch: pytest.MonkeyPatch, re
 
         pass_on(25, 4_000)
         with pytest.raises(RequestTimeout):
-            pass_on(25, 2_000)  # below the rate
+            pass_on(25, 2_000)  # below the minimum rate
 
 
 def test_clients_that_pause_hold_no_thread(app_server: AppServer) -> None:
-    """Three times as many as there are threads, each in the middle of a body that it began fast."""
+    """There are three times as many clients as threads. Each starts its body quickly and then pauses."""
     upload_beside_paused_clients(app_server)
 
 
@@ -165,7 +165,7 @@ def upload_beside_paused_clients(server: AppServer, timed: Timed = UNTIMED) -> N
 
 
 def test_a_fast_body_leaves_turns_to_others(app_server: AppServer) -> None:
-    """The hub answers while a thread takes in a body as fast as it comes."""
+    """The hub keeps serving requests while a thread receives a body at full speed."""
     ask_during_a_fast_body(app_server)
 
 
@@ -201,7 +201,10 @@ def assert_left_in_the_kernel(server: AppServer, sent: int, left: int) -> None:
 
 
 def waiting_bytes(port: int, peer_port: int) -> int | None:
-    """What the kernel holds for the server's end of a connection; None if the table changed and the line was missed."""
+    """Return the number of unread bytes on the server's end of a connection.
+
+    Return None if the line was missed because the kernel's table changed during the read.
+    """
     for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
         _, local, remote, _, queues, *_ = line.split()
         if (int(local[-4:], 16), int(remote[-4:], 16)) == (port, peer_port):
@@ -210,12 +213,12 @@ def waiting_bytes(port: int, peer_port: int) -> int | None:
 
 
 class Memory(bytearray):
-    """Bytes of which one can ask whether they are there still."""
+    """A bytearray that supports weak references, so that a test can check whether it was freed."""
 
 
 @pytest.mark.parametrize("length", [b"Content-Length: 10", b"Transfer-Encoding: chunked"])
 def test_the_memory_of_a_body_that_failed_is_free_at_once(length: bytes) -> None:
-    """A megabyte each: what only the collector of cycles finds adds up."""
+    """Each buffer is a megabyte, so memory adds up quickly if only the cycle collector can free it."""
     with body_in_process(length) as (wire, theirs):
         theirs.sendall(b"bad\r\n")
         theirs.shutdown(socket.SHUT_WR)

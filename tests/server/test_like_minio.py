@@ -1,4 +1,4 @@
-"""`bleepstore server`, started with MinIO's words, seen by clients that think that it is one."""
+"""Tests for `bleepstore server` with MinIO's arguments and variables, used by clients that expect MinIO."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ def test_folders_made_before_the_start_are_buckets(like_minio: LikeMinio) -> Non
 
 
 def test_the_admin_api_is_answered(like_minio: LikeMinio) -> None:
-    """As `mc admin` asks: signed for no region, which this server takes for S3 as any other."""
+    """The request is signed with an empty region, as `mc admin` does. This server accepts any region."""
     url = f"{like_minio.endpoint}/minio/admin/v3/info"
     request = AWSRequest("GET", url, headers={"x-amz-content-sha256": hashlib.sha256(b"").hexdigest()})
     SigV4Auth(Credentials(like_minio.access_key, like_minio.secret_key), "s3", "").add_auth(request)
@@ -128,7 +128,7 @@ def test_a_bucket_may_be_called_minio_all_the_same(like_minio: LikeMinio) -> Non
 
 
 def test_minios_own_credentials_are_refused_like_ours(tmp_path: Path) -> None:
-    """No MINIO_ROOT_PASSWORD: MinIO would take minioadmin, which everybody knows."""
+    """Without MINIO_ROOT_PASSWORD, MinIO would use the well-known default "minioadmin"."""
     done = subprocess.run(
         [sys.executable, "-m", "bleepstore", "server", str(tmp_path)],
         env={"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "app")},

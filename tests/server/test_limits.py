@@ -1,4 +1,4 @@
-"""Limits of requests, on real servers with two workers. Most tests hold the clock, so their counts are exact."""
+"""Tests for rate limits on real servers with two workers. Most tests freeze the clock, so their counts are exact."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def whole_limits(clock: Clock) -> None:
 
 @pytest.fixture(scope="module")
 def ask(limited: RunningServer) -> Iterator[Ask]:
-    """Send requests to the workers in turn. One at a time, because workers count without a lock."""
+    """Yield a function that alternates requests between the workers, one at a time, as they count without a lock."""
     first, second = limited.worker_pids()
     with wire_to(limited, first) as one, wire_to(limited, second) as other:
 
@@ -80,7 +80,7 @@ def ask(limited: RunningServer) -> Iterator[Ask]:
 def wire_to(server: RunningServer, worker_pid: int) -> Wire:
     """Return a connection that this worker has accepted.
 
-    All workers must have finished their start, because one that is starting may hold a lock.
+    All workers must have finished starting, because a starting worker may hold a lock.
     """
     with paused(*(pid for pid in server.worker_pids() if pid != worker_pid)):
         wire = Wire(server.port)
@@ -105,7 +105,7 @@ def metric(server: RunningServer, name: str) -> float:
 
 
 def test_an_address_has_its_limit_for_all_workers_together(limited: RunningServer, ask: Ask, clock: Clock) -> None:
-    """A burst of one second, and then the rate."""
+    """The limit allows a burst of one second's worth of requests, and then the configured rate."""
     refusals, request = 'limited_requests_total{limit="address"}', read(ANN, "203.0.113.1")
     before = metric(limited, refusals)
     answers = ask([request] * 60)
@@ -127,7 +127,8 @@ def test_a_user_has_his_limit_wherever_he_comes_from(ask: Ask) -> None:
     addresses = [f"203.0.113.{number}" for number in range(1, 51)]
     assert statuses(ask([read(ANN, each) for each in addresses])) == [200] * USER_PER_S + [503] * 20
     assert statuses(ask([read(BOB, addresses[0])] * 5)) == [200] * 5
-    assert statuses(ask([read(None, each) for each in addresses])) == [403] * 50  # anonymous callers are no user
+    # The per-user limit does not apply to anonymous callers.
+    assert statuses(ask([read(None, each) for each in addresses])) == [403] * 50
 
 
 def test_answers_from_memory_count_once_like_others(limited: RunningServer, ask: Ask, clock: Clock) -> None:
@@ -165,7 +166,7 @@ def test_other_apis_are_limited_in_their_own_words(limited: RunningServer, ask: 
 
 @pytest.mark.full
 def test_boto3_gets_all_its_work_done(limited: RunningServer, clock: Clock) -> None:
-    """With the retries that AWS recommends. Each refusal lets a second pass, so seven are enough for all requests."""
+    """The client retries as AWS recommends. Each rejection advances the clock a second, so seven cover all requests."""
     patient = boto_client(
         limited.endpoint, ANN.access_key, ANN.secret_key, retries={"mode": "standard", "total_max_attempts": 10}
     )
@@ -192,7 +193,7 @@ def test_without_limits_nobody_is_refused(server: RunningServer) -> None:
 
 
 def burst(server: RunningServer) -> set[int]:
-    """Return the statuses of 50 requests that are sent without waiting for their answers."""
+    """Return the statuses of 50 requests that are sent without waiting for their responses."""
     request = read(Keys(server.access_key, server.secret_key), "203.0.113.5")
     return set(statuses(exchange(server.port, [("GET", request)] * 50)))
 

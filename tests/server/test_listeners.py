@@ -1,4 +1,4 @@
-"""A port of its own for the service's paths: what is answered where, and that it lives and ends with the workers."""
+"""Tests for the separate metrics port: which paths each port serves, and how it follows the workers' lifetime."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def shared_port() -> int:
 
 @pytest.fixture(scope="module")
 def guarded_port() -> int:
-    """The metrics port of the shared server with a token. That server gets no S3 request."""
+    """The metrics port of the shared server with a token. That server receives no S3 requests."""
     return free_port()
 
 
@@ -115,7 +115,7 @@ def test_the_s3_port_has_no_metrics_then_but_its_buckets(start_server: StartServ
 
 
 def test_a_connection_remembers_nothing_of_the_other_port(shared_server: StartServer, shared_port: int) -> None:
-    """The short way answers a head that it has seen before without another look: never here."""
+    """The fast path serves a cached request head without routing it again. That must never happen on the metrics port."""
     server = start(shared_server, shared_port)
     server.client().create_bucket(Bucket="albums")
     server.client().put_object(Bucket="albums", Key="k", Body=b"secret", ACL="public-read")
@@ -131,7 +131,7 @@ def test_a_connection_remembers_nothing_of_the_other_port(shared_server: StartSe
 
 
 def received(sock: socket.socket) -> bytes:
-    """One small answer."""
+    """Read one small response from the socket."""
     sock.settimeout(PATIENCE_S)
     found = b""
     while b"\r\n\r\n" not in found:
@@ -179,7 +179,8 @@ def test_full_of_s3_clients_a_worker_still_answers_the_metrics_port(
     with paused(*server.worker_pids()):
         clients = [opened.enter_context(socket.create_connection(("127.0.0.1", server.port))) for _ in range(4)]
         for client in clients:
-            # The first request shows that the connection is accepted. The second never ends, so it is never idle.
+            # The first request proves that the connection was accepted. The second never ends, so the connection is
+            # never idle.
             client.sendall(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\nGET /x HTTP/1.1\r\n")
     for client in clients:
         assert b" 200 " in received(client)
@@ -255,7 +256,7 @@ def test_the_token_may_be_in_a_file(start_server: StartServer, port: int, tmp_pa
 
 
 class Configured(PlainGunicorn):
-    """With data on the disk, and the file beside them."""
+    """A server with its data on disk and a configuration file next to the data directory."""
 
     @property
     def file(self) -> Path:
@@ -269,7 +270,7 @@ class Configured(PlainGunicorn):
         return kept | workers | {"BLEEPSTORE_DATA_DIR": str(self.data_dir), "BLEEPSTORE_CONFIG": str(self.file)}
 
     def reload(self) -> None:
-        """With whatever the file says now."""
+        """Reload the configuration file, and wait until the workers have been replaced."""
         before = set(self.worker_pids())
         os.kill(self.pid, signal.SIGHUP)
         assert eventually(lambda: len(self.worker_pids()) == 2 and not before & set(self.worker_pids()))
@@ -277,7 +278,7 @@ class Configured(PlainGunicorn):
 
 @pytest.mark.full
 def test_a_reload_that_would_move_some_ports_keeps_all(tmp_path: Path) -> None:
-    """gunicorn would bind S3's port anew beside its own workers, fail, and end."""
+    """Otherwise Gunicorn would bind the S3 port again while its own workers still hold it, fail, and exit."""
     server, ports = Configured(tmp_path / "data", workers=2), [free_port(), free_port()]
     text = 'observability: {metrics_bind: "127.0.0.1:%d"}'
     server.file.write_text(text % ports[0])

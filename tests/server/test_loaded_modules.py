@@ -1,4 +1,7 @@
-"""What a server loads, and when: memory is mostly modules, and what is loaded before the fork is shared."""
+"""Tests for which modules the server imports, and when.
+
+Modules account for most of its memory, and those imported before the fork are shared between workers.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +15,13 @@ from tests.conftest import StartServer
 from tests.reliability.caller import Caller
 from tests.support.servers import RunningServer
 
-# Of what is installed beside the server, and of what our dependencies could bring.
+# Modules that are installed alongside the server, or that its dependencies could import.
 NEVER = {
     "asyncio", "azure", "boto3", "botocore", "ctypes", "google", "gunicorn.glogging", "logging.config",
     "logging.handlers", "lxml", "msgspec", "multiprocessing", "pkg_resources", "prometheus_flask_exporter", "pydantic",
     "requests", "rich", "setuptools", "sqlite3", "unittest", "yaml",
 }  # fmt: skip
-# What comes with requests that the others of this kind do not need.
+# Modules that are imported on demand, because only some requests need them.
 WITH_REQUESTS = {"awscrt", "_awscrt"}
 CLIENTS = 8
 ASKED_EACH = 20
@@ -37,7 +40,7 @@ def test_an_embedded_server_loads_nothing_that_it_does_not_use(start_server: Sta
 
 @pytest.mark.full
 def test_a_lone_worker_leaves_flask_until_a_request_needs_it(start_server: StartServer) -> None:
-    """The probes that `start_server` waits for do not."""
+    """The probes that `start_server` waits for do not need Flask."""
     server = start_server(environ=SAYS_WHAT_IT_LOADS)
     assert "flask" not in modules(server.log())
     use(server)
@@ -55,7 +58,7 @@ def test_workers_that_share_the_masters_memory_load_nothing_themselves(start_ser
 
 @pytest.mark.full
 def test_requests_that_need_flask_at_the_same_time_are_all_answered(start_server: StartServer) -> None:
-    """The first ones, while hot ones go on."""
+    """The first requests that need Flask arrive together, while fast path requests continue."""
     server = start_server()
     together = threading.Barrier(2 * CLIENTS)
 
@@ -84,6 +87,6 @@ def modules(log: str) -> set[str]:
 
 
 def with_parents(module: str) -> list[str]:
-    """a.b.c gives a, a.b and a.b.c."""
+    """Return a module's name with those of its parents: a.b.c gives a, a.b and a.b.c."""
     parts = module.split(".")
     return [".".join(parts[:count]) for count in range(1, len(parts) + 1)]

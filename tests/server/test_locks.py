@@ -1,4 +1,4 @@
-"""Who may use a data directory: one server's workers together, recovery alone, a second server not at all."""
+"""Tests for the data directory lock: shared by a server's workers, exclusive for recovery, denied to a second server."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, takes_at_leas
 
 @pytest.fixture
 def claimed(tmp_path: Path) -> Path:
-    """A directory that server "a1" has recovered."""
+    """Return a directory that server "a1" has recovered."""
     with DataLock(tmp_path).exclusive() as lock:
         lock.claim("a1", 4242)
     return tmp_path
 
 
 def ticking() -> Iterator[float]:
-    """A clock of which every look costs two seconds, so that nobody waits for real."""
+    """Return a fake clock that advances two seconds on every reading, so that no test really waits."""
     return itertools.count(0.0, 2.0)
 
 
@@ -72,7 +72,7 @@ def test_recovery_waits_for_the_last_of_a_dead_master(claimed: Path) -> None:
     orphan.share("a1")
 
     def clock() -> Iterator[float]:
-        yield from (0.0, 1.0, 2.0)  # for the deadline, and after each failed attempt
+        yield from (0.0, 1.0, 2.0)  # read once for the deadline, and after each failed attempt
         orphan.release()
         yield 3.0
 
@@ -101,7 +101,7 @@ def test_a_lock_ends_with_its_process_and_is_not_inherited(claimed: Path) -> Non
             holder.kill()
             holder.wait()
             with DataLock(claimed).exclusive(wait_ms=int(PATIENCE_S * 1_000)):
-                os.killpg(holder.pid, 0)  # its child still lives, and holds nothing
+                os.killpg(holder.pid, 0)  # its child is still alive, but does not hold the lock
         finally:
             os.killpg(holder.pid, signal.SIGKILL)
 

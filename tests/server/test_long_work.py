@@ -1,4 +1,4 @@
-"""R-35: long work lets other requests through, and ends when its client leaves."""
+"""R-35: a long-running request lets other requests proceed, and stops when its client disconnects."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ UNPACK = [("x-amz-meta-snowball-auto-extract", "true")]
 
 @pytest.fixture(scope="module")
 def own(shared_server: StartServer) -> RunningServer:
-    """A server with one worker, which these tests stop for a moment."""
+    """A server with one worker, which these tests pause briefly."""
     return shared_server(workers=1)
 
 
@@ -43,7 +43,7 @@ def sent(server: RunningServer, draft: Draft) -> socket.socket:
 
 
 def answer_after_leaving(server: RunningServer, draft: Draft) -> bytes:
-    """Close the sending half before the server has begun, and return what it sends."""
+    """Send a request and half-close the connection before the server starts on it. Return the server's response."""
     [worker] = server.worker_pids()
     os.kill(worker, signal.SIGSTOP)
     try:
@@ -56,19 +56,22 @@ def answer_after_leaving(server: RunningServer, draft: Draft) -> bytes:
 
 
 def zeros(mib: int) -> bytes:
-    """A tar of one file, followed by zeros."""
+    """Return a compressed tar with one file, followed by `mib` MiB of zeros."""
     return bz2.compress(entry(tarfile.REGTYPE)) + bz2.compress(bytes(8 << 20)) * (mib // 8)
 
 
 def test_only_a_short_archive_is_unpacked_for_a_client_that_has_left(own: RunningServer, s3: Any, bucket: str) -> None:
-    """Fails if the client is never looked for, and if it is from the first byte on."""
+    """The test fails if the server never checks for a disconnect, and also if it checks from the first byte on."""
     assert b"closed the connection" in answer_after_leaving(own, Draft("PUT", f"/{bucket}/t", UNPACK, zeros(32)))
     assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 0
     assert b" 200 " in answer_after_leaving(own, Draft("PUT", f"/{bucket}/t", UNPACK, tar([("1", b"")])))
 
 
 def test_downloads_end_when_their_client_has_left(own: RunningServer, s3: Any, bucket: str) -> None:
-    """Fails without `_while_connected`. The GET also fails with a wire that does not know its connection."""
+    """The test fails without `_while_connected`.
+
+    The GET also fails if the body reader has no reference to its connection.
+    """
     keys = [str(number) for number in range(1_100)]
     packed = tar((key, b"") for key in keys)
     s3.put_object(Bucket=bucket, Key="t", Body=packed, Metadata={"snowball-auto-extract": "true"})
@@ -82,7 +85,7 @@ def test_downloads_end_when_their_client_has_left(own: RunningServer, s3: Any, b
 
 @pytest.mark.full
 def test_a_user_with_many_policies_reads_an_object_that_is_in_memory(own: RunningServer, s3: Any, bucket: str) -> None:
-    """Such a read begins in a callback of the loop. Fails if `Yielder` tries to wait there."""
+    """A cached read starts in an event loop callback. The test fails if `Yielder` tries to wait there."""
     keys = {"aws_access_key_id": own.access_key, "aws_secret_access_key": own.secret_key}
     iam, user = boto3.client("iam", "us-east-1", endpoint_url=own.endpoint, **keys), fresh_name()
     iam.create_user(UserName=user)

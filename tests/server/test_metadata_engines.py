@@ -1,4 +1,4 @@
-"""Servers with other metadata engines: a database that comes late or goes away, several servers, and the commands."""
+"""Tests for servers with other metadata engines: database outages, several servers, and the commands."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def wait_for_status(server: RunningServer, path: str, status: int) -> Any:
 
 
 def replace_worker_without_metadata(server: RunningServer) -> int:
-    """Kill the only worker, and return the id of the next one when it answers."""
+    """Kill the only worker, and return the pid of its replacement once that responds."""
     (killed,) = server.worker_pids()
     os.kill(killed, signal.SIGKILL)
 
@@ -94,7 +94,7 @@ def test_a_server_waits_for_its_database_and_outlives_it(start_server: StartServ
 
 @pytest.mark.full
 def test_a_server_that_is_stopped_while_it_waits_leaves_no_process_waiting(start_server: StartServer) -> None:
-    """That process would keep the next start out of the data directory."""
+    """A leftover process would lock the next server out of the data directory."""
     away = {"BLEEPSTORE_METADATA_ENGINE": "raft", "BLEEPSTORE_METADATA_RAFT_URLS": f"http://127.0.0.1:{free_port()}"}
     server = start_server(environ=away, workers=1, wait=False)
     assert eventually(lambda: "waiting for the metadata" in server.log())
@@ -104,7 +104,10 @@ def test_a_server_that_is_stopped_while_it_waits_leaves_no_process_waiting(start
 
 @pytest.mark.full
 def test_a_worker_starts_while_the_database_is_away(start_server: StartServer, database: Database) -> None:
-    """Gunicorn would end the whole server if the worker failed. The object is too large for a row: it needs the back end."""
+    """Gunicorn would stop the whole server if the worker failed to boot.
+
+    The object is too large to be stored inline, so it needs the backend.
+    """
     server = start_server(environ=database.environ)
     s3, large = server.client(), os.urandom(1_000_000)
     s3.create_bucket(Bucket="bucket")
@@ -141,7 +144,7 @@ def test_a_worker_starts_while_a_service_throttles(start_server: StartServer, tm
 
 @pytest.mark.full
 def test_two_servers_share_metadata(start_server: StartServer, database: Database, moto: str) -> None:
-    """What one has acknowledged, the other knows: objects at once, and so that a key is deleted."""
+    """Each server immediately sees what the other has acknowledged: object writes and the deletion of an access key."""
     upstream = boto_client(moto, ACCESS_KEY, SECRET_KEY)
     upstream.create_bucket(Bucket=BUCKET)
     objects = aws_environment(moto, RunningServer(Path()), prefix=f"{type(database).__name__}/")

@@ -1,4 +1,4 @@
-"""What is counted while the server runs, as a scrape over HTTP sees it: by any worker, across kills and reloads."""
+"""Tests for the metrics that a running server counts, as scraped from any worker, across kills and reloads."""
 
 from __future__ import annotations
 
@@ -50,12 +50,15 @@ def unused(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 
 
 def wait_for_workers(server: RunningServer) -> None:
-    """Return when every worker has finished its start."""
+    """Wait until every worker has finished starting."""
     wait_until(lambda: len(samples(scrape(server), "bleepstore_hub_lag_seconds")) == server.workers, "all workers")
 
 
 def _wait_for_count(server: RunningServer, operation: str, count: int) -> None:
-    """A request may be counted after its answer, and another worker may answer the scrape."""
+    """Wait until an operation's counter reaches `count`.
+
+    A request may be counted after its response, and another worker may serve the scrape.
+    """
     labels = {"operation": operation, "status": "200"}
     wait_until(lambda: _labelled(scrape(server), "s3_operations_total", **labels) >= count, f"{count} of {operation}")
 
@@ -82,7 +85,7 @@ def test_a_day_of_a_bucket_is_in_the_counts(start_server: StartServer) -> None:
     assert _labelled(text, "s3_time_to_first_byte_seconds_count", operation="GetObject") == 4
     assert _one(text, "bytes_sent_total") >= 3 * 1_000 + 3 * MIB
     assert _one(text, "bytes_received_total") >= 1_000 + 8 * MIB
-    assert _one(text, "object_size_bytes_count") == 4  # a part is no object
+    assert _one(text, "object_size_bytes_count") == 4  # parts do not count as objects
     assert _one(text, "object_size_bytes_sum") == 1_000 + 3 * MIB + 3 * MIB + 5 * MIB
     assert _one(text, "sqlite_commit_batch_size_sum") >= 6
     assert _one(text, "sqlite_commit_duration_seconds_count") >= 6
@@ -129,7 +132,7 @@ def test_a_full_server_says_so(start_server: StartServer) -> None:
             scraper.send(end + begin)
             return _labelled(scraper.answer().body.decode(), "s3_rejected_total", reason="connection_limit")
 
-        for wire in (scraper, other):  # a request has always begun on both, so neither is closed as idle
+        for wire in (scraper, other):  # both always have a request in progress, so neither is closed as idle
             wire.send(begin + end + begin)
             assert wire.answer().status == 200
         before = refusals()
@@ -139,7 +142,7 @@ def test_a_full_server_says_so(start_server: StartServer) -> None:
 
 @pytest.mark.full
 def test_strangers_make_no_labels(server: RunningServer) -> None:
-    """Methods, paths and buckets of anybody's choice, signed by nobody."""
+    """Anonymous clients send arbitrary methods, paths and bucket names."""
     wire = Wire(server.port)
     for number in range(150):
         for line in (
@@ -170,7 +173,7 @@ def test_buckets_beyond_the_limit_are_others(start_server: StartServer) -> None:
     for number in range(8):
         client.create_bucket(Bucket=f"counted-{number}")
         for _ in range(3):
-            server.client().list_objects_v2(Bucket=f"counted-{number}")  # on connections of their own, to any worker
+            server.client().list_objects_v2(Bucket=f"counted-{number}")  # on new connections, to reach any worker
         _wait_for_count(server, "ListObjectsV2", 3 * (number + 1))
     text = scrape(server)
     found = samples(text, "bleepstore_s3_requests_total")
@@ -188,7 +191,7 @@ def test_a_dead_workers_gauges_are_gone_and_its_counts_are_not(server: RunningSe
     _wait_for_count(server, "CreateBucket", 1)
     before = samples(scrape(server), "bleepstore_s3_requests_total")
     for pid in server.worker_pids():
-        os.kill(pid, signal.SIGSTOP)  # a request under way in each, as far as anybody could tell
+        os.kill(pid, signal.SIGSTOP)  # as far as anyone can tell, each may have a request in progress
     dead, left = server.worker_pids()
     os.kill(dead, signal.SIGKILL)
     os.kill(left, signal.SIGCONT)
@@ -201,12 +204,12 @@ def test_a_dead_workers_gauges_are_gone_and_its_counts_are_not(server: RunningSe
 
 @pytest.mark.full
 def test_a_worker_that_stands_still_is_late(server: RunningServer) -> None:
-    """It says nothing of itself; its lag grows all the same, and another worker's does not."""
+    """A stopped worker cannot report anything, but its lag must still grow, while the other worker's does not."""
     lags_with_one_halted(server)
 
 
 def lags_with_one_halted(server: RunningServer) -> list[float]:
-    """Halt one of two workers. Return both lags, sorted, as soon as they are more than a second apart."""
+    """Pause one of two workers. Return both lags, sorted, as soon as they are more than a second apart."""
     wait_for_workers(server)
 
     def apart() -> list[float] | None:
@@ -234,7 +237,7 @@ def test_counts_never_go_back_across_reloads_and_deaths(server: RunningServer) -
 
 
 def _replace(server: RunningServer, by: signal.Signals | None) -> None:
-    """One worker by SIGKILL, or all of them by a signal to the master."""
+    """Replace one worker with SIGKILL if `by` is None. Otherwise replace all by sending that signal to the master."""
     pids = server.worker_pids()
     if by is None:
         os.kill(pids[0], signal.SIGKILL)
@@ -264,7 +267,7 @@ def test_every_family_is_well_formed(unused: RunningServer) -> None:
     text = scrape(unused)
     checked = subprocess.run([require_promtool(), "check", "metrics"], input=text, capture_output=True, text=True)
     ours = [line for line in checked.stderr.splitlines() if any(PREFIX + each.name in line for each in FAMILIES)]
-    assert checked.returncode in (0, 3), checked.stderr  # 3: it read all of it, and would name something otherwise
+    assert checked.returncode in (0, 3), checked.stderr  # 3: parsed completely, but with naming suggestions
     assert ours == []
 
 

@@ -1,4 +1,4 @@
-"""MinIO's metric pages: its names, our numbers, nothing that we do not know."""
+"""Tests for the MinIO-compatible metrics pages: MinIO's names, BleepStore's values, and no invented metrics."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def value(samples: dict[Sample, float], name: str, **labels: str) -> float:
 
 @pytest.fixture(scope="module")
 def used(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    """A server after a few requests. Tests only read its metrics."""
+    """A server that has handled a few requests. Tests only read its metrics."""
     server = RunningServer(tmp_path_factory.mktemp("used") / "data", workers=2)
     try:
         use(server.start())
@@ -51,7 +51,7 @@ def use(server: RunningServer) -> None:
     with pytest.raises(s3.exceptions.NoSuchKey):
         s3.get_object(Bucket="photos", Key="never")
     s3.delete_objects(Bucket="photos", Delete={"Objects": [{"Key": "k0"}]})
-    # A request may be counted after its answer, and another worker may answer the scrape.
+    # A request may be counted after its response, and another worker may serve the scrape.
     assert eventually(lambda: b'api="deletemultipleobjects"' in ask(server.port, "/minio/v2/metrics/cluster")[2])
 
 

@@ -1,4 +1,4 @@
-"""`storage.backend: sqlite` after an end in good order: people copy the one file."""
+"""With `storage.backend: sqlite`, a copy of the database file alone has every object after a clean shutdown."""
 
 from __future__ import annotations
 

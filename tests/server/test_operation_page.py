@@ -1,4 +1,4 @@
-"""docs/operation.md as its reader would follow it: the service's settings and command, and nginx before it."""
+"""Follows docs/operation.md as a reader would: the service's settings and command, and nginx in front of it."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def block(language: str) -> str:
 
 @pytest.fixture
 def server(start_server: StartServer, tmp_path: Path) -> RunningServer:
-    """With the page's file and command. Its folders and port are the test's."""
+    """Start a server with the page's configuration and command, but with the test's directories and port."""
     (command,) = re.findall(r"^ExecStart=(.+)$", block("ini"), re.MULTILINE)
     words = shlex.split(command)
     assert words[:2] == ["/opt/bleepstore/bin/bleepstore", "serve"]
@@ -42,7 +42,7 @@ def server(start_server: StartServer, tmp_path: Path) -> RunningServer:
 
 @pytest.fixture
 def client(server: RunningServer, tmp_path: Path) -> Iterator[Callable[..., Any]]:
-    """Make a client that speaks to the page's nginx."""
+    """Start nginx with the page's configuration, and yield a function that creates clients for it."""
     pem, port = self_signed(tmp_path), free_port()
     changes = {
         "listen 443 ssl": f"listen 127.0.0.1:{port} ssl",

@@ -1,4 +1,4 @@
-"""The health check after PostgreSQL has ended all connections, as its restart does."""
+"""Tests the health check after PostgreSQL has closed all connections, as it does on a restart."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.support import databases
 
 @pytest.mark.full
 def test_a_lost_connection_does_not_fail_the_health_check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Seen to fail when the check does not try a new connection."""
+    """The test is known to fail if the check does not retry on a new connection."""
     with databases.Postgres.running(tmp_path) as server:
         import psycopg
 

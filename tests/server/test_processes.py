@@ -1,4 +1,4 @@
-"""Master and workers: what a fork inherits, how the server stops, and what is left when somebody is killed (R-17, R-32)."""
+"""Tests for the master and its workers: what a fork inherits, shutdown, and killed processes (R-17, R-32)."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from tests.support.waiting import NEVER_S, attempts, eventually, takes_at_least,
 
 
 def is_alive(pid: int) -> bool:
-    """Neither gone nor a zombie."""
+    """Return whether the process exists and is not a zombie."""
     return state_of(pid) not in ("", "Z")
 
 
 def targets(pid: int) -> list[str]:
-    """What a process's descriptors lead to."""
+    """Return the targets of a process's file descriptors."""
     return [target for _, target in open_files(pid)]
 
 
@@ -52,7 +52,7 @@ def test_a_worker_is_set_up_as_designed(app_server: AppServer) -> None:
 
 
 def test_sigterm_finishes_what_is_in_flight_and_nothing_else(start_app: StartApp, tmp_path: Path) -> None:
-    """R-32: slow answers, long downloads and half-sent uploads end well; idle connections end at once."""
+    """R-32: slow responses, long downloads and half-sent uploads complete. Idle connections close immediately."""
     stop_in_flight(start_app(workers=2), tmp_path / "released")
 
 
@@ -88,7 +88,7 @@ def stop_in_flight(server: AppServer, file: Path, until_closed: Timed = UNTIMED,
 
 
 def test_what_waits_in_the_backlog_is_still_served(start_app: StartApp, opened: ExitStack) -> None:
-    """A listener's end resets what nobody has accepted yet, though the clients have sent their requests."""
+    """Closing a listener resets the connections in its backlog, even if their clients have already sent requests."""
     server = start_app()
     (pid,) = server.worker_pids()
     with server.paused():
@@ -108,7 +108,10 @@ def _is_pending(pid: int, signal_number: int) -> bool:
 
 
 def test_a_request_that_takes_too_long_does_not_hold_the_stop(start_app: StartApp) -> None:
-    """The worker gives up by itself after half of the second. It is stopped alone first, so no master can kill it."""
+    """The worker gives up after half of the one-second timeout.
+
+    The test first signals only the worker, so that the master cannot be the one that ends it.
+    """
     server = start_app(shutdown_timeout_s=1)
     with takes_at_least(0.5):
         interrupt(server, *server.worker_pids(), signal_number=signal.SIGTERM)
@@ -119,7 +122,7 @@ def test_a_request_that_takes_too_long_does_not_hold_the_stop(start_app: StartAp
 
 
 def interrupt(server: AppServer, pid: int, *, signal_number: int, view: str = "/slow") -> None:
-    """Send a signal during a request that would never end, and wait until its connection closes without an answer."""
+    """Send a signal during a request that would never end, and wait until its connection closes without a response."""
     with server.wire() as wire:
         begin(wire, f"{view}?seconds={NEVER_S}")
         os.kill(pid, signal_number)
@@ -160,7 +163,7 @@ def _refuses(port: int) -> bool:
 
 
 def test_a_killed_worker_is_replaced_while_others_serve(start_app: StartApp) -> None:
-    """R-03's part of the process: the worker comes back, and nobody else notices."""
+    """R-03 at process level: the worker is replaced, and other clients are unaffected."""
     kill_workers(start_app(workers=2))
 
 
@@ -177,7 +180,7 @@ def kill_workers(server: AppServer, timed: Timed = UNTIMED) -> None:
 
 
 def test_workers_end_with_their_master_at_once(start_app: StartApp) -> None:
-    """The next server finds the port free: no orphan holds it. Workers do not need their next heartbeat to notice."""
+    """No orphaned worker keeps the port from the next server. Workers notice without waiting for their next heartbeat."""
     server = start_app(workers=2, constants={"worker.HEARTBEAT_S": NEVER_S})
     assert server.get("/x").status == 200
     kill_the_master(server)
@@ -270,7 +273,7 @@ def test_max_requests_is_honoured_without_a_failed_request(start_app: StartApp) 
 
 
 def test_idle_connections_beyond_the_descriptors_are_survived(start_app: StartApp) -> None:
-    """R-17: 256 descriptors, 500 connections that say nothing; a new client is served all the same."""
+    """R-17: with 256 file descriptors and 500 silent connections, a new client is still served."""
     flood(start_app(descriptors=256, limits={"evictable_after_ms": 0}))
 
 

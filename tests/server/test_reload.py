@@ -1,4 +1,4 @@
-"""SIGHUP: the configuration is read again, and users come and go without a restart."""
+"""Tests for SIGHUP: the configuration is reloaded, and users are added and removed without a restart."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ USER = "  - {name: %s, access_key: %s-key, secret_key: %s-secret-0123456789}\n"
 
 
 class Configured(RunningServer):
-    """`bleepstore serve` with a configuration file beside the folder of its data."""
+    """`bleepstore serve` with a configuration file next to its data directory."""
 
     @property
     def file(self) -> Path:
@@ -34,7 +34,7 @@ class Configured(RunningServer):
     def environment(self) -> dict[str, str]:
         return super().environment() | {
             "BLEEPSTORE_SERVER_WORKERS": str(self.workers),
-            "BLEEPSTORE_DATA_DIR": str(self.data_dir),  # a checkout may have a folder `data`, which would be taken
+            "BLEEPSTORE_DATA_DIR": str(self.data_dir),  # otherwise a `data` directory in the checkout would be used
             "BLEEPSTORE_SERVER_SHUTDOWN_TIMEOUT_S": str(NEVER_S),
             "BLEEPSTORE_SERVER_LIMITS_BODY_STALL_TIMEOUT_S": str(NEVER_S),
         }
@@ -43,13 +43,13 @@ class Configured(RunningServer):
         self.file.write_text(f"{more}\nauth:\n  users:\n{''.join(USER % (name, name, name) for name in users)}")
 
     def reload(self) -> None:
-        """Return when every worker has been replaced."""
+        """Send SIGHUP, and wait until every worker has been replaced."""
         before = set(self.worker_pids())
         os.kill(self.pid, signal.SIGHUP)
         assert eventually(lambda: len(self.worker_pids()) == self.workers and not before & set(self.worker_pids()))
 
     def refuse_reload(self) -> str:
-        """Return the reason that the server gives for going on as before."""
+        """Send SIGHUP, expect the server to reject the new configuration, and return the log line with the reason."""
         before, logged = self.worker_pids(), len(self.log())
         os.kill(self.pid, signal.SIGHUP)
         assert eventually(lambda: "reload.refused" in self.log()[logged:])
@@ -60,7 +60,7 @@ class Configured(RunningServer):
         return boto_client(self.endpoint, f"{user}-key", f"{user}-secret-0123456789")
 
     def answer(self, user: str) -> str:
-        """ "" if the user's key works, else the error's code."""
+        """Return an empty string if the user's key works, and the error code otherwise."""
         return answer_to(self.client_of(user))
 
 
@@ -69,13 +69,13 @@ def answer_to(client: Any) -> str:
         client.list_buckets()
     except ClientError as error:
         return str(error.response["Error"]["Code"])
-    except ConnectionClosedError:  # a worker that is ending closed the connection before the request arrived
+    except ConnectionClosedError:  # an exiting worker closed the connection before the request arrived
         return "closed"
     return ""
 
 
 class Gunicorn(Configured):
-    """`gunicorn -c gunicorn.conf.py wsgi:app`."""
+    """The same server, started with `gunicorn -c gunicorn.conf.py wsgi:app`."""
 
     def command(self) -> list[str]:
         return [sys.executable, "-m", "gunicorn", "-c", str(CONF), "wsgi:app"]
@@ -111,13 +111,13 @@ def test_users_come_and_go_without_a_restart(start: Start, kind: type[Configured
     assert [server.answer(user) for user in ("ann", "bob", "eve")] == ["", "", "InvalidAccessKeyId"]
     server.configure("bob", "eve")
     server.reload()
-    for _ in range(4):  # whichever worker is asked
+    for _ in range(4):  # repeated to reach every worker
         assert [server.answer(user) for user in ("ann", "bob", "eve")] == ["InvalidAccessKeyId", "", ""]
     assert [bucket["Name"] for bucket in server.client().list_buckets()["Buckets"]] == ["kept"]
 
 
 class WithEnvFile(Configured):
-    """A server whose MINIO_CONFIG_ENV_FILE is the file "env" beside its configuration."""
+    """A server whose MINIO_CONFIG_ENV_FILE is the file "env" next to its configuration file."""
 
     def environment(self) -> dict[str, str]:
         return super().environment() | {"MINIO_CONFIG_ENV_FILE": str(self.file.with_name("env"))}
@@ -145,7 +145,7 @@ def test_an_upload_that_has_begun_ends_well(start: Start) -> None:
     head = f"PUT {url.removeprefix(server.endpoint)} HTTP/1.1\r\nHost: {server.host}:{server.port}\r\n"
     with Wire(server.port) as wire:
         wire.send(f"{head}Content-Length: 2000000\r\nExpect: 100-continue\r\n\r\n".encode())
-        assert wire.answer("PUT").status == 100  # the old worker has begun the request
+        assert wire.answer("PUT").status == 100  # the old worker has started on the request
         wire.send(bytes(1_000_000))
         server.configure("bob")
         os.kill(server.pid, signal.SIGHUP)
@@ -158,7 +158,7 @@ def test_an_upload_that_has_begun_ends_well(start: Start) -> None:
 
 @pytest.mark.full
 def test_an_open_connection_does_not_keep_a_removed_key_alive(start: Start) -> None:
-    """The worker that knows the key ends, and with it the connections that the client has kept."""
+    """The worker that knows the key exits, which closes the client's keep-alive connections."""
     server = start("ann")
     client = server.client_of("ann")
     client.list_buckets()
@@ -196,7 +196,7 @@ def test_a_broken_certificate_changes_nothing(start: Start, tmp_path: Path) -> N
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_reload_moves_no_data(start: Start, kind: type[Configured], tmp_path: Path) -> None:
-    """Another place is to be locked and recovered first, which a start does."""
+    """A new data location must be locked and recovered first, which only happens at start-up."""
     server = start("ann", kind=kind)
     server.client().create_bucket(Bucket="kept")
     place = f"metadata: {{sqlite: {{path: {tmp_path}/other/metadata.db}}}}"

@@ -1,4 +1,4 @@
-"""The same bytes sent again and again: parsed once, decided each time."""
+"""Tests for the request head cache: a repeated request is parsed once, but authorised every time."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ from tests.support.signing import Draft, Keys, anonymous, presign, sign
 from tests.support.waiting import PATIENCE_S, eventually, let_pass
 
 BUCKET = "again"
-GENERATION = GENERATION_MAX_BYTES // (PARSED_BYTES + 40)  # heads as `blocks` makes them
-TIMES = 6  # the first is new, the second is kept, the third describes the object, and the others repeat it
+GENERATION = GENERATION_MAX_BYTES // (PARSED_BYTES + 40)  # capacity, in heads like those from `blocks`
+TIMES = 6  # The first request is new, the second caches the head, the third caches the response, and the rest reuse it.
 
 
 @pytest.fixture(scope="module")
@@ -41,7 +41,7 @@ def keys(server: RunningServer) -> Keys:
 
 
 def ask(server: RunningServer, request: bytes, method: str = "GET") -> list[Answer]:
-    """TIMES times, over two connections in turn."""
+    """Send a request TIMES times, alternating between two connections, and return the responses."""
     with Wire(server.port) as first, Wire(server.port) as second:
         answers = []
         for wire in (first, second) * (TIMES // 2):
@@ -51,7 +51,7 @@ def ask(server: RunningServer, request: bytes, method: str = "GET") -> list[Answ
 
 
 def _without_what_changes(answer: Answer) -> list[tuple[str, str]]:
-    """The headers in order; of the time and the request's id only where they stand."""
+    """Return the headers in order, with the values of the date and the request id blanked out."""
     return [(name, "" if name in ("date", "x-amz-request-id") else value) for name, value in answer.headers]
 
 
@@ -132,7 +132,7 @@ def test_every_request_is_logged_alike_and_counted(again: RunningServer) -> None
     def logged() -> list[str]:
         return [line for line in again.log().splitlines() if "key=logged" in line and "GetObject" in line]
 
-    assert eventually(lambda: len(logged()) >= TIMES)  # lines follow their answers
+    assert eventually(lambda: len(logged()) >= TIMES)  # log lines are written after the responses
     lines = logged()
     assert len(lines) == TIMES
     said = {re.sub(r"^\S+|request_id=\S+|ms=\S+", "", line) for line in lines}
@@ -149,7 +149,7 @@ def _counted(server: RunningServer) -> float:
 
 
 def test_a_client_that_reads_late_gets_every_byte(again: RunningServer) -> None:
-    """So many answers that the kernel cannot take the last ones as a whole."""
+    """The client requests so many responses that the last ones do not fit into the socket buffer."""
     body = random.Random(0).randbytes(50_000)
     again.client().put_object(Bucket=BUCKET, Key="late", Body=body)
     request = presign(Draft("GET", f"/{BUCKET}/late"), keys(again)).wire()
@@ -174,18 +174,18 @@ def test_a_client_that_leaves_before_its_answer_harms_nobody(again: RunningServe
     assert "Traceback" not in again.log()
 
 
-# -- Which heads are kept ------------------------------------------------------------------------------------------
+# -- Which heads are cached ----------------------------------------------------------------------------------------
 
 
 class Heads:
-    """What a worker remembers, and how often it had to read what a head signed."""
+    """A worker's head cache, and the number of times that it had to parse a signature."""
 
     def __init__(self) -> None:
         self.kept = HeadCache()
         self.proved = 0
 
     def come(self, block: bytes) -> bool:
-        """Whether the head was known."""
+        """Present a head to the cache, and return whether it was a hit."""
         if self.kept.find(block) is not None:
             return True
         self.kept.note(block, cast("RequestHead", SimpleNamespace(fields=None)), cast("Routed", object()), self._prove)
@@ -214,7 +214,8 @@ def test_as_many_as_a_generation_holds_are_all_kept_and_never_more_than_two_gene
     many = blocks(GENERATION - 1)
     for block in many * 8:
         heads.come(block)
-    # Three heads whose hashes choose the same places displace each other: 0.3 % of all, over 1 % with some hash seeds.
+    # Three heads that hash to the same slots evict each other. This affects 0.3 % of heads, and over 1 % with some hash
+    # seeds.
     assert sum(heads.come(block) for block in many) > 0.97 * len(many)
     for round_ in range(5):
         for block in blocks(GENERATION, f"round-{round_}") * 2:
@@ -224,7 +225,7 @@ def test_as_many_as_a_generation_holds_are_all_kept_and_never_more_than_two_gene
 
 
 def test_heads_that_come_no_more_make_room() -> None:
-    """A client that signs anew every quarter of an hour is known as well as before."""
+    """The hit rate stays high for a client that signs its requests again every 15 minutes."""
     heads = Heads()
     for round_ in range(6):
         again = blocks(GENERATION // 2, f"round-{round_}")

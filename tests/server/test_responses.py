@@ -1,4 +1,4 @@
-"""Responses: the application's headers and ours, honest framing, files from kernel to kernel."""
+"""Tests for responses: application and server headers, correct framing, and files sent with sendfile."""
 
 from __future__ import annotations
 
@@ -97,8 +97,8 @@ def test_a_body_that_fails_on_the_way_never_looks_finished(app_server: AppServer
                                   "/bare?status=200+OK&x=a%00", "/bare?status=200+OK&x=%E2%82%AC",
                                   "/bare?status=200+OK&content-length=ten"])  # fmt: skip
 def test_a_fault_of_the_application_is_an_internal_error(app_server: AppServer, path: str) -> None:
-    """S-18: no header of ours begins a line of its own."""
-    if "x=%E2" not in path:  # the others are latin-1 as PEP 3333 wants it
+    """S-18: a header value can never inject a line of its own."""
+    if "x=%E2" not in path:  # the others are Latin-1, as PEP 3333 requires
         path = path.replace("%0D%0A", "%0d%0a")
     answer = app_server.get(path)
     assert (answer.status, answer.code) == (500, "InternalError")
@@ -127,7 +127,7 @@ def test_a_file_arrives_byte_for_byte(app_server: AppServer, tmp_path: Path, off
 
 
 def test_offsets_beyond_2_gib_are_honoured(app_server: AppServer, tmp_path: Path) -> None:
-    """A sparse file of 5 GiB with a mark at 4 GiB."""
+    """The file is a sparse 5 GiB, with a marker at 4 GiB."""
     file = tmp_path / "sparse"
     place = (4 << 30) - 3
     with open(file, "wb") as sparse:
@@ -139,7 +139,7 @@ def test_offsets_beyond_2_gib_are_honoured(app_server: AppServer, tmp_path: Path
 
 @pytest.mark.nightly
 def test_more_than_2_gib_of_a_file_are_sent(app_server: AppServer, tmp_path: Path) -> None:
-    """One response of 2 GiB and 5 bytes, more than one sendfile call can take."""
+    """The response has 2 GiB and 5 bytes, which is more than one sendfile call can send."""
     file = tmp_path / "sparse"
     length = (2 << 30) + 5
     with open(file, "wb") as sparse:
@@ -189,20 +189,20 @@ def test_a_reader_that_stops_keeps_nobody_waiting(app_server: AppServer, tmp_pat
     with app_server.wire() as wire:
         wire.send(large_answer(target, tmp_path))
         wait_until(wire.has_input, "the answer to begin")
-        for _ in range(10):  # more turns than it takes to fill the socket
+        for _ in range(10):  # more loop iterations than it takes to fill the socket
             assert app_server.get("/x").status == 200
 
 
 @pytest.mark.parametrize("target", LARGE_ANSWERS)
 def test_a_reader_that_stops_is_cut(shared_app: StartApp, tmp_path: Path, target: str) -> None:
-    """R-19: no progress for the stall time ends the response."""
+    """R-19: the server aborts a response that makes no progress for the stall timeout."""
     server = shared_app(limits={"send_stall_ms": SHORT_MS})
     with takes_at_least(SHORT_S):
         stop_reading(server, large_answer(target, tmp_path))
 
 
 def stop_reading(server: AppServer, request: bytes) -> None:
-    """Read nothing until the server has given up the answer and closed its descriptors."""
+    """Send a request, and read nothing until the server has aborted the response and closed its descriptors."""
     before, cuts = server.get("/x").json["fds"], server.log().count("TooSlow")
     with server.wire() as wire:
         wire.send(request)
@@ -217,12 +217,12 @@ def stop_reading(server: AppServer, request: bytes) -> None:
 
 @pytest.mark.parametrize("size", [0, 1, 8_192, 8_193, 65_536, 300_001])
 def test_answers_that_are_here_as_a_whole_arrive_whole(app_server: AppServer, size: int) -> None:
-    """Also where the socket is full in the middle of one: more are asked for than it holds before any is read."""
+    """This includes a socket that fills up mid-response: the client requests more than fits before it reads anything."""
     count = min(150, 1 + 12_000_000 // (size + 200))
     expected = b"".join(b"%08d" % number for number in range(size // 8 + 1))[:size]
     with Wire(app_server.port, receive_buffer=8_192) as wire, app_server.wire() as other:
         wire.send(get(f"/whole?size={size}") * count)
-        for _ in range(count):  # the worker serves one in each turn, until the socket is full
+        for _ in range(count):  # the worker serves one per loop iteration, until the socket is full
             other.send(get("/turn"))
             other.answer()
         for _ in range(count):

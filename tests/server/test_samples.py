@@ -1,4 +1,4 @@
-"""Signed reads that differ from an earlier one of their connection are decided like all others."""
+"""Tests for request head templates: a signed read that resembles an earlier one is still verified like any other."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ KEYS = Keys("someaccesskey", "somesecretkey")
 
 
 def read(target: str, keys: Keys, *, signs_id: bool = True, **fields: Any) -> Signed:
-    """As an SDK of AWS sends it."""
+    """Return a signed GET with the headers that an AWS SDK sends."""
     headers = [("User-Agent", "sdk/1.0 (linux; x86_64)"), (INVOCATION_ID, str(uuid.uuid4()))]
     unsigned = ["user-agent"] if signs_id else ["user-agent", INVOCATION_ID]
     return sign(Draft("GET", target, headers, **fields), keys, unsigned=unsigned)
@@ -56,7 +56,7 @@ def learned(short_way: FastPath, request: Signed) -> TemplateMatcher:
 
 
 def is_read_as_parsed(short_way: FastPath, samples: TemplateMatcher, block: bytes) -> bool:
-    """Whether the head is like the sample. If it is, what was read of it must be what the whole parser says."""
+    """Return whether the head matches the template. If it does, check that the result equals the full parser's."""
     found = samples.read(block)
     if found is None:
         return False
@@ -101,7 +101,8 @@ TARGETS = (
 @pytest.mark.parametrize("first", TARGETS)
 @pytest.mark.parametrize("signs_id", [True, False])
 def test_reads_of_one_client_are_alike(short_way: FastPath, first: str, signs_id: bool) -> None:
-    signed = partial(read, keys=KEYS, signs_id=signs_id, moment_s=time.time())  # a sample holds only until midnight
+    # A template is only valid until midnight.
+    signed = partial(read, keys=KEYS, signs_id=signs_id, moment_s=time.time())
     samples = learned(short_way, signed(first))
     for target in TARGETS:
         assert is_read_as_parsed(short_way, samples, signed(target).head()[:-4])
@@ -156,7 +157,7 @@ def test_each_of_many_reads_gets_its_own_object(alike: RunningServer) -> None:
 
 
 def spoiled(request: Signed, name: str, old: str, new: str) -> Signed:
-    """The same request with another value of the same length in one header."""
+    """Return the request with part of one header's value replaced by a string of the same length."""
     assert len(old) == len(new)
     headers = [(each, value.replace(old, new) if each == name else value) for each, value in request.headers]
     assert headers != request.headers

@@ -1,4 +1,4 @@
-"""What a scrape reads: the store's numbers are exact at every moment, the processes' are those of the workers that live."""
+"""Tests for metrics that are read at scrape time: store usage is always exact, and only live workers are reported."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, eventually
 
 IN_MEMORY = ("--metadata.engine", "memory", "--storage.backend", "memory")
-START_EARLY_S = 1.01  # the kernel rounds the boot time down to a second, and the start of a process to a tick
+START_EARLY_S = 1.01  # the kernel rounds the boot time down to a second, and a process's start time to a tick
 Labels = tuple[tuple[str, str], ...]
 Sample = tuple[str, Labels]
 
 
 def scraped(server: RunningServer, path: str = "/metrics") -> dict[Sample, float]:
-    """Every sample by name without the prefix and labels."""
+    """Scrape the server, and return each value by (name without the prefix, labels)."""
     connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request("GET", path)
@@ -45,7 +45,7 @@ def scraped(server: RunningServer, path: str = "/metrics") -> dict[Sample, float
 
 
 def of_bucket(samples: dict[Sample, float], bucket: str) -> tuple[float, float, float]:
-    """Objects, versions, bytes."""
+    """Return a bucket's numbers of objects, versions and bytes."""
     values = [samples[f"bucket_{name}", (("bucket", bucket),)] for name in ("objects", "versions", "bytes")]
     return values[0], values[1], values[2]
 
@@ -157,7 +157,7 @@ def test_the_processes_are_the_workers_that_live(start_server: StartServer) -> N
     assert 0 < round(cpu_before_s, 2) <= round(cpu_told_s, 2) <= round(sum(map(cpu_s, before)), 2)
     peak_bytes = max(map(_peak_bytes, before))
     for worker in ("0", "1"):
-        # The kernel's two counters are approximate. The factor leaves room for that, but not for a wrong unit.
+        # The kernel's two counters are approximate. The factor allows for that, but still catches a wrong unit.
         assert 10e6 < samples["process_resident_memory_bytes", (("worker", worker),)] < 2 * peak_bytes
         assert 5 < samples["process_open_fds", (("worker", worker),)] < 200
     began_s = single(samples, "process_start_time_seconds")
@@ -207,7 +207,7 @@ def test_a_reading_that_fails_takes_nothing_else_with_it(start_server: StartServ
 
 @pytest.mark.full
 def test_usage_is_what_can_be_listed_after_a_storm_with_deaths(start_server: StartServer) -> None:
-    """Two workers write to the same buckets, and one after the other is killed amid its commits."""
+    """Two workers write to the same buckets, and are killed one after another while they commit."""
     server = start_server(workers=2)
     s3 = server.client()
     for name in ("plain-bucket", "kept-bucket"):
@@ -241,7 +241,7 @@ def test_usage_is_what_can_be_listed_after_a_storm_with_deaths(start_server: Sta
 
 
 def _write(server: RunningServer, number: int, acknowledged: list[int], over: threading.Event) -> None:
-    """Puts, overwrites and deletes of a few keys that others write too; who is cut off goes on."""
+    """Put, overwrite and delete a few keys that other threads also write, and ignore failed requests."""
     s3, random = server.client(), Random(number)
     while not over.is_set():
         name, key = random.choice(("plain-bucket", "kept-bucket")), f"k{random.randrange(60)}"

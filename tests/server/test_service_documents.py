@@ -1,4 +1,4 @@
-"""What monitoring reads of a server: the parts in /health, and metrics without the scrapes themselves."""
+"""Tests for monitoring output: /health lists the components, and the metrics do not count scrapes."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def test_the_parts_have_the_name_that_most_tools_look_for(server: RunningServer)
 
 def test_scrapes_are_not_counted(server: RunningServer) -> None:
     read(server, "/docs")
-    assert eventually(lambda: 'path="/docs"' in read(server, "/metrics"))  # it may be counted after its answer
+    assert eventually(lambda: 'path="/docs"' in read(server, "/metrics"))  # it may be counted after its response
     for path in ("/metrics", "/minio/v2/metrics/cluster", "/metrics"):
         text = read(server, path)
     counted = [line for line in text.splitlines() if line.startswith("bleepstore_http_requests_total")]

@@ -1,4 +1,4 @@
-"""Health, metrics and documentation over HTTP, beside buckets of the same names."""
+"""Tests for the health, metrics and documentation paths, including buckets with the same names."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def test_nothing_else_is_below_the_services_prefix(server: RunningServer, method
 
 
 def test_buckets_may_bear_the_names_of_service_paths(server: RunningServer) -> None:
-    """What is signed is S3's, whatever the path; so is every other method, and every longer path."""
+    """Signed requests go to S3 whatever their path. So do all other methods and all longer paths."""
     client = server.client()
     for name in ("health", "metrics", "docs"):
         client.create_bucket(Bucket=name)
@@ -88,7 +88,7 @@ def test_a_killed_worker_loses_no_count(start_server: StartServer) -> None:
 
 
 def replace_worker(server: RunningServer) -> None:
-    """Kill the only worker, and return when the master has begun another."""
+    """Kill the only worker, and wait until the master has started another."""
     (worker,) = server.worker_pids()
     os.kill(worker, signal.SIGKILL)
     assert eventually(lambda: server.worker_pids() not in ([], [worker]))
@@ -102,7 +102,7 @@ def test_what_is_switched_off_is_not_answered(start_server: StartServer) -> None
 
 
 def test_log_lines_hold_no_signature_and_no_secret(start_server: StartServer) -> None:
-    """S-14 for the requests of this test: presigned, signed and refused ones."""
+    """S-14, checked for presigned, signed and rejected requests."""
     server = start_server(*IN_MEMORY)
     client = server.client(signature_version="s3v4")
     client.create_bucket(Bucket="photos")
@@ -110,7 +110,7 @@ def test_log_lines_hold_no_signature_and_no_secret(start_server: StartServer) ->
     url = client.generate_presigned_url("get_object", Params={"Bucket": "photos", "Key": "k"})
     assert fetch(server, url.removeprefix(server.endpoint))[0] == 200
     assert fetch(server, url.removeprefix(server.endpoint) + "0")[0] == 403
-    assert eventually(lambda: server.log().count("request.finished") >= 4)  # lines follow their answers
+    assert eventually(lambda: server.log().count("request.finished") >= 4)  # log lines are written after the responses
     log = server.log()
     assert log.count("request.finished") == 4
     signature = url.partition("X-Amz-Signature=")[2][:64]

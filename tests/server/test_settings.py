@@ -1,4 +1,4 @@
-"""How the server is set up: workers, gunicorn's settings, and that both ways to start it are one."""
+"""Tests for the worker count and Gunicorn's settings, which must be the same for `serve` and plain Gunicorn."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def test_the_configuration_file_and_serve_have_the_same_settings() -> None:
 
 
 class PlainGunicorn(RunningServer):
-    """`gunicorn -c gunicorn.conf.py wsgi:app`, configured by the environment alone."""
+    """`gunicorn -c gunicorn.conf.py wsgi:app`, configured only through environment variables."""
 
     def command(self) -> list[str]:
         return [sys.executable, "-W", "error", "-m", "gunicorn", "-c", str(CONF), "wsgi:app"]

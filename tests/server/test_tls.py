@@ -1,4 +1,4 @@
-"""The same over TLS."""
+"""Tests for the HTTP layer over TLS: bodies, files, timeouts and handshakes."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def secure_server(shared_app: StartApp, certificate: str) -> AppServer:
 
 @pytest.fixture
 def impatient_server(shared_app: StartApp, certificate: str) -> AppServer:
-    """A server that leaves little time for a handshake."""
+    """A server with a short handshake timeout."""
     return shared_app(certificate=certificate, limits={"head_timeout_ms": SHORT_MS})
 
 
@@ -53,7 +53,7 @@ def test_requests_bodies_and_pipelines(secure_wire: Wire) -> None:
 
 
 def test_threads_take_in_a_body(secure_server: AppServer, secure_wire: Wire) -> None:
-    """Of records that are here already, many come at a time."""
+    """TLS records that have already arrived are read several at a time."""
     body = random.Random(3).randbytes(3_000_017)
     begin(secure_wire, "/take", len(body))
     with secure_server.paused():
@@ -98,7 +98,7 @@ def test_plain_http_on_the_tls_port_is_told_so(secure_server: AppServer) -> None
 
 
 def test_a_handshake_in_single_bytes_times_out(impatient_server: AppServer) -> None:
-    """Each byte is in time, and all of them are not."""
+    """Each byte arrives promptly, but the handshake as a whole takes too long."""
     with impatient_server.wire() as wire, pytest.raises(ConnectionError):
         _drip(wire, b"\x16\x03\x01\x40\x00" + bytes(1 << 14))
 
@@ -121,4 +121,4 @@ def _wait_for_the_end(server: AppServer, opening: bytes) -> None:
     with server.wire() as wire, contextlib.suppress(ConnectionResetError):
         wire.send(opening)
         while wire.sock.recv(4_096):
-            pass  # an alert may come
+            pass  # the server may send a TLS alert

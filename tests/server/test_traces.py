@@ -1,4 +1,4 @@
-"""Traces of a real server, received as a collector receives them, by OpenTelemetry's own definitions."""
+"""Tests for a real server's traces, received by a fake collector that uses OpenTelemetry's protobuf definitions."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ NOT_KEPT = "00-0af7651916cd43dd8448eb211c80319d-b7ad6b7169203331-00"
 
 
 class Collector:
-    """Takes OTLP by HTTP. `status` is what it answers."""
+    """A collector that receives OTLP over HTTP, and responds with `status`."""
 
     def __init__(self, certificate: Path | None = None) -> None:
         require_python("opentelemetry.sdk", "opentelemetry-sdk")
@@ -133,7 +133,7 @@ def test_each_request_is_a_span_below_its_callers(start_server: StartServer, col
 def test_opentelemetrys_variables_say_whose_spans_they_are(
     start_server: StartServer, collector: Collector, environ: dict[str, str], expected: dict[str, str]
 ) -> None:
-    """By the rules of "OpenTelemetry Environment Variable Specification"."""
+    """The expected values follow the "OpenTelemetry Environment Variable Specification"."""
     server = start_server("--observability.traces_endpoint_url", collector.endpoint, environ=environ)
     server.client().list_buckets()
     server.terminate()

@@ -1,4 +1,4 @@
-"""Connections of one worker take turns, however fast a client is."""
+"""A worker serves its connections fairly, however fast one client is."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ TURNS = 100
 def test_a_client_whose_next_request_is_always_there_already_does_not_keep_others_waiting(
     app_server: AppServer, tmp_path: Path, opened: ExitStack
 ) -> None:
-    """It is one request ahead, so the worker never finds it idle. Each request holds the hub until its file exists."""
+    """The client is always one request ahead, so it is never idle. Each request blocks the hub until its file exists."""
     patient, hasty = (opened.enter_context(app_server.wire()) for _ in range(2))
     files = [tmp_path / str(number) for number in range(3)]
     for file in files:
@@ -47,7 +47,7 @@ def test_a_client_whose_next_request_is_always_there_already_does_not_keep_other
 
 
 def test_one_request_of_a_connection_is_served_in_each_turn(app_server: AppServer) -> None:
-    """However many are here already: more of them are received only when those are served."""
+    """This holds however many requests are waiting. The worker reads more only after it has served those it has."""
     request = get("/turn", "X: " + "a" * 8_000)
     with app_server.wire() as wire:
         ahead = threading.Thread(target=wire.send, args=(request * AHEAD,))
@@ -58,7 +58,7 @@ def test_one_request_of_a_connection_is_served_in_each_turn(app_server: AppServe
 
 
 def test_clients_that_are_ahead_get_a_turn_each(app_server: AppServer, opened: ExitStack) -> None:
-    """All of them are served side by side: nobody is a request behind."""
+    """The clients are served in lockstep, so none falls even one request behind."""
     lanes = [opened.enter_context(app_server.wire()) for _ in range(LANES)]
     app_server.catch_up()
     with app_server.paused():
@@ -72,13 +72,13 @@ def test_clients_that_are_ahead_get_a_turn_each(app_server: AppServer, opened: E
 
 @pytest.mark.parametrize("short_way", ["true", pytest.param("false", marks=pytest.mark.full)])
 def test_clients_that_are_ahead_starve_nobody(start_server: StartServer, opened: ExitStack, short_way: str) -> None:
-    """A single request is served in the first turn, beside three clients that have each sent a hundred at once."""
+    """A single request is served in the first loop iteration, although three other clients have each pipelined 100."""
     server = start_server("--server.log_format", "json", environ={"BLEEPSTORE_SERVER_SHORT_WAY": short_way})
     many, single = requests_for(server, "many", "single")
     batches = [[many] * TURNS, [single], [many] * TURNS, [many] * TURNS]
     wires = {opened.enter_context(Wire(server.port)): batch for batch in batches}
     for wire, batch in wires.items():
-        for _ in range(3):  # so that the answers are in memory
+        for _ in range(3):  # so that the responses are cached
             wire.send(batch[0])
             assert wire.answer().status == 200
     with paused(*server.worker_pids()):
@@ -92,7 +92,7 @@ def test_clients_that_are_ahead_starve_nobody(start_server: StartServer, opened:
 
 
 def requests_for(server: RunningServer, *keys: str) -> list[bytes]:
-    """Store small objects, and return a request that reads each."""
+    """Store small objects, and return a GET request for each."""
     client, signer = server.client(), Keys(server.access_key, server.secret_key)
     client.create_bucket(Bucket="turns")
     for key in keys:
@@ -106,14 +106,14 @@ def _keys_read(server: RunningServer) -> list[str]:
     return [event["key"] for event in events if event.get("operation") == "GetObject"]
 
 
-# -- Turns by themselves -----------------------------------------------------------------------------------------
+# -- NextTick on its own -----------------------------------------------------------------------------------------
 
 
 @pytest.fixture
 def hub() -> Iterator[Any]:
-    """Of this thread."""
+    """Yield this thread's gevent hub."""
     yield gevent.get_hub()
-    gevent.sleep(0.001)  # the test itself may run in a turn, whose end is still to come
+    gevent.sleep(0.001)  # the test itself may be running inside a tick, which has yet to finish
 
 
 def test_what_asks_again_gets_the_next_turn(hub: Any) -> None:

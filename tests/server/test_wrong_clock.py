@@ -1,4 +1,4 @@
-"""R-20: a real server whose wall clock is set, and the command that shows and corrects the store's date."""
+"""R-20: tests for a server whose wall clock jumps, and for the command that shows and corrects the store's clock."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.server.clocked import TEN_MINUTES_S, Clock
 
 
 def test_a_clock_that_is_set_ends_no_lock_and_backdates_nothing(start_server: StartServer, tmp_path: Path) -> None:
-    """Fails if `build_store` gives the store the plain wall clock."""
+    """The test fails if `build_store` gives the store the plain wall clock."""
     clock = Clock(tmp_path)
     server = start_server(**clock.fields)
     s3 = server.client()
@@ -67,7 +67,7 @@ def test_the_operator_accepts_the_clock_of_a_machine_that_was_off(
     metadata.close()
     (tmp_path / "objects").mkdir()
     command = ["clock", "--data-dir", str(tmp_path)]
-    for _ in range(2):  # looking changes nothing
+    for _ in range(2):  # showing the clock changes nothing
         assert main(command) == 1
         shown = capsys.readouterr().out
         assert "2001-09-09T01:46:40Z  the store" in shown

@@ -1,7 +1,7 @@
-"""Two servers on like data, one for each way of a request: what both are asked, and what must not tell them apart.
+"""A harness that compares the fast path (`short`) with the WSGI path (`long`), using one server for each.
 
-The second one's data is a copy of the first one's, so version ids, upload ids and dates are the same, and both get the
-same bytes. What a server makes up per request is replaced by its name before answers are compared.
+The second server's data is a copy of the first's, so version ids, upload ids and dates match. Both servers receive the
+same bytes. Values that a server generates per request are masked before the responses are compared.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, presign
 from tests.support.waiting import PATIENCE_S, eventually
 
-# What each answer has of its own: an id, the time, and versions, uploads and rules that the request made.
+# Values that differ between responses: request ids, times, and the ids of new versions, uploads and rules.
 _HEADERS = re.compile(
     rb"^(Date|Last-Modified|x-amz-object-lock-retain-until-date|x-amz-request-id|x-amz-version-id|x-amz-object-version-id|x-amz-copy-source-version-id): (?!null\r)[^\r]*", re.MULTILINE | re.IGNORECASE
 )  # fmt: skip
@@ -39,9 +39,10 @@ _SAMPLE = re.compile(
 
 @dataclass(frozen=True)
 class Case:
-    """What a client sends on a fresh connection. A step is sent when the one before it was answered, by 100 Continue at best.
+    """The bytes that a client sends on a new connection. Each further step is sent after a 100 Continue.
 
-    `status` is the last answer's; 0: there is none; None: any. `ends`: the client says that it sends nothing more.
+    `status` is the expected status of the last response: 0 for no response, or None for any. With `ends`, the client
+    half-closes the connection after the last step.
     """
 
     name: str
@@ -53,7 +54,7 @@ class Case:
 
 @dataclass(frozen=True)
 class Heard:
-    """All bytes that came back but for what is each answer's own, and whether the connection brings another answer then."""
+    """The bytes received, with per-response values masked, and whether the connection can serve another request."""
 
     received: bytes
     statuses: tuple[int, ...]
@@ -71,7 +72,7 @@ class Ways:
         return self.short, self.long
 
     def differences(self, cases: Sequence[Case]) -> list[str]:
-        """What tells the ways apart, and which answers are not the expected ones."""
+        """Return a message for each difference between the two paths, and for each unexpected status."""
         found = []
         for case in cases:
             by_short, by_long = (ask(server, case) for server in self.servers)
@@ -82,17 +83,17 @@ class Ways:
         return found + self.differences_in_log() + self.differences_in_metrics()
 
     def streams_differ(self, wire: bytes) -> str:
-        """ "" where a client that sends this and no more hears the same."""
+        """Send these bytes to both servers, and describe any difference in their responses. Return "" if none."""
         by_short, by_long = (normalised(stream_of(server.port, wire, self.tls)) for server in self.servers)
         return "" if by_short == by_long else f"{wire[:600]!r}\n    short: {by_short!r}\n    long:  {by_long!r}"
 
     def replies_differ(self, case: Case, times: int) -> str:
-        """ "" where a client that sends the case's one step again after each answer hears the same."""
+        """Send the case's only step `times` times to both servers, and describe any difference. Return "" if none."""
         by_short, by_long = (normalised(replies(server, case, times)) for server in self.servers)
         return "" if by_short == by_long else f"{case.name}\n    short: {by_short!r}\n    long:  {by_long!r}"
 
     def differences_in_log(self) -> list[str]:
-        """Events of both logs, in order, but for what is each event's own."""
+        """Compare the events in both logs in order, ignoring the fields that always differ."""
         if eventually(lambda: events(self.short) == events(self.long)):
             return []
         by_short, by_long = (events(server) for server in self.servers)
@@ -113,9 +114,12 @@ class Ways:
 
 @contextlib.contextmanager
 def both_ways(home: Path, seed: Any, *flags: str, certificate: Path | None = None) -> Iterator[Ways]:
-    """`seed(server)` fills the first one, while it is alone, without TLS. `certificate` is in one file with its key."""
+    """Start one server for each path, on the same data.
+
+    `seed(server)` fills the first server beforehand, without TLS. The `certificate` file also contains the key.
+    """
     settings = ["--server.log_format", "json", "--server.log_level", "debug", *flags]
-    same = {"PYTHONHASHSEED": "0"}  # Flask lists the methods of a path in the order of a set
+    same = {"PYTHONHASHSEED": "0"}  # Flask lists a path's methods in set order
     short = RunningServer(home / "short", settings, same | {"BLEEPSTORE_SERVER_SHORT_WAY": "true"})
     long = RunningServer(home / "long", settings, same | {"BLEEPSTORE_SERVER_SHORT_WAY": "false"})
     ways = Ways(short, long, None if certificate is None else ssl.create_default_context(cafile=str(certificate)))
@@ -145,7 +149,7 @@ def both_ways(home: Path, seed: Any, *flags: str, certificate: Path | None = Non
 
 
 class _Recording(Wire):
-    """Keeps all that comes."""
+    """A connection that records every byte that it receives."""
 
     heard = b""
 
@@ -165,7 +169,7 @@ def ask(server: RunningServer, case: Case) -> Heard:
 
 
 def _answers(wire: _Recording, case: Case) -> Iterator[Answer]:
-    """Those to each step, until one is final."""
+    """Send the case's steps and yield the responses, up to the first final response."""
     try:
         for step in case.steps:
             wire.send(step)
@@ -182,7 +186,7 @@ def _answers(wire: _Recording, case: Case) -> Iterator[Answer]:
 
 
 def replies(server: RunningServer, case: Case, times: int) -> bytes:
-    """All that comes back until an answer does not come."""
+    """Repeat the case's step `times` times or until the connection closes, and return all bytes received."""
     with _Recording(server.port) as wire, contextlib.suppress(Truncated, ConnectionError):
         for _ in range(times):
             wire.send(case.steps[0])
@@ -201,9 +205,9 @@ def _brings_another(server: RunningServer, wire: _Recording) -> bool:
 
 
 def stream_of(port: int, wire: bytes, tls: ssl.SSLContext | None = None) -> bytes:
-    """All that comes back to a client that has sent everything, until the server ends the connection.
+    """Send all the bytes, and return everything received until the server closes the connection.
 
-    Over TLS nobody says that he sends nothing more: the last request has to ask for the end.
+    Over TLS the client does not half-close, so the last request must ask the server to close the connection.
     """
     received = b""
     plain = socket.create_connection(("127.0.0.1", port), timeout=PATIENCE_S)
@@ -213,7 +217,7 @@ def stream_of(port: int, wire: bytes, tls: ssl.SSLContext | None = None) -> byte
             if tls is None:
                 connection.shutdown(socket.SHUT_WR)
         except OSError:
-            pass  # refused before the end; what was said of it can be read
+            pass  # rejected before everything was sent; the error response can still be read
         with contextlib.suppress(ConnectionError):
             while piece := connection.recv(1 << 16):
                 received += piece
@@ -228,12 +232,12 @@ def _shown(heard: Heard) -> str:
     return f"{heard.statuses}, {'open' if heard.is_open else 'closed'}: {heard.received[:2_000]!r}"
 
 
-# -- What is written down ----------------------------------------------------------------------------------------
+# -- Logs and metrics --------------------------------------------------------------------------------------------
 
 
 def events(server: RunningServer) -> list[dict[str, Any]]:
     found = []
-    for line in server.log().split("\n")[:-1]:  # the last may be half written
+    for line in server.log().split("\n")[:-1]:  # the last line may be incomplete
         fields = json.loads(line) if line.startswith("{") else {"event": "response.none", "line": line}
         if str(fields["event"]).startswith(_COMPARED_EVENTS):
             found.append({name: value for name, value in fields.items() if name not in _OWN_FIELDS})

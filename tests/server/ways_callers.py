@@ -1,4 +1,7 @@
-"""Who asks both ways, by which host and target, and how a connection goes on. What is asked is in ways_corpus.py."""
+"""Cases for comparing the fast path with the WSGI path: callers, hosts, targets and connection handling.
+
+ways_corpus.py has the cases for the S3 operations.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from tests.server.ways_corpus import DOMAIN, LARGE, SMALL, by_all, case, reads, 
 from tests.support.servers import ACCESS_KEY
 from tests.support.signing import Draft, Keys, anonymous, presign, sign
 
-# -- Who asks, and how -------------------------------------------------------------------------------------------
+# -- Callers, hosts and targets ----------------------------------------------------------------------------------
 
 
 def callers() -> Iterator[Case]:
@@ -49,7 +52,7 @@ def _leaving_out(draft: Draft, keys: Keys) -> Any:
 
 
 def hosts() -> Iterator[Case]:
-    """Virtual hosts, other spellings of a target, and paths that are the service's own."""
+    """Yield cases with virtual hosts, unusual spellings of a target, and the server's own paths."""
     for host in (f"plain.{DOMAIN}", f"PLAIN.{DOMAIN}:9000", f"plain.{DOMAIN.upper()}"):
         for method, status in (("GET", 200), ("HEAD", 200)):
             yield from by_all(status, method, "/small", host=host)
@@ -78,7 +81,7 @@ def hosts() -> Iterator[Case]:
             yield case(None, method, target, by=anonymous)
 
 
-# -- How a connection goes on ------------------------------------------------------------------------------------
+# -- Connection handling -----------------------------------------------------------------------------------------
 
 
 def connections() -> Iterator[Case]:
@@ -114,7 +117,7 @@ def _without_host(method: str, body: bytes) -> bytes:
 
 
 def bodies() -> Iterator[Case]:
-    """Bodies where none is wanted, none where one is, chunked ones, and those that end too soon."""
+    """Yield cases with unexpected, missing, chunked and truncated bodies."""
     for method, status in (("GET", 200), ("HEAD", 200), ("DELETE", 204)):
         for size in (0, 5, 70_000):
             yield case(
@@ -159,7 +162,7 @@ def expectations() -> Iterator[Case]:
 
 
 def stalls() -> Iterator[Case]:
-    """Bodies that stop while the connection stays open. Only the server's timeout ends them, so they are in no group."""
+    """Yield cases whose body stalls on an open connection. Only a timeout ends them, so they are not in GROUPS."""
     yield case(400, "PUT", "/plain/body", body=b"5\r\nabcd", is_chunked=True, name="PUT in chunks, broken")
     late = case(400, "PUT", "/plain/expected", body=SMALL).steps[0]
     yield Case("PUT whose body stops", 400, (late[:-5],), "PUT")

@@ -1,6 +1,7 @@
-"""What is asked of both ways: every hot operation, with all that a client may put on it, right and wrong.
+"""Cases for comparing the fast path with the WSGI path: each fast path operation, with valid and invalid options.
 
-`seed` makes what these requests read. Expected statuses are there so that a whole group cannot be refused unseen.
+`seed` creates the objects that these requests read. Each case has an expected status, so that a whole group cannot be
+rejected by both paths unnoticed.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from tests.support.signing import (
 ROOT = Keys(ACCESS_KEY, SECRET_KEY)
 DOMAIN = "s3.test"
 SMALL = bytes(range(256)) * 4
-LARGE = hashlib.shake_128(b"large").digest(200_000)  # above the inline limit: a file
+LARGE = hashlib.shake_128(b"large").digest(200_000)  # above the inline limit, so stored as a file
 PART = hashlib.shake_128(b"part").digest(5 << 20)
 PAST, FUTURE = "Thu, 01 Jan 2015 00:00:00 GMT", "Thu, 01 Jan 2099 00:00:00 GMT"
 ODD_KEYS = (
@@ -90,7 +91,7 @@ def case(
     status: int | None, method: str, target: str, *headers: str, body: bytes = b"", by: Sign = presign, name: str = "",
     length: int | None = None, keys: Keys = ROOT, **draft: Any,
 ) -> Case:  # fmt: skip
-    """One request; `headers` are "Name: value"."""
+    """Build a case with one request. Each of `headers` has the form "Name: value"."""
     pairs = [(line.partition(":")[0], line.partition(":")[2].strip()) for line in headers]
     drafted = Draft(method, target, pairs, body, **draft)
     signed = anonymous(drafted) if by is anonymous else by(drafted, keys)
@@ -203,7 +204,7 @@ def deletes() -> Iterator[Case]:
 
 
 def streams() -> Iterator[Case]:
-    """aws-chunked bodies: signed chunk by chunk, by trailer, wrong, and cut short."""
+    """Yield cases with aws-chunked bodies: signed chunks, trailers, invalid ones and truncated ones."""
     for mode, by, has_trailer in (
         (STREAMING, sign, False), (STREAMING_TRAILER, sign, True), (STREAMING_UNSIGNED_TRAILER, sign, True), (STREAMING, presign, False),
     ):  # fmt: skip
@@ -214,7 +215,7 @@ def streams() -> Iterator[Case]:
 
 
 def _stream(mode: str, by: Sign, flaw: str, *, has_trailer: bool) -> bytes | None:
-    """None where the mode cannot have the flaw."""
+    """Return an aws-chunked request with this flaw, or None if the mode cannot have the flaw."""
     is_chained = mode != STREAMING_UNSIGNED_TRAILER
     if (flaw == "signature" and not is_chained) or (flaw == "checksum" and not has_trailer):
         return None

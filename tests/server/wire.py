@@ -1,4 +1,4 @@
-"""Raw HTTP over a socket: what a well-behaved client library would never send, and exactly what came back."""
+"""A raw HTTP client. It can send what a well-behaved library never would, and shows exactly what came back."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ TIMEOUT_S = PATIENCE_S
 
 @dataclass
 class Answer:
-    """One response. `headers` in order, names in lower case. `body` is what the framing gave, chunks removed."""
+    """One response. `headers` are in order, with lower-case names. `body` has any chunked coding removed."""
 
     status: int
     headers: list[tuple[str, str]]
     body: bytes
 
     def header(self, name: str) -> str | None:
-        """The header's one value; it must not be repeated."""
+        """Return the header's value, or None if it is absent. The header must not be repeated."""
         values = [value for each, value in self.headers if each == name]
         assert len(values) <= 1, f"{name} came {len(values)} times"
         return values[0] if values else None
@@ -38,16 +38,16 @@ class Answer:
 
     @property
     def code(self) -> str:
-        """The S3 error's code."""
+        """The S3 error code."""
         return self.body.partition(b"<Code>")[2].partition(b"</Code>")[0].decode()
 
 
 class Truncated(AssertionError):
-    """The connection ended inside a response."""
+    """The connection closed in the middle of a response."""
 
 
 class Wire:
-    """A client's connection. Reads answers one by one; `rest` is what came behind the last one."""
+    """A client connection that reads one response at a time. `rest` has the bytes received after the last one."""
 
     def __init__(self, port: int, tls: ssl.SSLContext | None = None, receive_buffer: int = 0) -> None:
         plain = socket.socket()
@@ -63,7 +63,7 @@ class Wire:
         self.sock.sendall(data)
 
     def answer(self, method: str = "GET") -> Answer:
-        """The next response to a request of this method, 100 Continue passed over by the caller."""
+        """Read the next response to a request with this method. A 100 Continue is returned like any other response."""
         while b"\r\n\r\n" not in self.rest:
             self._more()
         head, _, self.rest = self.rest.partition(b"\r\n\r\n")
@@ -75,18 +75,18 @@ class Wire:
         return answer
 
     def wait_until_delivered(self) -> None:
-        """Wait until the server's kernel has acknowledged all that was sent. The server need not have read it."""
+        """Wait until the server's kernel has acknowledged everything sent. The server need not have read it."""
         none = bytes(4)
         wait_until(lambda: fcntl.ioctl(self.sock, termios.TIOCOUTQ, none) == none, "the bytes to be delivered")
 
     def has_input(self) -> bool:
-        """Whether an answer, or the end of the connection, has arrived. Does not wait."""
+        """Return whether a response or the end of the connection has arrived, without waiting."""
         poll = select.poll()
         poll.register(self.sock, select.POLLIN)
         return bool(self.rest or poll.poll(0))
 
     def is_closed(self) -> bool:
-        """Whether the server ends the connection without another byte."""
+        """Return whether the server closes the connection without sending another byte."""
         with contextlib.suppress(ConnectionResetError):
             return not self.rest and self.sock.recv(1) == b""
         return True
@@ -143,14 +143,14 @@ class Wire:
 
 
 def ask(port: int, data: bytes, method: str = "GET", tls: ssl.SSLContext | None = None) -> Answer:
-    """Send bytes, take one answer, close."""
+    """Send bytes on a new connection, and return the first response."""
     with Wire(port, tls) as wire:
         wire.send(data)
         return wire.answer(method)
 
 
 def get(path: str, *headers: str, method: str = "GET", body: bytes = b"") -> bytes:
-    """A well-formed request."""
+    """Return the bytes of a well-formed request."""
     lines = [f"{method} {path} HTTP/1.1", "Host: localhost", *headers]
     if body and not any(line.lower().startswith(("content-length", "transfer-encoding")) for line in headers):
         lines.append(f"Content-Length: {len(body)}")
