@@ -87,7 +87,7 @@ def require_vault() -> str:
 
 
 def require_mc() -> str:
-    """Return the path of MinIO's client in .tools. An `mc` on the PATH is usually Midnight Commander, so it is ignored."""
+    """Return the path of MinIO's client in .tools. An `mc` on the PATH is usually Midnight Commander."""
     path = _find("mc")
     return path if path and Path(path).is_relative_to(TOOLS) else _missing("mc", WITH_CONDA)
 
