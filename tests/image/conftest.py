@@ -1,6 +1,6 @@
-"""The image, built of this tree by the container engine that is there, and containers of it that end with their test.
+"""Fixtures that build the image from this tree with the available container engine, and run containers per test.
 
-Containers use the host's network: it is what every engine can do, nested ones too.
+Containers use the host's network, because every engine supports that, including nested ones.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from tests.support.waiting import PATIENCE_S, attempts
 TAG = "bleepstore:tested"
 BUILD_TIMEOUT_S = 1_200
 ACCESS_KEY, SECRET_KEY = "image-access-key", "image-secret-key-0123"
-BODY = bytes(range(256)) * 1_000  # above the inline limit: rows and files both are used
+BODY = bytes(range(256)) * 1_000  # above the inline limit, so that both metadata and blob files are used
 
 
 def docker(*arguments: str, timeout_s: float = 120, check: bool = True) -> str:
@@ -62,14 +62,17 @@ Run = Callable[..., Container]
 
 @pytest.fixture(scope="session")
 def image() -> str:
-    """The tag of the image."""
+    """Build the image, and return its tag."""
     docker("build", "--network=host", "-t", TAG, "--build-arg", "VERSION=1.2.3", str(ROOT), timeout_s=BUILD_TIMEOUT_S)
     return TAG
 
 
 @pytest.fixture
 def run(image: str) -> Iterator[Run]:
-    """Start a container: `run("--read-only", command=("serve",), environ={…})`. All are removed when the test ends."""
+    """Yield a function that starts a container: `run("--read-only", command=("serve",), VARIABLE="value")`.
+
+    All containers are removed when the test ends.
+    """
     started: list[str] = []
 
     def start(*options: str, command: tuple[str, ...] = (), **environ: str) -> Container:

@@ -1,4 +1,4 @@
-"""The image in the pods that the chart makes of it: their arguments, variables, files and rights."""
+"""Runs the image as the Helm chart's pods do, with their arguments, variables, files and privileges."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ from tests.support.servers import boto_client
 
 pytestmark = pytest.mark.image
 
-USER = "1234567:1234567"  # as some clusters choose it: nobody knows it
+USER = "1234567:1234567"  # an arbitrary id that has no account, as some clusters assign
 
 
 @pytest.fixture
 def pod(tmp_path: Path) -> Sandbox:
-    """The server's; what was mounted belongs to another user."""
+    """Return a sandbox for the server's pod. Its mounted files belong to another user."""
     chart = rendered(4, "loadtest")
     return Sandbox(chart, chart.pod, tmp_path / "pod", {}, in_place=True).fill()
 
 
 def options(sandbox: Sandbox, container: Manifest) -> list[str]:
-    """What a cluster would do with the container's description, in the words of `docker run`."""
+    """Translate a container's spec into the `docker run` options that match what a cluster would do."""
     security = container["securityContext"]
     assert security["readOnlyRootFilesystem"]
     assert security["capabilities"] == {"drop": ["ALL"]}
@@ -34,7 +34,7 @@ def options(sandbox: Sandbox, container: Manifest) -> list[str]:
     read_only = {each["mountPath"] for each in container["volumeMounts"] if each.get("readOnly")}
     for path, directory in sandbox.mounts(container).items():
         if path not in read_only:
-            Path(directory).chmod(0o777)  # as fsGroup does it
+            Path(directory).chmod(0o777)  # as fsGroup does
         words += ["-v", f"{directory}:{path}{':ro' if path in read_only else ''}"]
     for name, value in sandbox.environment(container, {}).items():
         words += ["-e", f"{name}={value}"]

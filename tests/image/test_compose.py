@@ -1,5 +1,7 @@
-"""docker-compose.yaml, and one that was written for MinIO, started as they are but for the network: the host's, as all
-containers of these tests."""
+"""Tests for docker-compose.yaml and for Compose files that were written for MinIO.
+
+The files run unchanged, except that they use the host's network like all containers in these tests.
+"""
 
 from __future__ import annotations
 
@@ -67,10 +69,10 @@ def test_the_example_asks_for_a_secret_key() -> None:
     assert "BLEEPSTORE_SECRET_KEY" in done.stderr
 
 
-# -- A file that was written for MinIO ---------------------------------------------------------------------------
+# -- Compose files written for MinIO -----------------------------------------------------------------------------
 
 MINIO = Path(__file__).parent / "minio"
-# Each of these is in many such files: the health check, and a bucket made by the entrypoint.
+# Each of these health checks is common in such files, as is an entrypoint that creates a bucket.
 CHECKS = {
     "curl": ["CMD", "curl", "-f", "http://localhost:9000/minio/health/live"],
     "curl in a shell": ["CMD-SHELL", "curl -sf http://127.0.0.1:9000/minio/health/ready || exit 1"],
@@ -83,7 +85,7 @@ CHECKS = {
 
 @pytest.fixture(scope="module")
 def images(image: str, tmp_path_factory: pytest.TempPathFactory) -> dict[str, str]:
-    """What the file's images are here. The server's is the one line that whoever changes over changes."""
+    """Map the file's image names to local images. Migrating users only have to change the server's image."""
     context = tmp_path_factory.mktemp("mc")
     shutil.copy(require_mc(), context / "mc")
     (context / "Dockerfile").write_text("FROM python:3.12-slim\nCOPY mc /usr/bin/mc\nRUN chmod 0755 /usr/bin/mc\n")
@@ -118,7 +120,7 @@ def test_a_compose_file_for_minio_runs_with_another_image(images: dict[str, str]
 
 @pytest.mark.parametrize("file", ["users", "access-keys"])
 def test_a_compose_file_that_makes_users(images: dict[str, str], tmp_path: Path, file: str) -> None:
-    """The application has the keys of a user whom `mc admin` has made."""
+    """The application uses the keys of a user that `mc admin` created."""
     document = yaml.safe_load((MINIO / f"{file}.yaml").read_text())
     with up(document, images, tmp_path) as compose:
         assert "the application is content" in compose("logs", "--no-color", "app")
@@ -128,7 +130,7 @@ def test_a_bucket_made_by_the_entrypoint(images: dict[str, str], tmp_path: Path)
     document = yaml.safe_load((MINIO / "docker-compose.yaml").read_text())
     server = document["services"]["minio"]
     del server["command"]
-    server["volumes"] = ["./data:/data"]  # the engine creates the folder, for root
+    server["volumes"] = ["./data:/data"]  # the engine creates the directory, owned by root
     server["entrypoint"] = ["sh", "-c", "mkdir -p /data/uploads && /usr/bin/minio server /data"]
     makes = document["services"]["createbuckets"]
     makes["entrypoint"] = makes["entrypoint"].replace("/usr/bin/mc mb --ignore-existing myminio/uploads;", "")
@@ -154,8 +156,11 @@ class Compose:
 
 @contextmanager
 def up(document: dict[str, Any], images: dict[str, str], directory: Path) -> Iterator[Compose]:
-    """The file started, its last container ended. Of the file itself only what the host's network asks for is another:
-    ports that are free here, and a host's name that the engine's own network would have known."""
+    """Start the Compose file, and wait until its application container has exited.
+
+    The only changes are those that the host's network requires: free ports, and a host name that the engine's own
+    network would have resolved.
+    """
     ports = {"9000": str(free_port()), "9001": str(free_port())}
     for service in document["services"].values():
         service["image"] = images[service["image"]]

@@ -1,4 +1,4 @@
-"""The image as people run it: `docker run`, any user, any volume, health, stop and kill."""
+"""Tests for the image as users run it: `docker run` with any user and volume, health checks, stop and kill."""
 
 from __future__ import annotations
 
@@ -139,7 +139,7 @@ def test_administration_works_inside_and_listens_there_alone(run: Run) -> None:
 
 
 def listening_addresses(port: int) -> set[str]:
-    """The IPv4 addresses on which somebody listens on a port, from the kernel's table (proc_net(5))."""
+    """Return the IPv4 addresses with a listener on this port, from the kernel's table (proc_net(5))."""
     lines = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
     found = {
         local.partition(":")[0] for _, local, _, state, *_ in lines if state == "0A" and local.endswith(f":{port:04X}")
@@ -148,7 +148,7 @@ def listening_addresses(port: int) -> set[str]:
 
 
 def test_a_container_for_minio_takes_it_as_it_is(run: Run) -> None:
-    """By MinIO's variables, command and health path."""
+    """The container is configured with MinIO's variables and command, and checked at MinIO's health path."""
     port = free_port()
     container = run(
         command=("server", "/data", "--address", f":{port}", "--console-address", ":9001"),

@@ -1,4 +1,4 @@
-"""The image starts as root. Who the server then is, and what changes in the volume."""
+"""The image starts as root. These tests check which user the server switches to, and what changes in the volume."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ NO_WAY_TO_CHANGE = (*NO_CAPABILITIES, "--security-opt", "no-new-privileges")
 
 @pytest.fixture
 def data(tmp_path: Path) -> Path:
-    """A folder as an engine creates it for a volume."""
+    """Return a directory like the one that a container engine creates for a volume."""
     require_root()
     (tmp_path / "data").mkdir()
     (tmp_path / "data").chmod(0o755)
@@ -42,7 +42,7 @@ def serving(run: Run, data: Path, *options: str, command: tuple[str, ...] = (), 
 
 
 def fill_as(run: Run, data: Path, user: str) -> None:
-    """Leave a store in the folder, as a container with --user does."""
+    """Create a store in the directory, using a container that runs with --user."""
     data.chmod(0o777)
     container = serving(run, data, "--user", user)
     put_and_get(container)
@@ -50,7 +50,7 @@ def fill_as(run: Run, data: Path, user: str) -> None:
 
 
 def rights(container: Container) -> set[tuple[str, ...]]:
-    """Return the user ids, group ids, further groups and capabilities that the server's processes have."""
+    """Return the user ids, group ids, supplementary groups and capabilities of the server's processes."""
     found = set()
     for line in docker("top", container.id, "-eo", "pid,args").splitlines()[1:]:
         pid, command = line.split(None, 1)

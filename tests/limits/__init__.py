@@ -1,1 +1,4 @@
-"""Bounds on time, rate, memory and size: `make bench-limits`, alone on the machine. No test suite runs them."""
+"""Benchmarks with bounds on time, rate, memory and size.
+
+No test suite includes them. Run `make bench-limits` on an otherwise idle machine.
+"""

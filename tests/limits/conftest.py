@@ -1,4 +1,4 @@
-"""The `figure` fixture, and the table of all figures at the end of a run."""
+"""The `figure` fixture, which reports a measurement, and the summary table printed at the end of a run."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Figure(Protocol):
 
 @pytest.fixture(scope="package", autouse=True)
 def product_timeouts() -> Iterator[None]:
-    """Benchmarks measure servers with the timeouts that users have."""
+    """Run the benchmarks with production timeouts instead of the test suite's long ones."""
     with pytest.MonkeyPatch.context() as patch:
         patch.delenv(long_timeouts.VARIABLE)
         yield
@@ -28,9 +28,9 @@ def product_timeouts() -> Iterator[None]:
 
 @pytest.fixture
 def figure(request: pytest.FixtureRequest) -> Iterator[Figure]:
-    """Report a measurement with its bound: `figure("start", took_s, "s", at_most=1)`.
+    """Yield a function that reports a measurement with its bound: `figure("start", took_s, "s", at_most=1)`.
 
-    A benchmark goes on after a missed bound, so that it prints all its figures. It fails when it has ended.
+    A benchmark continues after a missed bound, so that it prints all its figures, and fails at the end.
     """
     missed = []
 

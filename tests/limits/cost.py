@@ -1,4 +1,4 @@
-"""What a call costs in processor time, on a machine of any speed and beside other work."""
+"""Measures the CPU time of a call, independently of the machine's speed and of other load on it."""
 
 from __future__ import annotations
 
@@ -7,18 +7,21 @@ import time
 from collections.abc import Callable
 
 STEPS = 200_000
-STEPS_S = 0.006  # what so many empty steps take on a usual machine
+STEPS_S = 0.006  # the time that STEPS empty loop iterations take on a typical machine
 
 
 def cost_s(call: Callable[[], object], rounds: int = 5) -> float:
-    """The cheapest of some calls, in seconds of a usual machine. The test run's own objects are not collected in them."""
+    """Return the lowest CPU time of several calls, in seconds scaled to a typical machine.
+
+    Existing objects are frozen first, so that garbage collecting them does not count towards the calls.
+    """
     gc.collect()
-    gc.freeze()  # for good: otherwise each call of this function would walk through all of them again
+    gc.freeze()  # never undone, because otherwise each call of this function would traverse all objects again
     return min(_seconds(call) * STEPS_S / _seconds(_step) for _ in range(rounds))
 
 
 def slowness() -> float:
-    """How many times longer Python takes now than on a usual machine; 1 at least."""
+    """Return how many times slower Python currently runs than on a typical machine, and at least 1."""
     return max(1.0, min(_seconds(_step) for _ in range(5)) / STEPS_S)
 
 

@@ -6,7 +6,7 @@ import time
 
 
 class Laps(list[float]):
-    """The seconds that each `with` block on this object has taken."""
+    """The duration in seconds of each `with` block on this object."""
 
     def __enter__(self) -> None:
         self._began_s = time.monotonic()

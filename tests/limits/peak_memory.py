@@ -1,4 +1,4 @@
-"""How much memory processes used at their peak, as the kernel counts it."""
+"""Measures the peak memory use of processes, as reported by the kernel."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ SAMPLE_EVERY_S = 0.05
 
 @dataclass
 class Peak:
-    """Of one process, in bytes. `resident` is the kernel's own high-water mark, so nothing falls between samples."""
+    """One process's peak memory in bytes. `resident` is the kernel's high-water mark, so it misses no short peak."""
 
     idle_proportional: int
     proportional: int
@@ -23,7 +23,7 @@ class Peak:
 
 @dataclass
 class MemoryWatch:
-    """Samples the processes while the block runs; `peaks` are complete behind it."""
+    """Samples the processes' memory during a `with` block. `peaks` is complete after the block."""
 
     pids: Sequence[int]
     peaks: dict[int, Peak] = field(default_factory=dict)
@@ -32,7 +32,7 @@ class MemoryWatch:
         for pid in self.pids:
             now = _kib(pid, "smaps_rollup", "Pss")
             self.peaks[pid] = Peak(now, now)
-            Path(f"/proc/{pid}/clear_refs").write_text("5")  # the high-water mark starts anew
+            Path(f"/proc/{pid}/clear_refs").write_text("5")  # reset the high-water mark
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._sample)
         self._thread.start()
@@ -51,7 +51,7 @@ class MemoryWatch:
 
 
 def _kib(pid: int, file: str, name: str) -> int:
-    """A line of a file in /proc that counts KiB, in bytes. Raises: ValueError."""
+    """Return a KiB field of a /proc file, converted to bytes. Raises: ValueError if the field is missing."""
     for line in Path(f"/proc/{pid}/{file}").read_text().splitlines():
         found, _, value = line.partition(":")
         if found == name:

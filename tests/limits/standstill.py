@@ -1,7 +1,8 @@
 """Measures how long one request blocks the other clients of a worker.
 
-Health probes are sent without a break on a connection of their own, so a blocked event loop always delays one of them. A wait
-counts at most as much as the CPU time that the worker used during it, so other programs on the machine do not distort it.
+Health probes are sent continuously on a separate connection, so a blocked event loop always delays one of them. Each
+wait is capped at the CPU time that the worker used during it, so other programs on the machine do not distort the
+result.
 """
 
 from __future__ import annotations
@@ -16,8 +17,8 @@ from tests.support.process_tree import running_s
 from tests.support.servers import RunningServer
 
 PROBE = get("/healthz")
-ANSWER_MAX_S = 120.0  # longer than any block that a test should report
-REST_S = 0.001  # so that the probes do not keep the server from its core
+ANSWER_MAX_S = 120.0  # longer than any stall that a test should report
+REST_S = 0.001  # so that the probes do not take the CPU from the server
 
 
 class Probes:
@@ -54,7 +55,10 @@ class Probes:
 
 
 def longest_wait(server: RunningServer, requests: Sequence[bytes]) -> tuple[float, list[Answer]]:
-    """Send requests one after another. Return the longest wait of a probe, and the answers. The server must have one worker."""
+    """Send requests one at a time, and return the longest wait of a probe and the responses.
+
+    The server must have one worker.
+    """
     with Wire(server.port) as wire, Probes(server) as probes:
         wire.sock.settimeout(ANSWER_MAX_S)
         answers = []

@@ -1,4 +1,4 @@
-"""How long the engines keep a caller waiting when their database is locked, contended, killed or frozen."""
+"""Measures how long the engines keep a caller waiting when their database is locked, contended, killed or frozen."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def test_a_lock_on_sqlite_delays_only_writes(figure: Figure, tmp_path: Path) -> 
 
 
 def test_a_writer_waits_for_one_turn_of_each_other_process(figure: Figure, tmp_path: Path) -> None:
-    """Three other processes take turns of 5 ms without a break."""
+    """Three other processes compete for the write lock continuously, and hold it for 5 ms each time."""
     path, waits_s = str(tmp_path / "db"), []
     with ExitStack() as stack:
         for _ in range(3):
@@ -74,7 +74,7 @@ def test_a_writer_waits_for_one_turn_of_each_other_process(figure: Figure, tmp_p
         for _ in range(30):
             waits_s.append(seconds(write_lock.enter))
             write_lock.leave()
-            time.sleep(0.005)  # so that the others are in line again
+            time.sleep(0.005)  # so that the others queue up again
     figure("median wait for SQLite's write turn beside 3 busy workers", statistics.median(waits_s), "s", at_most=0.06)
     figure("longest wait for SQLite's write turn beside 3 busy workers", max(waits_s), "s", at_most=0.5)
 
@@ -112,7 +112,7 @@ def test_a_frozen_node_of_rqlite_delays_one_read(figure: Figure, tmp_path: Path)
 
 
 def test_a_metadata_service_that_hangs_is_reported_soon(figure: Figure, behind: tuple[Keyspace, FaultProxy]) -> None:  # noqa: F811
-    """Other requests wait for five seconds or more."""
+    """Ordinary requests wait for five seconds or more, but the health check must fail sooner."""
     keyspace, proxy = behind
     proxy.add(Fault(hang, times=ALWAYS))
     figure(f"health check while {keyspace.name} hangs", seconds(keyspace.check), "s", at_most=4)

@@ -1,4 +1,4 @@
-"""How evenly workers share connections, and how evenly the connections of one worker share its time."""
+"""Measures how evenly workers share connections, and how evenly the connections of one worker share its time."""
 
 from __future__ import annotations
 
@@ -48,14 +48,14 @@ def test_connections_are_spread_evenly(start_app: StartApp, figure: Figure) -> N
 
 
 def test_a_client_that_is_one_request_ahead_keeps_nobody_waiting(start_app: StartApp, figure: Figure) -> None:
-    """Without turns, nobody else would be heard for 1.5 s."""
+    """Without fair scheduling, no other client would be served for 1.5 s."""
     server, waited = start_app(), Laps()
     with server.wire() as patient, server.wire() as hasty:
         server.catch_up()
         ahead = threading.Thread(target=_keep_ahead, args=(hasty,))
         ahead.start()
         try:
-            time.sleep(5 * BUSY_S)  # until the hasty client has got going
+            time.sleep(5 * BUSY_S)  # until the busy client is under way
             with waited:
                 patient.send(get("/process"))
                 patient.answer()
@@ -67,7 +67,7 @@ def test_a_client_that_is_one_request_ahead_keeps_nobody_waiting(start_app: Star
 def _keep_ahead(wire: Wire) -> None:
     request = get(f"/stuck?seconds={BUSY_S}")
     wire.send(request)
-    time.sleep(BUSY_S / 4)  # while the first is being answered
+    time.sleep(BUSY_S / 4)  # while the first request is being served
     for _ in range(73):
         wire.send(request)
         wire.answer()
@@ -76,7 +76,7 @@ def _keep_ahead(wire: Wire) -> None:
 
 @pytest.mark.parametrize("short_way", ["true", "false"])
 def test_clients_that_are_far_ahead_starve_nobody(start_server: StartServer, figure: Figure, short_way: str) -> None:
-    """One client waits for each answer, and three have each sent a thousand requests at once."""
+    """One client waits for each response, while three others have each pipelined a thousand requests."""
     server = start_server(environ={"BLEEPSTORE_SERVER_SHORT_WAY": short_way})
     (request,) = requests_for(server, "k")
     greedy = [threading.Thread(target=stream_of, args=(server.port, request * GREED)) for _ in range(3)]
@@ -94,11 +94,11 @@ def test_clients_that_are_far_ahead_starve_nobody(start_server: StartServer, fig
 
 
 def test_a_turn_waits_for_nothing(figure: Figure) -> None:
-    """A timer would cost 50 µs on the quickest of machines, and milliseconds on others."""
+    """A timer would cost 50 µs on the fastest machines, and milliseconds on others."""
     turns, rounds = NextTick(gevent.get_hub()), Laps()
     for _ in range(20):
         with rounds:
             for _ in range(TURNS):
                 turns.wait_for_next()
-    gevent.sleep(0.001)  # this test runs in the last turn, which has to end
+    gevent.sleep(0.001)  # this test is running inside the last tick, which has to finish
     figure("one turn of a worker's event loop", min(rounds) / TURNS * 1e6, "µs", at_most=30)

@@ -1,6 +1,6 @@
 """R-35: an expensive request does not block the other clients of its worker.
 
-Seen to fail: tests/limits/test_long_work_mutants.py.
+tests/limits/test_long_work_mutants.py proves that this benchmark can fail.
 """
 
 from __future__ import annotations

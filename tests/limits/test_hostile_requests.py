@@ -1,4 +1,4 @@
-"""What it costs the server to refuse hostile documents (S-03), oversized requests (S-04) and cut bodies (R-09)."""
+"""Measures the cost of rejecting hostile documents (S-03), oversized requests (S-04) and truncated bodies (R-09)."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from tests.support.process_tree import cpu_s
 from tests.support.servers import RunningServer
 
 REFUSAL_MAX_MS = 100
-TRIES = 4  # the machine may have had something else to do
+TRIES = 4  # retry in case the machine was busy with something else
 
 
 def test_hostile_documents(server: RunningServer, s3: Any, tmp_path: Path, figure: Figure) -> None:
-    """S-03: each document, at each operation that reads one."""
+    """S-03: every hostile document is sent to every operation that parses XML."""
     scene, times_ms, peaks_bytes = make_scene(server, s3), [], []
 
     def refusal_ms(operation: str, name: str) -> float:

@@ -1,4 +1,4 @@
-"""How soon the server refuses or cuts off a bad client, and how long others wait beside it (R-09, R-19, S-21, S-23)."""
+"""Measures how soon a bad client is rejected or cut off, and how long it delays others (R-09, R-19, S-21, S-23)."""
 
 from __future__ import annotations
 
@@ -103,7 +103,7 @@ def test_a_reader_that_stops_is_cut_soon(impatient: AppServer, tmp_path: Path, f
 
 @pytest.mark.parametrize(("path", "size"), [("/x", 2_000), ("/take", 30_000)])
 def test_a_steady_body_outlives_every_window(impatient: AppServer, path: str, size: int) -> None:
-    """It takes two windows and a half on the real clock, so the client has to keep a rate."""
+    """The upload takes two and a half windows of real time, so the client has to sustain the minimum rate."""
     with impatient.wire() as wire:
         wire.send(get(path, f"Content-Length: {25 * size}", method="PUT"))
         for _ in range(25):

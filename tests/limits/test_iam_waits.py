@@ -1,4 +1,4 @@
-"""How long requests wait beside slow work of IAM and STS."""
+"""Measures how long slow IAM and STS operations delay other requests."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ from tests.support.waiting import wait_until
 
 
 def test_long_listings_let_other_requests_run(start_server: StartServer, figure: Figure) -> None:
-    """R-35: without pauses, the only worker would answer nobody else until it has read all users."""
+    """R-35: without yielding, the only worker would serve no other client until it had read all users."""
     server = start_server()
     s3 = server.client()
     s3.create_bucket(Bucket="bucket")
     iam = with_users(server)
-    iam.list_users()  # the first request of IAM loads modules
-    # A busy machine delays a request now and then. A listing without pauses delays one in every round.
+    iam.list_users()  # the first IAM request imports modules
+    # A busy machine delays a request occasionally. A listing that never yields delays one in every round.
     share = min(_share_waited(iam, s3) for _ in range(5))
     figure(f"longest wait of a request, as a share of a count of {USERS:,} users", 100 * share, "%", at_most=50)
 
 
 def _share_waited(iam: Any, s3: Any) -> float:
-    """Return the longest wait of a request during a summary, as a share of the summary's time."""
+    """Return the longest wait of a request during GetAccountSummary, as a fraction of that call's duration."""
     waits_s = []
     with ThreadPoolExecutor(1) as pool:
         began_s = time.perf_counter()

@@ -1,4 +1,4 @@
-"""The size of the container image, and how long its containers take to start and to stop."""
+"""Measures the size of the container image, and how long its containers take to start and stop."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ image, run = containers.image, containers.run  # fixtures
 
 
 def test_own_layers_are_small(image: str, figure: Figure) -> None:
-    """Those that the Dockerfile adds: the first with a size from below is the base image's."""
+    """Only the layers that the Dockerfile adds are counted. The oldest layer belongs to the base image."""
     sizes = docker("history", "--no-trunc", "--human=false", "--format", "{{.Size}} {{.CreatedBy}}", image)
     own_bytes = sum(int(line.split()[0]) for line in sizes.splitlines()[:-1])
     assert own_bytes > 1_000_000, sizes

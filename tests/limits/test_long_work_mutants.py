@@ -1,4 +1,4 @@
-"""R-35 can fail: the measurement of test_heavy_requests.py finds a worker that does long work in one go."""
+"""Proves that R-35 can fail: the measurement in test_heavy_requests.py detects a worker that never yields."""
 
 from __future__ import annotations
 

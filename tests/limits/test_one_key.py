@@ -1,4 +1,4 @@
-"""R-21: a key that many clients write and read at once is still served."""
+"""R-21: measures the throughput of a key that many clients write and read concurrently."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How long clients wait while the database is locked, a storage service hangs, a command is stopped or the disk was full."""
+"""Measures client waits during outages: locked database, hanging storage service, suspended command, full disk."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
 
 HOLD_S = 3.0
-PAUSE_S = 0.002  # between two probes, so that the prober does not keep the server's core busy
+PAUSE_S = 0.002  # between probes, so that probing does not keep the server's core busy
 
 disk, gateway, proxy = full_disk.disk, hanging_gateway.gateway, hanging_gateway.proxy  # fixtures
 
 
 class Stopwatch:
-    """Times `with stopwatch():` blocks, without the time for which the processes `pids` waited for a core."""
+    """Times `with stopwatch():` blocks, excluding the time that the processes `pids` spent waiting for a CPU."""
 
     def __init__(self, pids: Sequence[int] = ()) -> None:
         self.laps_s: list[float] = []
@@ -45,7 +45,8 @@ class Stopwatch:
         queued_before_s, began_s = sum(map(queued_s, self._pids)), time.monotonic()
         yield
         took_s = time.monotonic() - began_s
-        took_s -= max(0.0, sum(map(queued_s, self._pids)) - queued_before_s)  # less than before if a thread has ended
+        # The sum can decrease if a thread has exited.
+        took_s -= max(0.0, sum(map(queued_s, self._pids)) - queued_before_s)
         self.laps_s.append(max(took_s, 0.0))
 
     @property
@@ -61,7 +62,7 @@ def for_about(seconds: float) -> Iterator[None]:
 
 
 def test_reads_do_not_notice_a_locked_database(start_server: StartServer, figure: Figure) -> None:
-    """R-13. One request is always under way, so a blocked hub delays one of them."""
+    """R-13: a request is always in flight, so a blocked gevent hub would delay one of them."""
     server = locked.filled(start_server())
     pids = [os.getpid(), *server.worker_pids()]
     gets, probes, writes = Stopwatch(pids), Stopwatch(pids), Stopwatch()

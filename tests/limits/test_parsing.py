@@ -1,4 +1,4 @@
-"""What it costs to read the longest and most hostile input, and to write a listing. Each figure is of the worst case."""
+"""Measures the worst-case cost of parsing the longest and most hostile inputs, and of writing a listing."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from tests.unit.s3 import test_xml_read as documents
 from tests.unit.s3.test_headers import read_long_headers
 from tests.unit.s3.test_xml_write import PEOPLE, version
 
-# In a process of its own, because the peak of this one is that of earlier benchmarks.
+# This runs in a separate process, because earlier benchmarks have already raised this process's peak memory.
 PEAK_GROWTH_KIB = """
 from pathlib import Path
 from tests.unit.s3.test_xml_read import READERS, refuse, without_end
@@ -76,7 +76,7 @@ def test_hostile_documents(figure: Figure) -> None:
         for document in documents.without_end(root)
     )
     figure("CPU to refuse an XML document of up to 4 MB", worst_s, "s", at_most=0.1)
-    # The documents themselves are up to 4 MB each, and the parser's copy of one is as much again.
+    # Each document is up to 4 MB, and the parser's copy of it takes as much again.
     growth_kib = int(subprocess.check_output([sys.executable, "-c", PEAK_GROWTH_KIB], cwd=ROOT))
     figure("memory to refuse XML documents of up to 4 MB", growth_kib / 1024, "MiB", at_most=24)
     took_s = cost_s(partial(documents.refuse, documents.complete, documents.TOO_MANY_CHILDREN))
@@ -91,16 +91,16 @@ def test_the_longest_lists(figure: Figure) -> None:
     write = partial(xml.list_objects_result, ListQuery("b"), page, marker="", directory=PEOPLE)
     worst_s = max(cost_s(partial(write, encode=encode)) for encode in (False, True))
     figure("CPU to write a listing of 1,000 keys", worst_s, "s", at_most=0.03)
-    # Comparing each name with all others would take half a minute.
+    # Comparing each name with all the others would take half a minute.
     figure("CPU to refuse 100,000 default buckets", cost_s(refuse_far_too_many, rounds=1), "s", at_most=5)
 
 
 def test_the_longest_policies(figure: Figure) -> None:
-    """R-35: with regular expressions, some of them would take seconds."""
+    """R-35: with regular expressions, some of these policies would take seconds."""
     blanks = itertools.count()
 
     def ask(text: str) -> None:
-        policies.verdict_on_a_long_request(text + " " * next(blanks))  # a new text is not in the cache
+        policies.verdict_on_a_long_request(text + " " * next(blanks))  # a different string each time avoids the cache
 
     worst_s = max(cost_s(partial(ask, policies.costly_policy(changes))) for changes in policies.COSTLY)
     figure("CPU to read and evaluate the longest bucket policy", worst_s, "s", at_most=0.2)

@@ -1,4 +1,4 @@
-"""How long a real Prometheus takes to scrape servers under load."""
+"""Measures how long a real Prometheus takes to scrape servers under load."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""R-35: what the costliest short inputs take in memory and processor time."""
+"""R-35: measures the memory and CPU time that the most expensive short inputs need."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.s3.tars import entry
 
 
 def test_a_body_that_is_no_list_of_keys(figure: Figure) -> None:
-    """Fails with `json.loads`, which builds all of it."""
+    """The benchmark fails with `json.loads`, which builds the whole structure in memory."""
     peaks = []
     for item in ("[[[]]]", '"ab"', "1.5"):
         body = f"[{','.join([item] * (LIST_MAX_BYTES // (len(item) + 1) - 1))}]".encode()
@@ -28,7 +28,7 @@ def test_a_body_that_is_no_list_of_keys(figure: Figure) -> None:
 
 
 def test_the_longest_extended_header(figure: Figure) -> None:
-    """Fails if the records are cut off one by one."""
+    """The benchmark fails if the parser slices the records off the buffer one by one."""
     record = b"256 a=".ljust(EXTENDED_MAX_BYTES // RECORDS_MAX - 1, b"v") + b"\n"
     packed = entry(tarfile.XHDTYPE, record * RECORDS_MAX) + entry(tarfile.REGTYPE)
     took_s = cost_s(lambda: TarReader(packed, 1 << 30).next_file())

@@ -1,4 +1,4 @@
-"""How soon a server answers, and what it needs while nothing happens and after much has (the last part of R-02, and of R-18)."""
+"""Measures start-up time, and memory use when idle and after load (the last parts of R-02 and R-18)."""
 
 from __future__ import annotations
 
@@ -26,11 +26,12 @@ STARTS = 5
 OBJECTS = 10_000
 THREADS = 64
 IDLE_MAX_BYTES = 50 * MIB
-USED_MAX_BYTES = 74_000_000  # with Flask and with the checksums' library, which the first requests load
-BURDENED_PAIR_MAX_BYTES = 140_000_000  # 110 are seen; the ceiling in decision 0022 is for more clients and a full cache
+USED_MAX_BYTES = 74_000_000  # includes Flask and the checksum library, which the first requests import
+# 110 MB was measured. The ceiling in decision 0022 assumes more clients and a full cache.
+BURDENED_PAIR_MAX_BYTES = 140_000_000
 BODY = b"a small object"
 CLIENTS = 16
-ROUNDS = 40  # each client's
+ROUNDS = 40  # per client
 LARGE_BYTES = 32 * MIB
 LIBRARIES = "import apsw, flask, gevent, gunicorn, lxml.etree, prometheus_client, yaml"
 LIBRARIES_MAX_S = 0.25
@@ -43,7 +44,7 @@ def test_a_server_with_nothing_in_it_answers_within_a_second(start_server: Start
 def test_a_server_with_ten_thousand_objects_answers_within_a_second_of_a_kill(
     start_server: StartServer, figure: Figure
 ) -> None:
-    server = start_server(workers=2)  # its first start lays the store out
+    server = start_server(workers=2)  # the first start creates the store
     server.kill9()
     fill(server.data_dir / "metadata.db", OBJECTS)
     figure(f"start after a kill, with {OBJECTS:,} objects", quickest_start(server), "s", at_most=START_MAX_S)
@@ -66,7 +67,10 @@ def test_a_server_with_one_worker_is_small(start_server: StartServer, figure: Fi
 
 
 def test_two_workers_stay_small_under_a_mixed_load(start_server: StartServer, figure: Figure) -> None:
-    """Small and large objects written and read, listed and deleted, by all clients at once. The most that is seen counts: see decision 0022."""
+    """All clients concurrently write, read, list and delete small and large objects.
+
+    The highest sample counts (see decision 0022).
+    """
     server = start_server(workers=2)
     seen = []
     with Caller(server) as caller:
@@ -94,7 +98,7 @@ def test_aborted_requests_leave_no_memory_behind(start_server: StartServer, figu
 
 
 def burden(server: RunningServer, number: int) -> None:
-    """One client's work: mostly small objects, some of 64 KiB and 1 MiB, a large one, listings, deletions."""
+    """Run one client's load: mostly small objects, some of 64 KiB and 1 MiB, a large one, listings and deletes."""
     with Caller(server) as caller:
         for turn in range(ROUNDS):
             size = 1 * MIB if turn % 8 == 7 else 65_536 if turn % 4 == 3 else 1_024
@@ -109,10 +113,10 @@ def burden(server: RunningServer, number: int) -> None:
 
 
 def quickest_start(server: RunningServer) -> float:
-    """Seconds to the first answer, the server killed before each start.
+    """Kill and restart the server several times, and return the shortest time to its first response, in seconds.
 
-    They are those of a machine that imports the libraries in a quarter of a second. What else this one does is no start's
-    fault, so each start is compared with the imports right after it.
+    The time is scaled to a machine that imports the libraries in a quarter of a second. To cancel out other load on
+    this machine, each start is compared with the import time measured right after it.
     """
     seconds = []
     for _ in range(STARTS):

@@ -1,4 +1,4 @@
-"""How soon the storage back ends answer and give up, and the memory that a long blob takes in SQLite."""
+"""Measures how soon the storage backends respond or give up, and the memory that a large blob needs in SQLite."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_a_long_blob_is_never_in_memory_as_a_whole(tmp_path: Path, figure: Figur
 
 
 class Timed:
-    """Runs those tests of RemoteContract that have `timed` steps, and reports the slowest step of each kind."""
+    """Runs only the RemoteContract tests that have `timed` steps, and reports the slowest step of each kind."""
 
     name: str
 

@@ -1,4 +1,4 @@
-"""The time of a refusal does not tell which objects (S-11) or access keys (S-22) exist."""
+"""The time that a rejection takes does not reveal which objects (S-11) or access keys (S-22) exist."""
 
 from __future__ import annotations
 
@@ -36,12 +36,13 @@ def test_a_server_whose_time_tells_is_found(start_mutant: StartMutant, figure: F
 
 
 def test_access_keys_that_exist(strict: RunningServer, stored: Keys, figure: Figure) -> None:  # noqa: F811
-    """S-22: an unknown key, and a wrong secret of a user in the store.
+    """S-22: an unknown access key is compared with a wrong secret for a stored user.
 
-    One more read would be lost in the noise, so tests/unit/core/identities/test_directory.py counts the reads.
+    One extra read would be lost in the noise, so tests/unit/core/identities/test_directory.py counts the reads.
     """
     address = "203.0.113.6"
-    exchange(strict.port, requests_of(Keys("unknown", WRONG), address, 4 * PER_MIN))  # now all answers are alike
+    # From here on all responses are alike.
+    exchange(strict.port, requests_of(Keys("unknown", WRONG), address, 4 * PER_MIN))
     known, unknown = (
         requests_of(Keys(key, WRONG), address, 1)[0][1] for key in (stored.access_key, "x" * len(stored.access_key))
     )
@@ -55,7 +56,7 @@ def test_access_keys_that_exist(strict: RunningServer, stored: Keys, figure: Fig
 
 
 def _of_objects(server: RunningServer) -> float:
-    """Compare denials for keys that nobody has asked for before."""
+    """Return the timing difference between denials for existing and missing keys that were never read before."""
     scene = make_scene(server, server.client())
     targets = [(f"/{scene.bucket}/one-{number:04}", f"/{scene.bucket}/two-{number:04}") for number in range(PAIRS)]
     exchange(scene.port, [("PUT", sign(Draft("PUT", there, body=b"body"), scene.keys).wire()) for there, _ in targets])
@@ -67,7 +68,7 @@ def _of_objects(server: RunningServer) -> float:
 
 
 def _difference_percent(port: int, pairs: Iterable[tuple[bytes, bytes]], statuses: Collection[int]) -> float:
-    """Send each pair in random order. Return how far the median times differ, or 0 if chance explains that."""
+    """Send each pair in random order. Return the difference of the median times in percent, or 0 if within noise."""
     rng = random.Random(1)
     times_s: tuple[list[float], list[float]] = [], []
     with Wire(port) as wire:

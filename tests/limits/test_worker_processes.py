@@ -1,4 +1,4 @@
-"""How soon the server stops, replaces a worker and gets its data directory back (R-03, R-17, R-32)."""
+"""Measures how soon the server stops, replaces a worker and regains its data directory (R-03, R-17, R-32)."""
 
 from __future__ import annotations
 

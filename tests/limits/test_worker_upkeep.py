@@ -1,4 +1,4 @@
-"""How soon the master refuses a start or replaces a worker, and what idle workers report of themselves."""
+"""Measures how soon the master refuses to start or replaces a worker, and the memory and lag of idle workers."""
 
 from __future__ import annotations
 

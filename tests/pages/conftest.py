@@ -1,4 +1,4 @@
-"""A headless browser: Debian's Chromium, driven by playwright."""
+"""A headless browser: Debian's Chromium, driven by Playwright."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ FLAGS = (
 
 @pytest.fixture(scope="session")
 def browser(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
-    """A browser with a profile of its own; open pages with `new_page()` and close them."""
+    """A browser with its own profile. Open pages with `new_page()`, and close them afterwards."""
     chromium = require("chromium")
     playwright = require_python("playwright.sync_api", "playwright")
     profile: Path = tmp_path_factory.mktemp("chromium")

@@ -1,4 +1,4 @@
-"""The page at /docs/admin in a browser: it shows the administration API, and can use it with the token."""
+"""Browser test for /docs/admin: the page shows the administration API, and can call it with the token."""
 
 from __future__ import annotations
 

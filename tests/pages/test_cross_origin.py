@@ -1,4 +1,4 @@
-"""Pages of another origin in a browser: what a bucket's CORS rules let them do, and what they cannot without."""
+"""Browser tests for CORS: what a page from another origin can do with a bucket's rules, and without them."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ class _EmptyPage(BaseHTTPRequestHandler):
         self.wfile.write(b"<!doctype html><title>page</title>")
 
     def log_message(self, *_: object) -> None:
-        """Say nothing."""
+        """Suppress the request log."""
 
 
 @pytest.fixture(scope="module")
 def origin() -> Iterator[str]:
-    """Of a site with one empty page."""
+    """Serve a site with one empty page, and yield its origin."""
     site = ThreadingHTTPServer(("127.0.0.1", 0), _EmptyPage)
     threading.Thread(target=site.serve_forever, daemon=True).start()
     yield f"http://127.0.0.1:{site.server_port}"
@@ -39,7 +39,7 @@ def origin() -> Iterator[str]:
 
 @pytest.fixture
 def page(browser: Any, origin: str, server: RunningServer) -> Iterator[Any]:
-    """The site's page. Its scripts have `url(operation, parameters)`, which presigns as the site's own server would."""
+    """Open the site's page. Its scripts can call `url(operation, parameters)` to presign, as a site's server would."""
     signer = boto_client(server.endpoint, server.access_key, server.secret_key, signature_version="s3v4")
     page = browser.new_page()
     page.expose_function("url", signer.generate_presigned_url)
@@ -50,7 +50,7 @@ def page(browser: Any, origin: str, server: RunningServer) -> Iterator[Any]:
 
 @pytest.fixture
 def ruled(s3: Any, bucket: str, origin: str) -> str:
-    """A bucket whose rule allows the site to upload."""
+    """A bucket with a CORS rule that allows the site to upload."""
     rule = {"AllowedOrigins": [origin], "AllowedMethods": METHODS, "AllowedHeaders": ["*"], "ExposeHeaders": ["ETag"]}
     s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": [rule]})
     return bucket
@@ -128,7 +128,8 @@ def test_a_page_uploads_a_form(page: Any, server: RunningServer, s3: Any, ruled:
     code, document = page.evaluate(FORM, [signed["url"], signed["fields"], "from a form"])
     assert (code, "<Key>of a form</Key>" in document) == (201, True)
     assert s3.get_object(Bucket=ruled, Key="of a form")["Body"].read() == b"from a form"
-    # Browsers send a form without asking before, so it is stored. Without a rule the page cannot read the answer.
+    # Browsers send a form without a preflight, so the upload is stored. Without a rule the page cannot read the
+    # response.
     s3.delete_bucket_cors(Bucket=ruled)
     assert page.evaluate(FORM, [signed["url"], signed["fields"], "again"]) == "TypeError"
 
@@ -153,7 +154,7 @@ def test_a_page_reads_why_a_request_failed(page: Any, server: RunningServer, s3:
 
 
 def test_an_answer_that_the_browser_has_kept_for_an_image_is_not_a_pages(page: Any, s3: Any, ruled: str) -> None:
-    """An image is requested without Origin. Its answer must not be taken from the cache for a script that may read it."""
+    """An image is requested without Origin. The browser must not reuse that cached response for a script's request."""
     body = secrets.token_hex(8)
     s3.put_object(Bucket=ruled, Key="kept", Body=body.encode(), CacheControl="max-age=3600")
     target = s3.generate_presigned_url("get_object", {"Bucket": ruled, "Key": "kept"})

@@ -1,4 +1,4 @@
-"""The page at /docs in a browser: it shows the interface, complains of nothing, and speaks to nobody but its server."""
+"""Browser tests for /docs: the page shows the API, logs no errors, and contacts only its own server."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.unit.project.openapi import document, operations
 
 @dataclass
 class Visit:
-    """A page and what happened on it."""
+    """An open page, with the errors and requests that it has produced."""
 
     page: Any
     server: RunningServer
@@ -56,7 +56,7 @@ def test_an_operation_opens_with_parameters_and_answers(visit: Visit) -> None:
     page.locator("[data-tag=Objects]").click()
     page.locator("#operations-Objects-GetObject .opblock-summary-control").click()
     body = page.locator("#operations-Objects-GetObject .opblock-body")
-    # The block is there before it has unfolded.
+    # The block exists before it has finished expanding, so wait for its content.
     for text in ("x-amz-checksum-mode", "416"):
         body.get_by_text(text, exact=True).first.wait_for()
     assert page.locator(".try-out").count() == 0
@@ -69,5 +69,5 @@ def test_the_page_complains_of_nothing_and_asks_nobody_else(visit: Visit) -> Non
     page.locator("#operations-Listing-ListObjectsV2 .opblock-body").wait_for()
     assert visit.complaints == []
     assert len(visit.requested) >= 5
-    # An icon in the page itself is a request of its own to a browser, and goes nowhere.
+    # The browser reports an inline icon (a data: URL) as a request, but nothing is sent.
     assert [url for url in visit.requested if not url.startswith((visit.server.endpoint + "/", "data:"))] == []

@@ -1,4 +1,4 @@
-"""A website in a browser: pages, styles, scripts and fonts of folders, links, redirects and the page for errors."""
+"""Browser test for website hosting: index pages, styles, scripts, links, redirects and the error page."""
 
 from __future__ import annotations
 

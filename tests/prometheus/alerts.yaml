@@ -1,5 +1,5 @@
-# Each alert of helm/bleepstore/files/rules.yaml: when it fires, and what comes near and leaves it silent.
-# `promtool test rules`; steps are minutes. The texts of alerts are not compared, but the labels are.
+# Two tests for each alert in helm/bleepstore/files/rules.yaml: one that fires it, and a near miss that does not.
+# Run them with `promtool test rules`. Each step is a minute. The labels of alerts are compared, but not their texts.
 rule_files: [../../helm/bleepstore/files/rules.yaml]
 evaluation_interval: 1m
 tests:

@@ -1,4 +1,4 @@
-"""One scene for all tests here: two servers under load, and a Prometheus that scrapes both."""
+"""The setup that all tests here share: two servers under load, and a Prometheus that scrapes both."""
 
 from __future__ import annotations
 
@@ -39,12 +39,15 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
 
 @contextmanager
 def running_scene(directory: Path) -> Iterator[Scene]:
-    """`embedded` has two workers, its metrics on a port and behind a token of their own, and room for few clients."""
+    """Start the servers, Prometheus and the load.
+
+    `embedded` has two workers, a separate metrics port that requires a token, and a low connection limit.
+    """
     require_prometheus()
     require_python("boto3")
     port = free_port()
     guarded = ("--observability.metrics_bind", f"127.0.0.1:{port}", "--observability.metrics_token", TOKEN)
-    # A small reserve makes for checkpoints at every MiB of the log.
+    # A small reserve causes a checkpoint after every MiB of WAL.
     small = ("--storage.reserve_bytes", "1", "--server.limits.worker_connections", "20")
     with ExitStack() as stack:
         embedded = RunningServer(directory / "embedded", (*guarded, *small), workers=2)

@@ -1,4 +1,4 @@
-"""A load with every kind of request that the metrics tell apart, on two servers: one with its own disk, and a gateway."""
+"""Sends every kind of request that the metrics distinguish to two servers: one with local storage, and a gateway."""
 
 from __future__ import annotations
 
@@ -21,14 +21,15 @@ LARGE = bytes(200_000)
 
 
 class Load:
-    """Goes on from entering to leaving. An error of a step that is to fail is part of it; any other is raised at the end.
+    """Generates load during a `with` block. Expected errors are ignored, and any other is raised when the block ends.
 
-    The steps take turns in one thread, so that the crowd cannot keep the others from connecting.
+    The steps run sequentially in one thread, so that `_crowd` cannot prevent the others from connecting.
     """
 
     def __init__(self, embedded: RunningServer, gateway: RunningServer, proxy: FaultProxy) -> None:
         self._embedded, self._gateway, self._proxy = embedded, gateway, proxy
-        # Made before the thread begins: boto3 reads the environment then, which pytest changes with each test.
+        # Create this client before the thread starts. boto3 reads the environment now, and pytest changes it for each
+        # test.
         self._stranger = boto_client(embedded.endpoint, embedded.access_key, "wrong" * 5)
         self._is_over = threading.Event()
         self._errors: list[BaseException] = []
@@ -52,7 +53,7 @@ class Load:
             raise self._errors[0]
 
     def _repeat(self) -> None:
-        # A worker that is full closes connections that are idle, also while the next request is on its way.
+        # A worker at its connection limit closes idle connections, even if the next request is already on its way.
         embedded, gateway = (each.client(retries={"total_max_attempts": 4}) for each in (self._embedded, self._gateway))
         steps = (self._use_objects, self._use_versions_and_uploads, self._fail, self._use_the_gateway, self._crowd)
         count = 0
@@ -96,7 +97,7 @@ class Load:
         s3.delete_objects(Bucket="films", Delete={"Objects": [{"Key": "k"}]})
 
     def _fail(self, s3: Any, count: int) -> None:
-        """The client's faults: what is missing, wrong keys, heads that are none."""
+        """Cause client errors: a missing object and bucket, wrong credentials, and a malformed request."""
         for attempt in (
             lambda: s3.get_object(Bucket="photos", Key="never"),
             lambda: s3.list_objects_v2(Bucket="no-such-bucket"),
@@ -109,14 +110,14 @@ class Load:
             sock.recv(1_000)
 
     def _use_the_gateway(self, s3: Any, count: int) -> None:
-        """One request in a few is refused by the service behind, and repeated. They are too few for an alert."""
+        """Use the gateway. Its upstream rejects an occasional request, which is retried, but too rarely for an alert."""
         if count % 16 == 15:
             self._proxy.add(Fault(answer(503, b"<Error><Code>SlowDown</Code></Error>")))
         s3.put_object(Bucket="through", Key="k", Body=LARGE)
         s3.get_object(Bucket="through", Key="k")["Body"].read()
 
     def _crowd(self, s3: Any, count: int) -> None:
-        """More clients than may connect, each with a request begun."""
+        """Open more connections than the limit allows, each with an unfinished request."""
         if count % 50 == 10:
             with contextlib.ExitStack() as held:
                 for _ in range(80):

@@ -1,4 +1,4 @@
-"""A real Prometheus over real servers, and what is asked of it."""
+"""Runs a real Prometheus that scrapes real servers, and queries it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.components import require_prometheus
 from tests.support.ports import free_port
 from tests.support.waiting import PATIENCE_S, attempts, wait_until
 
-SCRAPE_EVERY = "2s"  # also the longest that a scrape may take
+SCRAPE_EVERY = "2s"  # also the scrape timeout
 ASK_EVERY_S = 0.2
 JOB = "bleepstore"
 
@@ -31,14 +31,17 @@ class Prometheus:
         self._url = f"http://127.0.0.1:{port}"
 
     def query(self, expr: str) -> list[tuple[Labels, float]]:
-        """What an instant query gives now, without what is no number. Raises: AssertionError for one that is refused."""
+        """Return the results of an instant query, without NaN values. Raises: AssertionError if the query is rejected."""
         answer = self._ask("/api/v1/query", query=expr)
         assert answer["status"] == "success", f"{expr}: {answer.get('error')}"
         found = [(each["metric"], float(each["value"][1])) for each in answer["data"]["result"]]
         return [(labels, value) for labels, value in found if not math.isnan(value)]
 
     def ask_until_answered(self, expr: str) -> list[tuple[Labels, float]]:
-        """Like `query`, but wait for results: rates need two scrapes, and a rule an evaluation. Empty if none come."""
+        """Repeat a query until it has results, and return them, or an empty list on timeout.
+
+        A rate needs two scrapes, and a rule needs one evaluation.
+        """
         for _ in attempts(pause_s=ASK_EVERY_S):
             if found := self.query(expr):
                 return found
@@ -73,7 +76,7 @@ class Prometheus:
 def prometheus(
     directory: Path, targets: Sequence[str], *, rules: Path | None = None, token: str = ""
 ) -> Iterator[Prometheus]:
-    """`targets` are "host:port"; each is scraped with the token, where there is one."""
+    """Run a Prometheus that scrapes each "host:port" in `targets`, with the token if one is given."""
     job: dict[str, Any] = {"job_name": JOB, "static_configs": [{"targets": list(targets)}]}
     if token:
         (directory / "token").write_text(token)
@@ -90,7 +93,7 @@ def prometheus(
 
 @contextlib.contextmanager
 def prometheus_of(config: Path) -> Iterator[Prometheus]:
-    """With this configuration; its data lie beside it."""
+    """Run a Prometheus with this configuration file. Its data is stored in the same directory."""
     program, port, directory = require_prometheus(), free_port(), config.parent
     command = [
         program, f"--config.file={config}", f"--storage.tsdb.path={directory}/tsdb",

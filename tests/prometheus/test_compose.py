@@ -1,4 +1,4 @@
-"""docker-compose.monitoring.yaml: what it mounts is there and is the chart's own, and its Prometheus scrapes such a server."""
+"""Tests for docker-compose.monitoring.yaml: it mounts the chart's own files, and its Prometheus scrapes the server."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def composed(**environ: str) -> subprocess.CompletedProcess[str]:
 
 
 def mounts(service: dict[str, Any]) -> dict[str, Path]:
-    """Files and folders of this repository by where they are in the container."""
+    """Map each mount point in the container to the file or directory of this repository that is mounted there."""
     pairs = [str(each).split(":") for each in service["volumes"]]
     return {target: ROOT / source for source, target, *_ in pairs if source.startswith(".")}
 
@@ -42,7 +42,7 @@ def services() -> dict[str, Any]:
 
 @pytest.fixture
 def settings(services: dict[str, Any], tmp_path: Path) -> Path:
-    """The Prometheus' configuration with files of this machine in place of those in its container."""
+    """Write the Prometheus configuration with local paths in place of the container's, and return its path."""
     (tmp_path / "token").write_text("a-token")
     places = {"/run/secrets/metrics_token": tmp_path / "token"} | mounts(services["prometheus"])
     text = places.pop("/etc/prometheus/prometheus.yml").read_text()

@@ -1,4 +1,4 @@
-"""Every query of the dashboard and of the rules, asked of a real Prometheus that scrapes real servers under load."""
+"""Runs every dashboard and rule query against a real Prometheus that scrapes real servers under load."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ COMPARISON = re.compile(r"\s*(==|>|<)\s*[\d.* ]+$")
 
 
 def filled(expr: str) -> str:
-    """A query of the dashboard as Grafana sends it."""
+    """Return a dashboard query with its variables substituted, as Grafana sends it."""
     for name, value in VARIABLES.items():
         expr = expr.replace(name, value)
     assert "$" not in expr, expr
@@ -52,14 +52,14 @@ def test_every_panel_shows_something(scene: Scene, expr: str) -> None:
 
 @pytest.mark.parametrize("expr", list(rule_expressions()))
 def test_what_every_rule_looks_at_is_there(scene: Scene, expr: str) -> None:
-    """Without its comparison, which is not to hold here."""
+    """The rule's comparison is removed, because it should not be true under this load."""
     looked_at = COMPARISON.sub("", expr)
     assert looked_at != expr or ":" in scene_name(expr), expr
     assert scene.prometheus.ask_until_answered(looked_at), looked_at
 
 
 def scene_name(expr: str) -> str:
-    """The name under which a rule records; an alert has none."""
+    """Return the name of the recording rule with this expression, or "" for an alert."""
     rules = [rule for group in yaml.safe_load(RULES.read_text())["groups"] for rule in group["rules"]]
     return next((str(rule.get("record", "")) for rule in rules if rule["expr"] == expr), "")
 

@@ -1,4 +1,4 @@
-"""The rules as promtool sees them, what stands beside each alert, and the metrics' own form."""
+"""Checks the rules and the metrics format with promtool, and checks each alert's annotations and runbook entry."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.waiting import PATIENCE_S, wait_until
 
 TESTS = Path(__file__).parent / "alerts.yaml"
 RUNBOOK = ROOT / "specs/alerts.md"
-# Two gauges bear the names of counters: what the specification of this product calls them.
+# Two gauges are named like counters, because the product's specification requires those names.
 NAMED_SO = re.compile(r'bleepstore_(buckets|objects)_total non-counter metrics should not have "_total" suffix')
 
 
@@ -74,7 +74,7 @@ def test_the_metrics_are_in_good_form(scene: Scene) -> None:
 
 @pytest.mark.parametrize("path", ["/minio/v2/metrics/cluster", "/minio/v2/metrics/node", "/minio/v2/metrics/bucket"])
 def test_the_metrics_with_minios_names_can_be_read(server: RunningServer, bucket: str, path: str) -> None:
-    """Their form is not ours to choose, so that promtool may complain of it, but not fail to read it."""
+    """MinIO dictates the names, so promtool may report lint warnings. It must still be able to parse the page."""
     done = promtool("check", "metrics", text=ask(server.port, path)[2].decode())
     assert "error while linting" not in done.stdout + done.stderr
     assert done.returncode in (0, 3)

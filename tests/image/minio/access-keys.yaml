@@ -1,5 +1,5 @@
-# A file with a group, and an access key that a policy narrows. Its script ends at the first
-# error, and a second start runs it again.
+# A Compose file with a group, and an access key that a policy restricts. Its setup script stops at the first error,
+# and runs again on a second start.
 services:
   minio:
     image: minio/minio:latest

@@ -1,4 +1,4 @@
-"""The application of the Compose file: it puts, gets, lists, and hands out a URL and a form, as web applications do."""
+"""The Compose file's application. Like a web application, it puts, gets, lists, and presigns a URL and a form."""
 
 import os
 import urllib.request

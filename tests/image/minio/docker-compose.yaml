@@ -1,5 +1,5 @@
-# As projects have it beside them that develop against MinIO: a server with a health check, a container that makes the bucket,
-# and an application.
+# A typical Compose file of a project that develops against MinIO: a server with a health check, a container that
+# creates the bucket, and an application.
 version: "3.7"
 
 services:

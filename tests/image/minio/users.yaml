@@ -1,4 +1,5 @@
-# A project whose application has a user of its own: a second container waits for the server and makes bucket, policy and user.
+# A Compose file whose application has its own user. A second container waits for the server, and then creates the
+# bucket, the policy and the user.
 services:
   minio:
     image: minio/minio:latest
