@@ -1,4 +1,4 @@
-"""Lengthens the product's own timeouts, so that a stalled machine fails no test that is not about them."""
+"""Lengthens the product's timeouts, so that a stalled machine does not fail tests that are not about timeouts."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.waiting import NEVER_S
 
 
 def lift_common_timeouts(patch: pytest.MonkeyPatch) -> None:
-    """Lift those of the modules that need no vendor's package."""
+    """Lengthen the timeouts of the modules that do not depend on a vendor's package."""
     lift(patch, sqlite, "CHECK_WAIT_MAX_S")
     lift(patch, group_commit, "CHECK_MAX_S")
     lift(patch, connections, "OPEN_WAIT_MS")
@@ -35,13 +35,13 @@ def lift_common_timeouts(patch: pytest.MonkeyPatch) -> None:
 
 
 def lift(patch: pytest.MonkeyPatch, module: object, *names: str) -> None:
-    """Set these constants of a module to NEVER_S, each in the unit that ends its name."""
+    """Set these constants of a module to NEVER_S, converted to milliseconds for names that end in `_MS`."""
     for name in names:
         patch.setattr(module, name, NEVER_S * 1_000 if name.endswith("_MS") else NEVER_S)
 
 
 def set_default(patch: pytest.MonkeyPatch, function: Any, name: str, value: object) -> None:
-    """Change a parameter's default. It was fixed at import, so changing the constant would have no effect."""
+    """Change a parameter's default. Defaults are bound at import, so patching the constant would have no effect."""
     if name in (function.__kwdefaults__ or {}):
         patch.setitem(function.__kwdefaults__, name, value)
         return

@@ -1,4 +1,4 @@
-"""The SQLite back end's files: what is removed or replaced beside a running server, and who may look in."""
+"""Tests of the SQLite backend's files: removal or replacement while a server is running, and permissions."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ from tests import ROOT
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
 from tests.support.components import require_root
 
-# For the programs below. Importing the contract's `put` would import pytest, which takes longer than all they do.
+# A helper for the programs below. Importing the contract's `put` would import pytest, which takes longer than the
+# programs themselves.
 PUT = """
 def put(storage, content):
     with storage.create() as writer:
@@ -46,7 +47,7 @@ def storage(path: Path) -> Iterator[SqliteStorage]:
 @pytest.mark.parametrize("ends", [("-wal",), ("-shm",), ("-wal", "-shm")])
 @pytest.mark.parametrize("is_killed", [True, False])
 def test_nothing_is_lost_with_the_files_that_sqlite_makes(path: Path, ends: tuple[str, ...], is_killed: bool) -> None:
-    """R-05: what is written to one of them without a name is gone at the next start, also what was acknowledged before."""
+    """R-05: data written to a deleted file would be gone at the next start, along with earlier acknowledged writes."""
     marked = SqliteStorage(str(path))
     marked.write_mark(b"mine")
     process = subprocess.run(
@@ -119,7 +120,7 @@ def test_a_name_that_changes_late_is_noticed_too(
             put(storage, SHORT)
 
 
-# -- a backup that is put in place of the file of a killed server -------------------------------------------------
+# -- a backup that replaces the file of a killed server ----------------------------------------------------------
 
 KILLED = (
     PUT
@@ -135,7 +136,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 
 
 def write_and_die(path: Path, count: int) -> set[str]:
-    """The references of blobs that a killed process has left, the last ones in the log only."""
+    """Write blobs in a process that is then killed, and return their references. The last blobs are only in the WAL."""
     died = subprocess.run(
         [sys.executable, "-c", KILLED, str(path), str(count)], cwd=ROOT, capture_output=True, text=True
     )
@@ -145,7 +146,7 @@ def write_and_die(path: Path, count: int) -> set[str]:
 
 
 def blobs_in(path: Path) -> set[str]:
-    """Each is read whole."""
+    """Read every blob in the file, and return the references of the complete ones."""
     storage = SqliteStorage(str(path), reserve_bytes=0)
     storage.open()
     found = {blob.ref for blob in storage.scan(FAR_FUTURE_MS) if len(read_all(storage.read(blob.ref))) == 100_000}
@@ -154,10 +155,10 @@ def blobs_in(path: Path) -> set[str]:
 
 
 def test_the_log_of_a_killed_server_is_not_replayed_onto_a_backup(path: Path) -> None:
-    """R-05: it would make a mixture of both, and damage what the backup had."""
+    """R-05: replaying the WAL would mix the two databases and corrupt the backup's data."""
     old = write_and_die(path, 300)
     assert blobs_in(path) == old
-    backup = path.read_bytes()  # after an end in good order: the file alone is whole
+    backup = path.read_bytes()  # after a clean shutdown, the main file alone is complete
     write_and_die(path, 300)
     killed = {each: each.read_bytes() for each in path.parent.iterdir() if each.is_file()}
     path.write_bytes(backup)
@@ -177,7 +178,7 @@ def test_the_log_of_a_killed_server_is_not_replayed_onto_a_backup(path: Path) ->
 
 
 def test_after_an_end_in_good_order_the_file_alone_has_everything(path: Path) -> None:
-    """People copy it."""
+    """Operators copy the main file without its WAL."""
     refs = write_and_die(path, 40)
     SqliteStorage(str(path)).settle(10)
     assert sorted(each.name for each in path.parent.iterdir()) == ["objects.db", "objects.db.turn"]
@@ -247,7 +248,7 @@ def test_a_file_that_was_replaced_is_used_once_it_is_opened(storage: SqliteStora
 
 
 def test_a_writer_whose_lock_was_removed_is_refused_and_the_next_is_not(storage: SqliteStorage, path: Path) -> None:
-    """R-05: what is acknowledged has its bytes, whoever deletes objects.db.writers."""
+    """R-05: an acknowledged blob is always complete, even if objects.db.writers is deleted."""
     other = SqliteStorage(str(path), reserve_bytes=0)
     other.open()
     with storage.create() as writer, storage.create() as idle:
@@ -272,7 +273,7 @@ def test_a_writer_whose_lock_was_removed_is_refused_and_the_next_is_not(storage:
 def test_a_writer_that_is_cleaned_up_cannot_commit_in_the_middle_of_that(
     storage: SqliteStorage, path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """R-05: its chunks go in slices, and a commit between two of them would make a blob of the rest."""
+    """R-05: chunks are deleted in batches, and a commit between two batches would publish an incomplete blob."""
     other = SqliteStorage(str(path), reserve_bytes=0)
     other.open()
     writer = storage.create()
@@ -322,7 +323,7 @@ def test_files_are_private_new_and_old(path: Path, around: int, others: int) -> 
                 each.name for each in files
             }
             storage.close()
-            path.chmod(0o666)  # as an older version left it
+            path.chmod(0o666)  # the mode that older releases used
         assert path.parent.stat().st_mode & 0o777 == around & 0o777
     finally:
         os.umask(before)
