@@ -36,7 +36,7 @@ FLAGS = (
     "0",
     "--storage.inline_max_bytes",
     "2000",
-)  # otherwise no write would ever hit a full disk
+)  # without these flags, no write would ever hit a full disk
 
 
 @pytest.fixture

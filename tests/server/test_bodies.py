@@ -120,7 +120,7 @@ def test_expectation_of_http_1_0_is_ignored(app_server: AppServer) -> None:
 
 
 def test_an_empty_body_is_continued_too(app_server: AppServer) -> None:
-    """If botocore gets a final response instead of 100 Continue, it reuses it for later responses on the connection."""
+    """If botocore gets a final response instead of 100 Continue, it reuses that status for the next responses."""
     with app_server.wire() as wire:
         for _ in range(2):
             wire.send(get("/x", "Expect: 100-continue", "Content-Length: 0", method="PUT"))

@@ -1,4 +1,4 @@
-"""Tests for the data directory lock: shared by a server's workers, exclusive for recovery, denied to a second server."""
+"""Tests for the data directory lock: shared by workers, exclusive for recovery, and denied to a second server."""
 
 from __future__ import annotations
 

@@ -191,7 +191,7 @@ def test_a_dead_workers_gauges_are_gone_and_its_counts_are_not(server: RunningSe
     _wait_for_count(server, "CreateBucket", 1)
     before = samples(scrape(server), "bleepstore_s3_requests_total")
     for pid in server.worker_pids():
-        os.kill(pid, signal.SIGSTOP)  # as far as anyone can tell, each may have a request in progress
+        os.kill(pid, signal.SIGSTOP)  # as if each were in the middle of a request
     dead, left = server.worker_pids()
     os.kill(dead, signal.SIGKILL)
     os.kill(left, signal.SIGCONT)
