@@ -29,7 +29,7 @@ class TestPostgres(CheapCasesInCi, KeyedContract):
 
         lift(monkeypatch, engine, "FREE_MAX_S", "CHECK_MAX_S")
         lift(monkeypatch, postgres_pool, "CONNECT_MAX_S")
-        set_default(monkeypatch, postgres_pool.Pool.__init__, "answer_max_s", NEVER_S)
+        set_default(monkeypatch, postgres_pool.Pool.__init__, "reply_max_s", NEVER_S)
         monkeypatch.setattr(postgres_pool, "_SETTINGS", f"{postgres_pool._SETTINGS} SET lock_timeout = 0;")
         with psycopg.connect(postgres) as connection:
             connection.execute("DROP SCHEMA IF EXISTS contract CASCADE")

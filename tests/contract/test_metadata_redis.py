@@ -27,6 +27,6 @@ class TestRedis(KeyedContract):
         from bleepstore.metadata.engines import redis as engine
         from bleepstore.metadata.engines.redis import INLINE_MAX_BYTES, RedisKeyspace, RedisStore
 
-        lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
+        lift(monkeypatch, engine, "REPLY_MAX_S", "CHECK_MAX_S")
         redis.Redis.from_url(redis_server).flushdb()
         return lambda: RedisStore(RedisKeyspace(redis_server), inline_max_bytes=INLINE_MAX_BYTES)

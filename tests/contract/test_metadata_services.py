@@ -43,7 +43,7 @@ class OnDynamodb(Contract):
         from bleepstore.metadata.engines import dynamodb as engine
         from bleepstore.metadata.engines.dynamodb import INLINE_MAX_BYTES, DynamoKeyspace, DynamoStore
 
-        lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
+        lift(monkeypatch, engine, "REPLY_MAX_S", "CHECK_MAX_S")
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", "any")
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "any")
         table = f"t{abs(hash(request.node.nodeid))}"
@@ -110,7 +110,7 @@ class OnCosmos(Contract):
         require_python("azure.cosmos", "azure-cosmos")
         from bleepstore.metadata.engines import cosmos as engine
 
-        lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
+        lift(monkeypatch, engine, "REPLY_MAX_S", "CHECK_MAX_S")
 
     @pytest.fixture
     def make(self, cosmos: str, request: Any) -> Make:

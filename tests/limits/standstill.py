@@ -17,7 +17,7 @@ from tests.support.process_tree import running_s
 from tests.support.servers import RunningServer
 
 PROBE = get("/healthz")
-ANSWER_MAX_S = 120.0  # longer than any stall that a test should report
+REPLY_MAX_S = 120.0  # longer than any stall that a test should report
 REST_S = 0.001  # so that the probes do not take the CPU from the server
 
 
@@ -27,7 +27,7 @@ class Probes:
     def __init__(self, server: RunningServer) -> None:
         (self._worker_pid,) = server.worker_pids()
         self._wire = Wire(server.port)
-        self._wire.sock.settimeout(ANSWER_MAX_S)
+        self._wire.sock.settimeout(REPLY_MAX_S)
         self._is_over = threading.Event()
         self._has_begun = threading.Event()
         self._thread = threading.Thread(target=self._run)
@@ -60,7 +60,7 @@ def longest_wait(server: RunningServer, requests: Sequence[bytes]) -> tuple[floa
     The server must have one worker.
     """
     with Wire(server.port) as wire, Probes(server) as probes:
-        wire.sock.settimeout(ANSWER_MAX_S)
+        wire.sock.settimeout(REPLY_MAX_S)
         answers = []
         for request in requests:
             wire.send(request)

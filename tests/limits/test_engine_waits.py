@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from bleepstore.metadata.base import MetadataUnavailable
-from bleepstore.metadata.engines.rqlite_client import ANSWER_MAX_S
+from bleepstore.metadata.engines.rqlite_client import REPLY_MAX_S
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
 from bleepstore.metadata.sqlite.space import WAL_CHECKPOINT_BYTES
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
@@ -108,7 +108,7 @@ def test_a_database_that_is_frozen_or_away_is_reported_soon(
 def test_a_frozen_node_of_rqlite_delays_one_read(figure: Figure, tmp_path: Path) -> None:
     with RqliteCluster.running(tmp_path) as cluster:
         took_s = seconds(partial(read_past_a_frozen_node, cluster, from_a_follower(cluster)))
-    figure("ten reads while the nearest node of rqlite is frozen", took_s, "s", at_most=ANSWER_MAX_S)
+    figure("ten reads while the nearest node of rqlite is frozen", took_s, "s", at_most=REPLY_MAX_S)
 
 
 def test_a_metadata_service_that_hangs_is_reported_soon(figure: Figure, behind: tuple[Keyspace, FaultProxy]) -> None:  # noqa: F811

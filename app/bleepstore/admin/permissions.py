@@ -56,7 +56,7 @@ class Permissions:
         member = self.request.principal.member
         if self.is_root or not isinstance(member, IamIdentity):
             return self.is_root
-        return member.account.is_root and admin_actions.allow(member.rights, action, partial(self._value, {}))
+        return member.account.is_root and admin_actions.allow(member.own_policies, action, partial(self._value, {}))
 
     def require(self, *actions: str) -> None:
         """Check that the caller may perform at least one of these admin actions."""
@@ -93,7 +93,7 @@ class Permissions:
         keys = keys_of(self._identities, found)
         if policy:
             keys[POLICY_KEY] = (arn_of_policy(self._identities, policy),)
-        return caller.member.rights.deny(caller, f"iam:{action}", arn, partial(self._value, keys))
+        return caller.member.own_policies.deny(caller, f"iam:{action}", arn, partial(self._value, keys))
 
     # -- Operations that correspond to several IAM actions ---------------------------------------------------------
 

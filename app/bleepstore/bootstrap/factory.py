@@ -90,7 +90,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None) -> 
         directory,
         is_encrypted,
         placement=Placement(storage, rules) if rules else None,
-        custody=monitor or OpenDeleteGate(),
+        delete_gate=monitor or OpenDeleteGate(),
         keys=_keys(config.encryption),
         access_logs=None if spool_dir is None else Spool(spool_dir, is_alone=config.data_dir is None),
         identities=identities or no_identities,

@@ -64,8 +64,8 @@ class Lifecycle:
         # memory pages that are shared with the master.
         runtime.offload(self.store.metadata.open)
         holder = f"{socket.gethostname()}:{os.getpid()}"
-        if isinstance(self.store.custody, OwnershipMonitor):
-            runtime.spawn(self.store.custody.watch_forever, holder)
+        if isinstance(self.store.delete_gate, OwnershipMonitor):
+            runtime.spawn(self.store.delete_gate.watch_forever, holder)
         if _open_storage(self.store):  # if the metadata is unavailable, each of these calls would wait for it again
             _read_clock(self.store)
             _prepare_identities(self.store)

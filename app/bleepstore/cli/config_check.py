@@ -129,7 +129,7 @@ def _check_store(config: Config, store: Store) -> None:
     metadata = store.metadata
     _check_server(metadata)
     require_finished(metadata)
-    unavailable = store.custody.dry_run_start() if isinstance(store.custody, OwnershipMonitor) else {}
+    unavailable = store.delete_gate.dry_run_start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
     for text in backend_warnings(unavailable):
         _warn(text)
     check_master_keys(config, store, records=False)

@@ -218,8 +218,8 @@ def opened(config: Config) -> Iterator[Store]:
         raise ConfigError(f"{setting}: {path} does not exist; specify the data directory with --data-dir")
     logging.getLogger("bleepstore").addHandler(logging.NullHandler())  # commands print their own messages
     store = build_store(config)
-    if isinstance(store.custody, OwnershipMonitor):
-        store.custody.forbid_takeover()
+    if isinstance(store.delete_gate, OwnershipMonitor):
+        store.delete_gate.forbid_takeover()
     in_memory = [name for name, member in store.storage.members().items() if not member.shared]
     if in_memory:
         # This process sees the objects' rows but not their bytes, so all objects would seem damaged.

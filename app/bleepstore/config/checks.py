@@ -23,15 +23,15 @@ def check(config: Config, given: Mapping[str, Given], default_secret: str) -> No
     data = {each.path: each.default for each in walk(config) if each.path in METADATA_PATHS.values()}
     for path, value in (("server.host", config.server.host), *data.items()):
         if not value:
-            raise ConfigError(f"{_place(given, path)}: must not be empty")
+            raise ConfigError(f"{_location(given, path)}: must not be empty")
     if not config.storage.local.root_dir:
-        raise ConfigError(f"{_place(given, 'storage.local.root_dir')}: must not be empty")
+        raise ConfigError(f"{_location(given, 'storage.local.root_dir')}: must not be empty")
     if config.cluster.read_consistency != "linearizable" and config.metadata.engine != "raft":
         raise ConfigError(
-            f"{_place(given, 'cluster.read_consistency')}: applies only to metadata.engine: raft; "
+            f"{_location(given, 'cluster.read_consistency')}: applies only to metadata.engine: raft; "
             f"{config.metadata.engine} always shows every acknowledged write"
         )
-    backend_checks.check(config, _place(given, "storage.backends"))
+    backend_checks.check(config, _location(given, "storage.backends"))
     _check_encryption(config, given)
     _check_tls(config, given)
     _check_listeners(config, given)
@@ -44,7 +44,7 @@ def check(config: Config, given: Mapping[str, Given], default_secret: str) -> No
 
 def _check_masks(config: Config, given: Mapping[str, Given]) -> None:
     """Reject masked secrets, which appear if the output of `config show` is used as a configuration file."""
-    secrets = [(_place(given, each.path), each.default) for each in walk(config) if each.is_secret]
+    secrets = [(_location(given, each.path), each.default) for each in walk(config) if each.is_secret]
     secrets += [(f"the secret key of {user.name}", user.secret_key) for user in config.auth.users]
     secrets += [
         (f"{backend.name}: {path}", value) for backend in config.storage.backends for path, value in backend.values
@@ -58,7 +58,7 @@ def _check_users(config: Config, given: Mapping[str, Given]) -> None:
     auth = config.auth
     for path, value in (("auth.access_key", auth.access_key), ("auth.secret_key", auth.secret_key)):
         if not value:
-            raise ConfigError(f"{_place(given, path)}: must not be empty")
+            raise ConfigError(f"{_location(given, path)}: must not be empty")
     for user in (User(ROOT_NAME, "", auth.access_key, auth.secret_key), *auth.users):
         if "/" in user.access_key or "," in user.access_key:
             raise ConfigError(f'the access key of {user.name}: must not contain "/" or ","')
@@ -69,7 +69,7 @@ def _check_users(config: Config, given: Mapping[str, Given]) -> None:
             value = getattr(user, field)
             if value in seen:
                 raise ConfigError(
-                    f"{_place(given, 'auth.users')}: two users have the same {field}, {value} (root included)"
+                    f"{_location(given, 'auth.users')}: two users have the same {field}, {value} (root included)"
                 )
             seen.add(value)
 
@@ -78,27 +78,27 @@ def _check_openid(config: Config, given: Mapping[str, Given]) -> None:
     auth = config.auth
     if auth.openid_config_url and not auth.openid_client_id:
         raise ConfigError(
-            f"{_place(given, 'auth.openid_config_url')}: needs auth.openid_client_id as well, the audience of the tokens; "
+            f"{_location(given, 'auth.openid_config_url')}: needs auth.openid_client_id as well, the audience of the tokens; "
             "otherwise tokens issued for other services would be accepted"
         )
     for name in ("openid_keys_url", "openid_ca_file", "openid_token_file"):
         if getattr(auth, name) and not auth.openid_config_url:
-            raise ConfigError(f"{_place(given, f'auth.{name}')}: needs auth.openid_config_url as well")
+            raise ConfigError(f"{_location(given, f'auth.{name}')}: needs auth.openid_config_url as well")
     urls = (auth.openid_config_url, auth.openid_keys_url)
     if auth.openid_token_file and any(url and not url.startswith("https://") for url in urls):
         raise ConfigError(
-            f"{_place(given, 'auth.openid_token_file')}: the token is sent over TLS only, so auth.openid_config_url and "
+            f"{_location(given, 'auth.openid_token_file')}: the token is sent over TLS only, so auth.openid_config_url and "
             "auth.openid_keys_url must begin with https://"
         )
     for name in ("openid_ca_file", "openid_token_file"):
         if path := getattr(auth, name):
-            _check_readable(_place(given, f"auth.{name}"), path)
+            _check_readable(_location(given, f"auth.{name}"), path)
 
 
 def _check_encryption(config: Config, given: Mapping[str, Given]) -> None:
     encryption = config.encryption
     if encryption.by_default and not (encryption.keys or encryption.kms):
-        raise ConfigError(f"{_place(given, 'encryption.by_default')}: needs encryption.keys or encryption.kms")
+        raise ConfigError(f"{_location(given, 'encryption.by_default')}: needs encryption.keys or encryption.kms")
     if encryption.kms and not encryption.kms_key_id:
         raise ConfigError(
             "encryption.kms_key_id: is needed as well; it is the default key for requests that specify none"
@@ -116,7 +116,7 @@ def _check_tls(config: Config, given: Mapping[str, Given]) -> None:
     for field in fields(tls):
         path = getattr(tls, field.name)
         if path:
-            _check_readable(_place(given, f"server.tls.{field.name}"), path)
+            _check_readable(_location(given, f"server.tls.{field.name}"), path)
 
 
 def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
@@ -136,7 +136,7 @@ def _check_listeners(config: Config, given: Mapping[str, Given]) -> None:
         host, port = host_and_port(bind)
         for owner, other_host, other_port in taken:
             if port == other_port and (host == other_host or wildcards & {host, other_host}):
-                raise ConfigError(f"{_place(given, path)}: port {port} is already used by {owner}")
+                raise ConfigError(f"{_location(given, path)}: port {port} is already used by {owner}")
         taken.append((path, host, port))
 
 
@@ -146,7 +146,7 @@ def _check_domains(config: Config, given: Mapping[str, Given]) -> None:
         for name in domains_in(config.server.domain):
             if f".{name}".endswith(f".{website}"):
                 raise ConfigError(
-                    f"{_place(given, 'server.website_domain')}: the S3 domain {name} (server.domain) would be served "
+                    f"{_location(given, 'server.website_domain')}: the S3 domain {name} (server.domain) would be served "
                     f"as a website under {website}; choose another domain, such as web.{website}"
                 )
 
@@ -175,5 +175,5 @@ def _check_default_credentials(config: Config, default_secret: str) -> None:
             )
 
 
-def _place(given: Mapping[str, Given], path: str) -> str:
+def _location(given: Mapping[str, Given], path: str) -> str:
     return given[path].place if path in given else path

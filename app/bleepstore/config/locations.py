@@ -29,9 +29,9 @@ def places(config: Config) -> dict[str, str]:
 
     A location is an absolute path, or a bucket and the prefix of its blobs.
     """
-    found = {"metadata": _metadata(config.metadata), "storage": _place(config.storage)}
+    found = {"metadata": _metadata(config.metadata), "storage": _location(config.storage)}
     for backend in config.storage.backends:
-        found[f"storage.{backend.name}"] = _place(config_of(config, backend).storage)
+        found[f"storage.{backend.name}"] = _location(config_of(config, backend).storage)
     return found
 
 
@@ -70,7 +70,7 @@ def _metadata(metadata: Metadata) -> str:
     return os.path.abspath(metadata.path) if metadata.path else metadata.engine
 
 
-def _place(storage: Storage) -> str:
+def _location(storage: Storage) -> str:
     match storage.backend:
         case "local":
             return os.path.abspath(storage.local.root_dir)

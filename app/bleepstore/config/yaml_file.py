@@ -37,13 +37,13 @@ def _problem(error: Any, text: str) -> str:
     """Describe a syntax error and its position. PyYAML's own message quotes the line, which may contain a secret."""
     if not hasattr(error, "problem_mark"):
         return f"{position(text, error.position)}: {error.reason}"
-    problem = f"{_place(error.problem_mark)}: {_without_values(error.problem)}"
+    problem = f"{_location(error.problem_mark)}: {_without_values(error.problem)}"
     if error.context_mark is None:
         return problem
-    return f"{problem} ({_without_values(error.context)} at {_place(error.context_mark)})"
+    return f"{problem} ({_without_values(error.context)} at {_location(error.context_mark)})"
 
 
-def _place(mark: Any) -> str:
+def _location(mark: Any) -> str:
     return f"line {mark.line + 1}, column {mark.column + 1}"
 
 
@@ -80,7 +80,7 @@ def _load(path: str, text: str, base: Any) -> object:
             for key, _ in node.value:
                 if key.tag != "tag:yaml.org,2002:merge":
                     if (name := self.construct_object(key, deep=True)) in seen:
-                        raise ConfigError(f"{path}: {name} is given twice ({_place(key.start_mark)})")
+                        raise ConfigError(f"{path}: {name} is given twice ({_location(key.start_mark)})")
                     seen.append(name)
             mapping: dict[Any, Any] = super().construct_mapping(node, deep)
             return mapping

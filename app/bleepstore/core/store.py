@@ -93,7 +93,7 @@ class Store:
     helpers: Helpers = field(default_factory=Helpers)
     placement: Placement | None = None  # None if there is only one backend
     monotonic: Callable[[], float] = time.monotonic  # in seconds; shared by all processes on this machine
-    custody: DeleteGate = field(default_factory=OpenDeleteGate)  # decides whether blobs may be deleted
+    delete_gate: DeleteGate = field(default_factory=OpenDeleteGate)  # decides whether blobs may be deleted
     keys: Keys = field(default_factory=Keys)
     access_logs: Spool | None = None  # None if there is no data directory for the spool
     identities: Callable[[], Identities] = no_identities

@@ -45,7 +45,7 @@ def route(incoming: Incoming) -> Routed:
     return Routed(Target(raw_path, raw_query, None, None), parse_query(raw_query), rule, services=tuple(NAMESPACES))
 
 
-def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:  # noqa: ARG001 - as for all APIs
+def rejection(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:  # noqa: ARG001 - as for all APIs
     """Render an error response in the IAM and STS format, because their clients cannot parse S3 error documents."""
     kind = "Sender" if error.status < 500 else "Receiver"
     code = CODES.get(error.code, error.code)

@@ -58,11 +58,11 @@ def service_blueprint(
     description, admin_description = ApiDescription(S3_SCHEMA), ApiDescription(ADMIN_SCHEMA)
     scrapes = Scrapes(server)
 
-    def answer_probe() -> flask.Response:
+    def respond_to_probe() -> flask.Response:
         return _not_found() if health is None else _json(*PROBES[flask.request.path](health))
 
     for path in PROBES:
-        blueprint.add_url_rule(path, view_func=answer_probe)
+        blueprint.add_url_rule(path, view_func=respond_to_probe)
 
     @blueprint.get("/metrics")
     @blueprint.get("/_metrics")

@@ -57,7 +57,7 @@ class ErrorResponder:
             error = self._failures.judge(error, outcome.remote_address)
         outcome.code = error.code
         if api is not None:
-            return api.wire.refusal(error, incoming, outcome.request_id)
+            return api.wire.rejection(error, incoming, outcome.request_id)
         add_context(error, incoming.headers, outcome)
         region = "" if error.status == 304 else self._region(error, outcome, incoming)
         return render_error(error, incoming, outcome.request_id, region)

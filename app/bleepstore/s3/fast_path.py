@@ -47,7 +47,7 @@ class FastPath:
         return self._pipeline.route(method, raw_target, headers)
 
     def takes(self, routed: Routed) -> bool:
-        """Return whether the fast path handles this request. If not, use the WSGI path instead of `answer`."""
+        """Return whether the fast path handles this request. If not, use the WSGI path instead of `respond`."""
         return routed.rule.operation in HOT_OPERATIONS
 
     def prove(self, routed: Routed, headers: Headers) -> Routed | None:
@@ -62,10 +62,10 @@ class FastPath:
         return self._pipeline.alike(routed, headers)
 
     def repeat(self, routed: Routed, headers: Headers, remote_address: str) -> CachedResponse | None:
-        """Return the complete response if it is cached. Otherwise return None, and the caller must call `answer`."""
+        """Return the complete response if it is cached. Otherwise return None, and the caller must call `respond`."""
         return self._pipeline.repeat(routed, headers, remote_address)
 
-    def answer(self, incoming: Incoming, start: Start, routed: Routed) -> SentBody:
+    def respond(self, incoming: Incoming, start: Start, routed: Routed) -> SentBody:
         """Handle the request, pass the status and headers to `start`, and return the response body."""
         response, tracker = self._pipeline.handle(incoming, routed)
         start(*start_line(response))

@@ -363,7 +363,7 @@ class Pipeline:
         if self._store.encrypted_at_rest and rule.operation in OBJECT_DATA_OPERATIONS:
             add_encrypted_at_rest(response)
         _add_vary(response, found, self._origins)
-        response.headers += request.answer_headers
+        response.headers += request.response_headers
         self._cache_response(request, None if routed is None else routed.form, response, outcome)
         return response
 

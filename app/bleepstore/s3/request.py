@@ -252,7 +252,7 @@ class S3Request:
     tag_changes: Mapping[str, str | None] | None = None  # changes to the bucket's tags; a value of None removes a tag
     object_bytes: int | None = None  # size of the object that the view has written
     operation: str = ""  # set by views that learn the operation from the body
-    answer_headers: tuple[tuple[str, str], ...] = ()  # extra headers for a successful response
+    response_headers: tuple[tuple[str, str], ...] = ()  # extra headers for a successful response
     _payload: CountedPayload | None = None
 
     @property

@@ -46,7 +46,7 @@ def run_recovery(config: Config, master_pid: int | None = None) -> None:
     try:
         require_finished(store.metadata)
         _warn_of_unread_sqlite(config, store.metadata)
-        unavailable = store.custody.start() if isinstance(store.custody, OwnershipMonitor) else {}
+        unavailable = store.delete_gate.start() if isinstance(store.delete_gate, OwnershipMonitor) else {}
         for text in backend_warnings(unavailable):
             _print(text)
         check_master_keys(config, store)

@@ -238,7 +238,7 @@ def _lifecycle_of(application: object) -> Lifecycle | None:
 
 def _is_outdated(lifecycle: Lifecycle) -> bool:
     """Return whether the metadata was rolled back while this worker was running."""
-    gate = lifecycle.store.custody
+    gate = lifecycle.store.delete_gate
     return isinstance(gate, OwnershipMonitor) and gate.is_outdated
 
 

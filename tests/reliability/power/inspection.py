@@ -59,7 +59,7 @@ def complaints(
         try:
             found = [_complaint(store, target, complain) for target in targets]
             report = fsck(store, verify_bytes=False)
-            doubts = [store.custody.why_suspended(MAIN)] if isinstance(store.custody, OwnershipMonitor) else []
+            doubts = [store.delete_gate.why_suspended(MAIN)] if isinstance(store.delete_gate, OwnershipMonitor) else []
         finally:
             store.storage.close()
     finally:

@@ -31,7 +31,7 @@ def route(incoming: Incoming) -> Routed:
     return Routed(Target(raw_path, raw_query, None, None), parse_query(raw_query), rule, services=("s3",))
 
 
-def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
+def rejection(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
     """Render an error in the JSON format that MinIO's clients expect."""
     document = {
         "Code": error.code,

@@ -17,10 +17,10 @@ _PREFIX: Final = "admin:"
 _ALL_OF_S3: Final = f"{S3_ARN}*"  # the resource that MinIO's policies use for admin actions, if they name one
 
 
-def allow(rights: IdentityPolicies, action: str, values: Values) -> bool:
+def allow(own_policies: IdentityPolicies, action: str, values: Values) -> bool:
     """Return whether the identity's policies and each of its limits allow the action, and none of them denies it."""
-    sets = rights.limits if rights.policies is None else (rights.policies, *rights.limits)
-    return all(_allow(rights.each(policies), action.lower(), values) for policies in sets)
+    sets = own_policies.limits if own_policies.policies is None else (own_policies.policies, *own_policies.limits)
+    return all(_allow(own_policies.each(policies), action.lower(), values) for policies in sets)
 
 
 def _allow(policies: Iterable[Policy], action: str, values: Values) -> bool:

@@ -33,7 +33,7 @@ class IamIdentity:
 
     arn: str
     account: Principal
-    rights: IdentityPolicies
+    own_policies: IdentityPolicies
     user: str = ""
     roles: frozenset[str] = frozenset()
     values: Mapping[str, tuple[str, ...] | None] = field(default_factory=dict)
@@ -80,7 +80,7 @@ class IamIdentity:
         self, principal: Principal, action: str, bucket: Bucket, context: RequestContext, late: tuple[str, ...] = ()
     ) -> Callable[[str, Values], bool]:
         """Implement `resource.permits_on_keys` for this identity."""
-        decide = self.rights.ruling(principal, action, resource.values_of(bucket, None, context), late)
+        decide = self.own_policies.ruling(principal, action, resource.values_of(bucket, None, context), late)
         by_account = resource.permits_on_keys(
             self.account, action, self._bucket_for_account(principal, bucket), context, late
         )
@@ -114,7 +114,7 @@ class IamIdentity:
     ) -> bool:
         """Return whether a statement in the identity's own policies or limits denies the action."""
         values = resource.values_of(bucket, None, context)
-        return self.rights.deny(principal, action, _arn(bucket.name, key), values, context.late_keys())
+        return self.own_policies.deny(principal, action, _arn(bucket.name, key), values, context.late_keys())
 
     def allows(
         self, principal: Principal, action: str, bucket: Bucket, key: str | None, context: RequestContext
@@ -135,12 +135,12 @@ class IamIdentity:
     ) -> bool:
         """Return whether the identity's limits, such as a session policy, allow the action, ignoring its policies."""
         values = resource.values_of(bucket, None, context)
-        limits = IdentityPolicies(None, self.rights.limits)
+        limits = IdentityPolicies(None, self.own_policies.limits)
         return limits.verdict(principal, action, _arn(bucket.name, key), values, context.late_keys()) is Verdict.ALLOWED
 
     def might_permit(self, principal: Principal, action: str, bucket: Bucket) -> bool:
         """Return whether the identity's own policies could allow the action on some object of the bucket."""
-        if not self.rights.might_allow(principal, action):
+        if not self.own_policies.might_allow(principal, action):
             return False
         return bucket.owner_id == principal.id or resource.might_permit(self.account, action, bucket)
 
@@ -167,7 +167,7 @@ class IamIdentity:
             lower = name.lower()
             return self.values[lower] if lower in self.values else values(name)
 
-        return self.rights.verdict(principal, action, arn, lookup)
+        return self.own_policies.verdict(principal, action, arn, lookup)
 
     def _verdict(
         self,
@@ -178,20 +178,20 @@ class IamIdentity:
         key: str | None,
         context: RequestContext | None,
     ) -> Verdict:
-        rights = self.rights
-        if rights.is_long and context is None:
+        own_policies = self.own_policies
+        if own_policies.is_long and context is None:
             # Evaluating long policies yields, which a caller without a context may be unable to do. It retries with
             # one.
             return Verdict.DENIED
-        if bucket is not None and key is not None and rights.allow_below(principal, action, bucket.name):
+        if bucket is not None and key is not None and own_policies.allow_below(principal, action, bucket.name):
             return Verdict.ALLOWED
         name = bucket.name if bucket is not None else "" if context is None else context.bucket_name()
-        if not rights.asks_request:
-            return rights.verdict(principal, action, _arn(name, key), no_values)
+        if not own_policies.asks_request:
+            return own_policies.verdict(principal, action, _arn(name, key), no_values)
         if context is None:
             return Verdict.DENIED  # the caller retries with the request context
         values = resource.values_of(bucket, version, context)
-        return rights.verdict(principal, action, _arn(name, key), values, context.late_keys())
+        return own_policies.verdict(principal, action, _arn(name, key), values, context.late_keys())
 
 
 def _arn(bucket: str, key: str | None) -> str:

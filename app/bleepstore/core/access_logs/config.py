@@ -68,8 +68,8 @@ def put_configuration(
         check_grants(Acl(target.owner_id, new.grants), store.directory)
         public_access.refuse_public_acl(target, Acl(target.owner_id, new.grants))
         if permit is not None:
-            wish = encryption_for(store, target)
-            sealed = None if wish is None else Encryption(wish.kind, "", wish.key_id)
+            spec = encryption_for(store, target)
+            sealed = None if spec is None else Encryption(spec.kind, "", spec.key_id)
             acl = acl_for(target, new)
             permit(
                 target,
@@ -124,8 +124,8 @@ def target_for(store: Store, source: Source, config: Configuration) -> Bucket:
         raise _invalid_target("The target bucket for logging must not have a default retention of Object Lock.", name)
     if access.REQUEST_PAYMENT_DOCUMENT in target.documents:
         raise _invalid_target("The target bucket for logging must not have Requester Pays enabled.", name)
-    wish = encryption_for(store, target)
-    if wish is not None and not store.keys.has(wish.kind):
+    spec = encryption_for(store, target)
+    if spec is not None and not store.keys.has(spec.kind):
         raise _invalid_target(
             "The target bucket for logging has a default encryption that this server has no key for.", name
         )

@@ -166,14 +166,14 @@ class Deliverer(Background):
             raise InternalError("The bucket's logging configuration cannot be read.")
         target = target_for(store, source, configuration)
         unique = secrets.token_hex(UNIQUE_LENGTH // 2).upper()
-        wish = encryption_for(store, target)
+        spec = encryption_for(store, target)
         new = NewObject(
             target.name,
             access_logs.object_key(source, configuration, records[0].time_ms, store.now_ms(), unique),
             target.owner_id,
             ATTRIBUTES,
             acl=acl_for(target, configuration),
-            data_key=None if wish is None else store.keys.make(wish),
+            data_key=None if spec is None else store.keys.make(spec),
         )
         objects.put_object(store, new, BytesPayload(_text(records)), None)
         self.report.objects_delivered += 1

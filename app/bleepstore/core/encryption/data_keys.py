@@ -75,24 +75,24 @@ class Keys:
     def has(self, kind: str) -> bool:
         return kind == SSE_C or self._of_kind[kind] is not None
 
-    def make(self, wish: EncryptionSpec) -> DataKey:
+    def make(self, spec: EncryptionSpec) -> DataKey:
         """Generate and wrap a data key for a new object or upload.
 
         Raises: S3NotImplemented, KeyUnavailable, ServiceUnavailable, SlowDown.
         """
-        return self.wrap(secrets.token_bytes(KEY_BYTES), wish)
+        return self.wrap(secrets.token_bytes(KEY_BYTES), spec)
 
-    def wrap(self, data_key: bytes, wish: EncryptionSpec) -> DataKey:
+    def wrap(self, data_key: bytes, spec: EncryptionSpec) -> DataKey:
         """Wrap an existing data key for the requested kind of encryption. Raises the same errors as `make`."""
-        if wish.kind == SSE_C:
-            return DataKey(data_key, Encryption(SSE_C, _wrap_sse_c(wish.customer_key, data_key)))
-        provider = self._of_kind[wish.kind]
+        if spec.kind == SSE_C:
+            return DataKey(data_key, Encryption(SSE_C, _wrap_sse_c(spec.customer_key, data_key)))
+        provider = self._of_kind[spec.kind]
         if provider is None:
             raise S3NotImplemented(_NO_KEYS)
-        wrapped = self._call(provider, partial(provider.wrap, data_key, key_name(wish.key_id), wish.context))
+        wrapped = self._call(provider, partial(provider.wrap, data_key, key_name(spec.key_id), spec.context))
         if provider.is_remote:
-            self._add_to_cache(wrapped, wish.context, data_key)
-        return DataKey(data_key, Encryption(wish.kind, wrapped.text, wrapped.key_id, wish.context))
+            self._add_to_cache(wrapped, spec.context, data_key)
+        return DataKey(data_key, Encryption(spec.kind, wrapped.text, wrapped.key_id, spec.context))
 
     def unwrap(self, encryption: Encryption, customer_key: bytes = b"") -> bytes:
         """Return the data key of an object.

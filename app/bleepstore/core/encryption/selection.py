@@ -53,18 +53,18 @@ def choose_encryption(store: Store, bucket: Bucket, requested: EncryptionSpec | 
     Raises: AccessDenied if the bucket blocks the requested kind of encryption.
     """
     found = configuration(bucket)
-    wish = requested
+    spec = requested
     if found is None:
-        wish = requested or (EncryptionSpec(SSE_S3) if store.keys.by_default else None)
+        spec = requested or (EncryptionSpec(SSE_S3) if store.keys.by_default else None)
     elif requested is None:
-        wish = EncryptionSpec(found.kind, found.key_id)
+        spec = EncryptionSpec(found.kind, found.key_id)
     elif requested.kind in found.blocked:
         raise AccessDenied(f"The bucket's encryption configuration blocks {requested.kind}.")
     elif requested.kind == found.kind == SSE_KMS and not requested.key_id:
-        wish = requested._replace(key_id=found.key_id)
+        spec = requested._replace(key_id=found.key_id)
     # A server without master keys accepts SSE-S3 if the operator has declared that the storage is encrypted at rest.
-    is_left_to_storage = wish == EncryptionSpec(SSE_S3) and store.encrypted_at_rest and not store.keys.has(SSE_S3)
-    return None if is_left_to_storage else wish
+    is_left_to_storage = spec == EncryptionSpec(SSE_S3) and store.encrypted_at_rest and not store.keys.has(SSE_S3)
+    return None if is_left_to_storage else spec
 
 
 def is_md5(described: Encryption | None) -> bool:

@@ -39,7 +39,7 @@ class DeleteGuard:
     def __init__(self, store: Store) -> None:
         self.reasons: dict[str, str] = {}
         self._store = store
-        self._gate = store.custody
+        self._gate = store.delete_gate
         self.is_metadata_intact = False  # True once a check has found the metadata undamaged
         self._checked_s: float | None = None
         self._backends = backends_of(store.storage)
@@ -47,7 +47,7 @@ class DeleteGuard:
         self._lasted_s: dict[str, float] = {}  # how long each reason had persisted at its last check
         self._logged_s: dict[str, float] = {}
 
-    def refusal(self, name: str) -> str | None:
+    def rejection(self, name: str) -> str | None:
         """Return why blobs on this backend must not be condemned or deleted now, or None if they may be.
 
         Returns None for a backend that is not configured, because its blobs are not deleted anyway. Exceptions from the
@@ -57,7 +57,7 @@ class DeleteGuard:
         if backend is None:
             return None
         is_importing = import_state.is_unfinished(self._store.metadata)
-        reason = import_state.UNFINISHED if is_importing else backend.threads.offload(self._gate.refusal, name)
+        reason = import_state.UNFINISHED if is_importing else backend.threads.offload(self._gate.rejection, name)
         if reason is None:
             self.reasons.pop(name, None)
             self._since_s.pop(name, None)
@@ -72,7 +72,7 @@ class DeleteGuard:
         names = set()
         for name in self._backends:
             try:
-                if self.refusal(name) is not None:
+                if self.rejection(name) is not None:
                     names.add(name)
             except (S3Error, OSError):
                 names.add(name)

@@ -95,7 +95,7 @@ class GarbageCollector:
         return bool(waiting)
 
     def _is_still_refused(self) -> bool:
-        return all(self._guard.refusal(name) is not None for name in self._refused)
+        return all(self._guard.rejection(name) is not None for name in self._refused)
 
     def _collect_some(self, rows: Sequence[Garbage], now: Moment) -> None:
         """Delete about one batch of garbage. Raises: the first error, unless it affects one backend of several."""
@@ -171,7 +171,7 @@ class GarbageCollector:
             return True
         if time.monotonic() > self._allowed.get(name, 0.0):
             try:
-                if self._guard.refusal(name) is not None:
+                if self._guard.rejection(name) is not None:
                     self._refused.add(name)
                     return True
             except Exception as error:

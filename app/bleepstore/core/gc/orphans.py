@@ -72,7 +72,7 @@ class OrphanScanner:
         """
         if self._due:
             has_more = self._delete_due(now)
-        elif self._scan is None and not (self._guard.may_scan_orphans() and self._guard.refusal(self._name) is None):
+        elif self._scan is None and not (self._guard.may_scan_orphans() and self._guard.rejection(self._name) is None):
             has_more = False
         else:
             has_more = self._continue_scan(now)
@@ -83,7 +83,7 @@ class OrphanScanner:
     def _continue_scan(self, now: Moment) -> bool:
         if not self._batch:
             self._batch = self._next_batch(now)
-        if self._guard.refusal(self._name) is not None:  # check for every batch, because a scan can take hours
+        if self._guard.rejection(self._name) is not None:  # check for every batch, because a scan can take hours
             return False
         if not self._batch:
             return self._conclude(now)
@@ -140,7 +140,7 @@ class OrphanScanner:
         Each blob is first condemned in a commit, so a request that is still trying to publish it fails (I3).
         """
         metadata, until_s = self._store.metadata, time.monotonic() + DELETE_WITHIN_S
-        if self._guard.refusal(self._name) is not None or quarantine.suspensions(self._store):
+        if self._guard.rejection(self._name) is not None or quarantine.suspensions(self._store):
             return False
         orphans = metadata.condemn_orphans(blobs, now.steady_ms)
         if is_pinned(metadata, self._store.now_ms()):

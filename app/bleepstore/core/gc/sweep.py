@@ -90,9 +90,9 @@ class Sweeper(Background):
                     failure, is_done = failure or error, True
                 if progress is not None:
                     progress(self.report)
-        refusal = self._guard.error()
-        if refusal is not None:
-            raise refusal from failure
+        rejection = self._guard.error()
+        if rejection is not None:
+            raise rejection from failure
         if failure is not None:
             raise failure
         reasons = [
@@ -130,7 +130,7 @@ class Sweeper(Background):
 
     def _clean_up(self, name: str, storage: ObjectStorage, now: Moment) -> bool:
         """Remove the temporary files of dead writers. A writer counts as alive by its lock, not by the file's age."""
-        if self._guard.refusal(name) is None:
+        if self._guard.rejection(name) is None:
             self.report.temporary_removed += storage.threads.offload(storage.clean_up)
         return False
 

@@ -243,7 +243,7 @@ class _Run:
             yield from self._blobs_on(name, storage)
 
     def _blobs_on(self, name: str, storage: ObjectStorage) -> Iterator[None]:
-        gate = self._store.custody
+        gate = self._store.delete_gate
         why = gate.why_suspended(name) if isinstance(gate, OwnershipMonitor) else ""
         if why:
             detail = (

@@ -57,7 +57,7 @@ def adopt_orphans(store: Store, owner_id: str, progress: Progress | None = None)
     orphans.
     """
     report = AdoptionReport()
-    monitor = store.custody if isinstance(store.custody, OwnershipMonitor) else None
+    monitor = store.delete_gate if isinstance(store.delete_gate, OwnershipMonitor) else None
     for name, storage in backends_of(store.storage).items():
         if monitor is not None and (other := monitor.in_dispute(name)):
             raise ServiceUnavailable(

@@ -8,7 +8,7 @@ from typing import Protocol
 class DeleteGate(Protocol):
     """Decides whether deletes are allowed on a backend. It is consulted before any blob is deleted."""
 
-    def refusal(self, backend: str) -> str | None:
+    def rejection(self, backend: str) -> str | None:
         """Return a one-sentence reason why deletes are suspended on this backend, or None if they are allowed.
 
         May block on the backend.
@@ -18,5 +18,5 @@ class DeleteGate(Protocol):
 class OpenDeleteGate:
     """Allows every delete. Used when the metadata engine cannot track the ownership of storage locations."""
 
-    def refusal(self, backend: str) -> str | None:
+    def rejection(self, backend: str) -> str | None:
         return None

@@ -79,7 +79,7 @@ class OwnershipMonitor:
         self._monotonic = monotonic
         self._may_take_over = True
         self._locations: dict[str, StorageLocation] = {}
-        self._results: dict[str, tuple[float, str | None]] = {}  # by backend: expiry time and result of `refusal`
+        self._results: dict[str, tuple[float, str | None]] = {}  # by backend: expiry time and result of `rejection`
         self._due_s: dict[str, float] = {}  # when each location's next heartbeat is due
         self._written_s: dict[str, float] = {}  # when each location's marker was last written
 
@@ -199,7 +199,7 @@ class OwnershipMonitor:
 
     # -- for the sweep -------------------------------------------------------------------------------------------
 
-    def refusal(self, backend: str) -> str | None:
+    def rejection(self, backend: str) -> str | None:
         location = self._locations.get(backend)
         if location is None:
             return None

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
 
 INLINE_MAX_BYTES: Final = 65_536  # documents and requests are both limited to 2 MB
-ANSWER_MAX_S: Final = 10
+REPLY_MAX_S: Final = 10
 CHECK_MAX_S: Final = 0.8
 UNKNOWN_MAX_S: Final = 10.0  # time allowed to determine the outcome of a commit whose response was lost
 # Increment the number when the procedure changes, because older servers still call the old one.
@@ -285,7 +285,7 @@ class CosmosKeyspace(Keyspace):
 
     def _new_client(self) -> CosmosClient:
         """Return a new client. Creating it fetches the account's endpoints from the service. Raises: AzureError."""
-        limits: dict[str, Any] = {"connection_timeout": ANSWER_MAX_S, "read_timeout": ANSWER_MAX_S, "retry_total": 2}
+        limits: dict[str, Any] = {"connection_timeout": REPLY_MAX_S, "read_timeout": REPLY_MAX_S, "retry_total": 2}
         if self._connection_string:
             return CosmosClient.from_connection_string(self._connection_string, **limits)
         return CosmosClient(self._endpoint, self._identity, **limits)

@@ -46,7 +46,7 @@ INLINE_MAX_BYTES: Final = 65_536
 ITEM_MAX_BYTES: Final = 400 << 10
 TRANSACTION_MAX_BYTES: Final = 4 << 20
 SORT_KEY_MAX_BYTES: Final = 1_024
-ANSWER_MAX_S: Final = 5
+REPLY_MAX_S: Final = 5
 CHECK_MAX_S: Final = 0.8
 UNKNOWN_MAX_S: Final = 20.0  # time allowed for resending a commit whose response was lost
 CREATION_MAX_S: Final = 30.0  # time allowed for a new table to become usable
@@ -108,8 +108,8 @@ class DynamoKeyspace(Keyspace):
 
         try:
             session = boto3.session.Session(region_name=region or None)
-            self._client = client(ANSWER_MAX_S, 3)
-            self._committer = client(ANSWER_MAX_S, 1)  # botocore's retries would hide a lost response
+            self._client = client(REPLY_MAX_S, 3)
+            self._committer = client(REPLY_MAX_S, 1)  # botocore's retries would hide a lost response
             self._prober = client(CHECK_MAX_S, 1)
         except (BotoCoreError, ValueError) as error:
             raise ConfigError(f"metadata.dynamodb: {error}") from None

@@ -43,7 +43,7 @@ ENDPOINT: Final = "https://firestore.googleapis.com"
 SCOPE: Final = "https://www.googleapis.com/auth/datastore"
 INLINE_MAX_BYTES: Final = 65_536
 KEY_MAX_BYTES: Final = 1_120  # a document name is limited to 1,500 bytes
-ANSWER_MAX_S: Final = 10
+REPLY_MAX_S: Final = 10
 CHECK_MAX_S: Final = 0.8
 UNKNOWN_MAX_S: Final = 10.0  # time allowed to determine the outcome of a commit whose response was lost
 COMMIT_TOKEN_TTL: Final = timedelta(days=1)
@@ -231,7 +231,7 @@ class FirestoreKeyspace(Keyspace):
                     raise _unavailable(error) from error
         raise AssertionError("the last attempt returns or raises")
 
-    def _call(self, method: str, body: dict[str, Any], parent: str = "", wait_max_s: float = ANSWER_MAX_S) -> Any:
+    def _call(self, method: str, body: dict[str, Any], parent: str = "", wait_max_s: float = REPLY_MAX_S) -> Any:
         """Call a Firestore API method, and return the parsed response.
 
         Raises: FirestoreError; requests.RequestException; MetadataUnavailable if no credentials can be obtained.

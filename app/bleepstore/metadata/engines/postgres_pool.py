@@ -20,7 +20,7 @@ from psycopg.abc import PQGen
 from bleepstore.domain.errors import SlowDown
 
 CONNECT_MAX_S: Final = 5
-ANSWER_MAX_S: Final = 10
+REPLY_MAX_S: Final = 10
 LIFETIME_S: Final = 3_600.0
 READERS_SHARE: Final = 5  # one in this many connections, and at least one, is reserved for reads
 NO_STANDBY: Final = "commits wait for a synchronous standby that does not respond. See synchronous_standby_names."
@@ -31,7 +31,7 @@ T = TypeVar("T")
 # statements use the index, because other plans chosen for a small table become slow once it has grown. Lock waits time
 # out before the client does, so that abandoned statements do not use up the server's connections.
 _SETTINGS: Final = f"""
-SET lock_timeout = '{ANSWER_MAX_S - 2}s';
+SET lock_timeout = '{REPLY_MAX_S - 2}s';
 SET default_transaction_isolation = 'read committed';
 SET client_min_messages = warning;
 SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off';
@@ -46,16 +46,16 @@ SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = sess
 
 
 class _Bounded(psycopg.Connection[Any]):
-    """A connection that closes itself if the server does not reply within `answer_max_s`.
+    """A connection that closes itself if the server does not reply within `reply_max_s`.
 
     TCP timeouts do not detect a server that is suspended or waiting for its disk, because its kernel still responds.
     """
 
-    answer_max_s: float = ANSWER_MAX_S
+    reply_max_s: float = REPLY_MAX_S
 
     def wait(self, gen: PQGen[T], interval: float = 0.1, timeout: float | None = None) -> T:
         try:
-            return super().wait(gen, interval, self.answer_max_s if timeout is None else timeout)
+            return super().wait(gen, interval, self.reply_max_s if timeout is None else timeout)
         except psycopg.OperationalError as error:
             if error.sqlstate is None:  # the reply may still arrive, so the connection cannot be reused
                 self.close()
@@ -70,15 +70,15 @@ class Connection:
     writing.
     """
 
-    def __init__(self, url: str, answer_max_s: int = ANSWER_MAX_S) -> None:
+    def __init__(self, url: str, reply_max_s: int = REPLY_MAX_S) -> None:
         self.raw = _Bounded.connect(
-            url, autocommit=True, connect_timeout=min(CONNECT_MAX_S, answer_max_s), target_session_attrs="read-write",
+            url, autocommit=True, connect_timeout=min(CONNECT_MAX_S, reply_max_s), target_session_attrs="read-write",
             keepalives_idle=CONNECT_MAX_S, keepalives_interval=1, keepalives_count=3,
             tcp_user_timeout=CONNECT_MAX_S * 1_000,
             # The default is the database's encoding, and with SQL_ASCII psycopg would return strings as bytes.
             client_encoding="UTF8",
         )  # fmt: skip
-        self.raw.answer_max_s = answer_max_s
+        self.raw.reply_max_s = reply_max_s
         self.raw.execute(_SETTINGS)
         self.pid: int | None = None
         self.writer: int | None = None
@@ -110,10 +110,10 @@ class Pool:
     `is_stalled` is the latest result of `find_stalled`.
     """
 
-    def __init__(self, url: str, size: int, wait_max_s: float, answer_max_s: int = ANSWER_MAX_S) -> None:
+    def __init__(self, url: str, size: int, wait_max_s: float, reply_max_s: int = REPLY_MAX_S) -> None:
         self._url = url
         self._wait_max_s = wait_max_s
-        self._answer_max_s = answer_max_s
+        self._reply_max_s = reply_max_s
         self._lost_s = 0.0  # connections opened before this time are discarded
         self._is_closed = False
         self._idle: list[Connection] = []  # last in, first out, so a quiet server uses few connections
@@ -167,7 +167,7 @@ class Pool:
         with self._lock:
             asked = set(self._abandoned)
         try:
-            stalled = {pid for (pid,) in connection.rows(_STALLED, list(asked), float(ANSWER_MAX_S))}
+            stalled = {pid for (pid,) in connection.rows(_STALLED, list(asked), float(REPLY_MAX_S))}
         except psycopg.errors.InsufficientPrivilege:
             stalled = set()  # an administrator has revoked access to pg_stat_activity
         with self._lock:
@@ -190,7 +190,7 @@ class Pool:
 
     @contextmanager
     def _borrowed(self) -> Iterator[Connection]:
-        connection = self._usable() or Connection(self._url, self._answer_max_s)
+        connection = self._usable() or Connection(self._url, self._reply_max_s)
         try:
             yield connection
         finally:

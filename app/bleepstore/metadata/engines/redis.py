@@ -34,10 +34,10 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
 
 INLINE_MAX_BYTES: Final = 131_072
-ANSWER_MAX_S: Final = 5.0
+REPLY_MAX_S: Final = 5.0
 CHECK_MAX_S: Final = 0.8
 UNKNOWN_MAX_S: Final = 10.0  # time allowed to determine the outcome of a commit whose reply was lost
-COMMIT_TOKEN_TTL_S: Final = 60  # a commit token is needed for less than ANSWER_MAX_S + UNKNOWN_MAX_S
+COMMIT_TOKEN_TTL_S: Final = 60  # a commit token is needed for less than REPLY_MAX_S + UNKNOWN_MAX_S
 NEVER_S: Final = 3_600  # lifetime of the outcome "never"; the abandoned commit may still be in flight
 TOKEN_BYTES: Final = 8
 
@@ -104,7 +104,7 @@ class RedisKeyspace(Keyspace):
         self._prefix = prefix.encode()
         self._requires_persistence = requires_persistence
         self._trouble = ""
-        self._client = _client(url, ANSWER_MAX_S)
+        self._client = _client(url, REPLY_MAX_S)
         self._prober = _client(url, CHECK_MAX_S)
         self._commit: Any = self._client.register_script(_COMMIT)
         self._scan: Any = self._client.register_script(_SCAN)

@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 
-ANSWER_MAX_S: Final = 10.0
+REPLY_MAX_S: Final = 10.0
 CHECK_MAX_S: Final = 0.8  # per node
 NEARBY_MAX_S: Final = 2.0  # timeout for a read that another node could serve instead
 DEADLINE_S: Final = 8.0  # time for retries after a request first fails; electing a leader takes up to 5 s
@@ -209,7 +209,7 @@ class RqliteClient:
         return sorted(self._nodes, key=lambda node: self._silent_until_s.get(node, 0.0) > now_s)
 
     def _send(
-        self, node: str, method: str, path: str, body: bytes | None, wait_max_s: float = ANSWER_MAX_S
+        self, node: str, method: str, path: str, body: bytes | None, wait_max_s: float = REPLY_MAX_S
     ) -> _Response:
         connection = self._borrow(node)
         connection.timeout = wait_max_s

@@ -59,7 +59,7 @@ PUT_ANNOTATION: Final = Mutation(
             (SELECT count(*) FROM annotations WHERE sequence = :sequence) AS annotations
         FROM {BUCKET}
         """,  # noqa: S608 - constants
-        refusal=f"""CASE
+        rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             WHEN found.target IS NULL THEN 'no_such_version'
             WHEN annotations >= {COUNT_MAX} AND NOT is_there THEN 'nothing_to_do'
@@ -87,7 +87,7 @@ PUT_ANNOTATION: Final = Mutation(
 
 # Staged annotations are stored under a negative sequence, which no version has. It encodes their expiry time.
 STAGE_ANNOTATION: Final = Mutation(
-    "", plan("SELECT 1", refusal="NULL", target=":sequence"), PUT_ANNOTATION.steps, grows=True
+    "", plan("SELECT 1", rejection="NULL", target=":sequence"), PUT_ANNOTATION.steps, grows=True
 )
 _STAGE_BITS: Final = 20  # random bits that follow the expiry time in a staged sequence
 
@@ -98,7 +98,7 @@ DELETE_ANNOTATION: Final = Mutation(
         SELECT bucket.id AS bucket_id, there.sequence AS target, there.lock AS lock, {_NAMED} AS is_there
         FROM {BUCKET} LEFT JOIN versions AS there ON there.sequence = {_VERSION}
         """,  # noqa: S608 - constants
-        refusal=f"""CASE
+        rejection=f"""CASE
             WHEN found.target IS NULL OR NOT is_there THEN 'nothing_to_do'
             WHEN found.lock ->> 2 OR (found.lock ->> 1 >= :now_ms AND NOT (found.lock ->> 0 = '{GOVERNANCE}' AND :bypass))
             THEN 'object_locked'
@@ -170,7 +170,7 @@ class SqlAnnotations(SqlWrites):
 
     def put_annotation(self, version: Version, new: Annotation, payload: bytes, op_id: str) -> None:
         named = {**_version_params(version), **_columns(new, payload)}
-        if self.submit(Request(PUT_ANNOTATION, named, op_id, len(payload))).refusal == NOTHING_TO_DO:
+        if self.submit(Request(PUT_ANNOTATION, named, op_id, len(payload))).rejection == NOTHING_TO_DO:
             raise AnnotationLimitExceeded
 
     def annotation(self, version: Version, name: str) -> tuple[Annotation, bytes] | None:

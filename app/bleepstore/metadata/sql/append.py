@@ -30,7 +30,7 @@ APPEND: Final = Mutation(
     "publish",
     plan(
         f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
-        refusal=f"""CASE
+        rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             WHEN found.versioning = 'Enabled' AND same_id IS NOT NULL THEN 'repeated'
             {CONDITION}

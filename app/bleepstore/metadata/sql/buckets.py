@@ -31,7 +31,7 @@ CREATE_BUCKET: Final = Mutation(
     "create_bucket",
     plan(
         _ID,
-        refusal="CASE WHEN found.owner_id = :owner_id THEN 'bucket_owned' "
+        rejection="CASE WHEN found.owner_id = :owner_id THEN 'bucket_owned' "
         "WHEN found.bucket_id IS NOT NULL THEN 'bucket_exists' END",
         bucket_id="plan.sequence + 1",
     ),
@@ -58,7 +58,7 @@ DELETE_BUCKET: Final = Mutation(
     "delete_bucket",
     plan(
         _ID,
-        refusal=f"""CASE
+        rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             WHEN EXISTS (SELECT 1 FROM versions WHERE bucket_id = found.bucket_id AND {LISTED})
                 OR EXISTS (SELECT 1 FROM versions WHERE bucket_id = found.bucket_id AND {HIDDEN}) THEN 'bucket_not_empty'
@@ -82,7 +82,7 @@ DELETE_BUCKET: Final = Mutation(
 
 SET_VERSIONING: Final = Mutation(
     "set_versioning",
-    plan(_ID, refusal=_NO_SUCH_BUCKET, bucket_id="found.bucket_id"),
+    plan(_ID, rejection=_NO_SUCH_BUCKET, bucket_id="found.bucket_id"),
     (
         Step("UPDATE buckets SET versioning = :versioning WHERE id = (SELECT bucket_id FROM plan)"),
         _NEW_GENERATION,
@@ -92,7 +92,7 @@ SET_VERSIONING: Final = Mutation(
 
 PUT_DOCUMENT: Final = Mutation(
     "put_document",
-    plan(_WITH_GENERATION, refusal=f"CASE {_NO_SUCH_GENERATION} END", bucket_id="found.bucket_id"),
+    plan(_WITH_GENERATION, rejection=f"CASE {_NO_SUCH_GENERATION} END", bucket_id="found.bucket_id"),
     (
         Step(
             """
@@ -109,7 +109,7 @@ DELETE_DOCUMENT: Final = Mutation(
     "put_document",
     plan(
         _WITH_GENERATION,
-        refusal=f"""CASE
+        rejection=f"""CASE
             {_NO_SUCH_GENERATION}
             WHEN NOT EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = found.bucket_id AND kind = :document)
             THEN 'nothing_to_do'

@@ -24,7 +24,7 @@ SELECT name, body FROM identities WHERE kind = :kind AND name > :after ORDER BY 
 
 _PLAN: Final = plan(
     f"SELECT ({READ_IDENTITY}) AS body",
-    refusal="CASE WHEN found.body IS DISTINCT FROM :expected THEN 'stale_revision' END",
+    rejection="CASE WHEN found.body IS DISTINCT FROM :expected THEN 'stale_revision' END",
 )
 PUT_IDENTITY: Final = Mutation(
     "",

@@ -35,7 +35,7 @@ MOVE_BLOB: Final = Mutation(
         "SELECT version.blob AS blob FROM (SELECT 1) AS one LEFT JOIN versions AS version"
         # Match the key too, because a renamed row has a different generation counter.
         " ON version.sequence = :sequence AND version.key = :key",
-        refusal=_DECIDE,
+        rejection=_DECIDE,
     ),
     (_OLD_IS_GARBAGE, Step("UPDATE versions SET blob = :new WHERE sequence = :sequence")),
 )
@@ -50,7 +50,7 @@ MOVE_PART: Final = Mutation(
             (SELECT 1 FROM uploads WHERE upload_id = :upload_id AND (state = 'completed' OR state = 'open'
                 AND EXISTS (SELECT 1 FROM buckets WHERE id = uploads.bucket_id)))
         """,
-        refusal=_DECIDE,
+        rejection=_DECIDE,
     ),
     (_OLD_IS_GARBAGE, Step("UPDATE parts SET blob = :new WHERE upload_id = :upload_id AND number = :number")),
 )

@@ -75,20 +75,20 @@ class Mutation:
 
 
 class Outcome(NamedTuple):
-    """The result of a mutation. `refusal` is None if it was applied, otherwise "repeated" or "nothing_to_do"."""
+    """The result of a mutation. `rejection` is None if it was applied, otherwise "repeated" or "nothing_to_do"."""
 
     found: PlanRow | None
     rows: Sequence[Sequence[Any]]
-    refusal: str | None = None
+    rejection: str | None = None
 
 
-def plan(found: str, refusal: str, **columns: str) -> str:
+def plan(found: str, rejection: str, **columns: str) -> str:
     """Return a plan statement. `found` is a SELECT of one row, and the other arguments are expressions over it."""
     unknown = set(columns) - set(COLUMNS)
     assert not unknown, unknown
     sets = [f"{name} = {columns.get(name, 'NULL')}" for name in COLUMNS if name != "sequence"]
     text = (
-        f"UPDATE plan SET sequence = plan.sequence + 1, refusal = {refusal}, {', '.join(sets)} "  # noqa: S608 - constants
+        f"UPDATE plan SET sequence = plan.sequence + 1, refusal = {rejection}, {', '.join(sets)} "  # noqa: S608 - constants
         f"FROM ({found}) AS found RETURNING {', '.join(COLUMNS)}"
     )
     return " ".join(text.split())  # a shorter string is faster to look up in the statement cache

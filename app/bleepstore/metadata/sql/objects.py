@@ -118,7 +118,7 @@ DROP_DOOMED: Final = (
 def _publish_plan(extra: str) -> str:
     return plan(
         f"SELECT {FOUND}, {earlier_attempt(':version_id')} AS same_id FROM {BUCKET} {NEWEST}",  # noqa: S608 - constants
-        refusal=f"""CASE
+        rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             {extra}
             {CONDITION}
@@ -241,7 +241,7 @@ FROM ({_GONE}) AS there LEFT JOIN versions AS own ON own.sequence = there.gone A
 def _remove_plan(gone: str, condition: str) -> str:
     return plan(
         gone,
-        refusal=f"""CASE
+        rejection=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
         {condition}
         WHEN CASE WHEN :version_id IS NULL THEN newest IS DISTINCT FROM :newest
@@ -330,7 +330,7 @@ UPDATE_VERSION: Final = Mutation(
               FROM {BUCKET} {NEWEST}) AS there
         LEFT JOIN versions AS row ON row.sequence = there.target
         """,  # noqa: S608 - constants
-        refusal="""CASE
+        rejection="""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             WHEN :version_id IS NULL AND (found.target IS NULL OR found.is_marker) THEN 'no_such_key'
             WHEN found.target IS NULL OR found.target <> :sequence THEN 'no_such_version'

@@ -80,7 +80,7 @@ WHERE bucket.name = :bucket
 
 _IN_PLACE_PLAN: Final = plan(
     _FOUND,
-    refusal=f"""CASE
+    rejection=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
         {_TOKEN_IS_KNOWN}
         WHEN found.versioning <> '' THEN 'nothing_to_do'
@@ -107,7 +107,7 @@ _LOG_SOURCE_REMOVAL: Final = Mutation(
     "remove",
     plan(
         f"SELECT bucket.id AS bucket_id FROM {BUCKET}",  # noqa: S608 - constants
-        refusal="NULL",
+        rejection="NULL",
         bucket_id="found.bucket_id",
         version_id="'null'",
     ),
@@ -115,7 +115,7 @@ _LOG_SOURCE_REMOVAL: Final = Mutation(
 
 _AS_VERSION_PLAN: Final = plan(
     _FOUND,
-    refusal=f"""CASE
+    rejection=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
         {_TOKEN_IS_KNOWN}
         WHEN found.versioning = 'Enabled' AND same_id IS NOT NULL THEN 'repeated'

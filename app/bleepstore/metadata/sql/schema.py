@@ -53,7 +53,7 @@ _MORE_REFUSALS: Final = (*_FIRST_REFUSALS, "object_locked")
 REFUSALS: Final = (*_MORE_REFUSALS, "bucket_quota", "user_quota")
 
 
-def _plan(refusals: Sequence[str], more_columns: str = "") -> str:
+def _plan(rejections: Sequence[str], more_columns: str = "") -> str:
     return f"""
 CREATE TABLE plan (
     one INTEGER PRIMARY KEY CHECK (one = 1),
@@ -70,15 +70,15 @@ CREATE TABLE plan (
     is_marker INTEGER,
     adds_marker INTEGER,
     {more_columns}
-    {", ".join(f"CONSTRAINT {name} CHECK (refusal IS NULL OR refusal <> '{name}')" for name in refusals)}
+    {", ".join(f"CONSTRAINT {name} CHECK (refusal IS NULL OR refusal <> '{name}')" for name in rejections)}
 )
 """
 
 
-def _renewed_plan(refusals: Sequence[str], more_columns: str = "") -> tuple[str, ...]:
+def _renewed_plan(rejections: Sequence[str], more_columns: str = "") -> tuple[str, ...]:
     return (
         "ALTER TABLE plan RENAME TO former_plan",
-        _plan(refusals, more_columns),
+        _plan(rejections, more_columns),
         "INSERT INTO plan (one, sequence) SELECT one, sequence FROM former_plan",
         "DROP TABLE former_plan",
     )

@@ -19,7 +19,7 @@ CREATE_UPLOAD: Final = Mutation(
     "create_upload",
     plan(
         _ID,
-        refusal="""CASE
+        rejection="""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
             WHEN EXISTS (SELECT 1 FROM uploads WHERE upload_id = :upload_id) THEN 'repeated'
         END""",
@@ -43,7 +43,7 @@ PUT_PART: Final = Mutation(
     "put_part",
     plan(
         _ID,
-        refusal=f"""CASE {_NOT_OPEN}
+        rejection=f"""CASE {_NOT_OPEN}
             WHEN EXISTS (SELECT 1 FROM condemned WHERE blob = :blob) THEN 'blob_condemned'
         END""",  # noqa: S608 - constants
         bucket_id="found.bucket_id",
@@ -82,7 +82,7 @@ PUT_PART: Final = Mutation(
 
 ABORT_UPLOAD: Final = Mutation(
     "abort_upload",
-    plan(_ID, refusal=f"CASE {_NOT_OPEN} END", bucket_id="found.bucket_id"),
+    plan(_ID, rejection=f"CASE {_NOT_OPEN} END", bucket_id="found.bucket_id"),
     (
         Step("UPDATE uploads SET state = 'aborted' WHERE upload_id = :upload_id"),
         Step(

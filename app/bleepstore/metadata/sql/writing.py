@@ -113,9 +113,9 @@ class SqlWrites(MetadataStore):
     def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
         for request_of in (renaming.in_place, renaming.as_version):
             outcome: Outcome = self.submit(Batch([request_of(each, op_id) for each in renames]))
-            if outcome.refusal == REPEATED:
+            if outcome.rejection == REPEATED:
                 return [renaming.renamed_before(renames[0], outcome)]
-            if outcome.refusal is None:
+            if outcome.rejection is None:
                 break
         # Each rename produces two plan rows. The first is for the destination key.
         destinations = [PlanRow._make(row) for row in outcome.rows[::2]]
@@ -168,7 +168,7 @@ def _published(found: PlanRow) -> Published:
 
 
 def _is_moved(outcome: Outcome) -> bool:
-    return outcome.refusal != "nothing_to_do"
+    return outcome.rejection != "nothing_to_do"
 
 
 def _removed(outcome: Removed | Outcome) -> Removed:
@@ -178,7 +178,7 @@ def _removed(outcome: Removed | Outcome) -> Removed:
     if found is not None:
         return Removed(Versioning(found.versioning), found.version_id, found.is_marker == 1)
     versioning, marker_id = outcome.rows[0]
-    if outcome.refusal == "repeated":
+    if outcome.rejection == "repeated":
         return Removed(Versioning(versioning), marker_id, True)
     return Removed(Versioning(versioning))
 

@@ -134,7 +134,7 @@ def _require_payment(request: S3Request, bucket: Bucket) -> None:
         raise AccessDenied(
             "This is a Requester Pays bucket. Sign the request, and send the header x-amz-request-payer: requester."
         )
-    request.answer_headers = _CHARGED
+    request.response_headers = _CHARGED
 
 
 def _denial(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:

@@ -40,13 +40,13 @@ def _require(request: S3Request, action: str, described: Encryption | None, buck
     principal = request.principal
     if described is None or described.kind != SSE_KMS or principal.member is None:
         return
-    rights = cast("IamIdentity", principal.member).rights
-    if not rights.might_deny(principal, action):
+    own_policies = cast("IamIdentity", principal.member).own_policies
+    if not own_policies.might_deny(principal, action):
         return
     region = request.store.region or request.bucket.region
     arn = _key_arn(described.key_id, region)
     values = _values(request, region, context_pairs(described.context), f"arn:aws:s3:::{bucket}/{key}")
-    if rights.deny(principal, action, arn, values, PolicyContext(request).late_keys()):
+    if own_policies.deny(principal, action, arn, values, PolicyContext(request).late_keys()):
         raise AccessDenied(f"A policy of the caller explicitly denies {action} on {arn}.")
 
 

@@ -44,10 +44,10 @@ def data_key_for(request: S3Request, source_key: bytes | None = None) -> DataKey
     is_asked = request.headers.beginning_with(PREFIX)
     if not (is_asked or store.keys.by_default or DOCUMENT in bucket.documents):
         return None
-    wish = encryption.choose_encryption(store, bucket, _asked(request) if is_asked else None)
-    if wish is None:
+    spec = encryption.choose_encryption(store, bucket, _asked(request) if is_asked else None)
+    if spec is None:
         return None
-    made = store.keys.make(wish) if source_key is None else store.keys.wrap(source_key, wish)
+    made = store.keys.make(spec) if source_key is None else store.keys.wrap(source_key, spec)
     require_kms_for_new(request, made.encryption, request.key)  # checked last, once an alias or default key is resolved
     return made
 

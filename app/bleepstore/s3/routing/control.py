@@ -42,7 +42,7 @@ def route(incoming: Incoming) -> Routed:
         return Routed(target._replace(bucket=None), query, _rejecting_rule(method, error))
 
 
-def refusal(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
+def rejection(error: S3Error, incoming: Incoming, request_id: str) -> S3Response:
     headers = [*error.headers, ("Content-Type", "application/xml")]
     if incoming.method == "HEAD":
         return S3Response(error.status, headers)

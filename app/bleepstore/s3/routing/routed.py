@@ -114,7 +114,7 @@ class OtherApi(Protocol):
     def route(self, incoming: Incoming) -> Routed:
         """Parse the request and choose its rule. Raises: S3Error."""
 
-    def refusal(self, error: S3Error, incoming: Incoming, request_id: str) -> S3Response: ...
+    def rejection(self, error: S3Error, incoming: Incoming, request_id: str) -> S3Response: ...
 
 
 class Api(NamedTuple):

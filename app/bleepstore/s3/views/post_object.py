@@ -58,7 +58,7 @@ def post_object(request: S3Request) -> S3Response:
         is_signed=not principal.is_anonymous,
     )
     authorise(posted)
-    request.answer_headers = posted.answer_headers
+    request.response_headers = posted.response_headers
     check_key(key)
     reject_write_offset(posted.headers)
     form.file.expected = expected_in(posted.headers)

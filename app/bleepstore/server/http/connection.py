@@ -158,8 +158,8 @@ class Connection:
         if head.content_length is not None or head.is_chunked:
             return None
         routed = self._route(block, head, NO_BODY)
-        if routed is not None and service.short_way is not None:
-            self._templates.learn(block, head, routed, service.short_way.alike)
+        if routed is not None and service.fast_path is not None:
+            self._templates.learn(block, head, routed, service.fast_path.alike)
         return CachedHead(head, routed)
 
     def _begin(self) -> None:
@@ -266,8 +266,8 @@ class Connection:
 
     def _route(self, block: bytes, head: RequestHead, wire: BodyReader | NoBody) -> Routed | None:
         """Return the route of an S3 request, or None if routing is left to the WSGI path."""
-        short_way = self._service.short_way
-        routed = None if short_way is None else short_way.route(head.method, head.target, head.fields)
+        fast_path = self._service.fast_path
+        routed = None if fast_path is None else fast_path.route(head.method, head.target, head.fields)
         if routed is not None and head.method in READING_METHODS and wire is NO_BODY:
             self._offer_to_cache(block, head, routed)
         return routed
@@ -275,16 +275,16 @@ class Connection:
     def _offer_to_cache(self, block: bytes, head: RequestHead, routed: Routed) -> None:
         """Offer a request head to the head cache, if the request takes the fast path."""
         service = self._service
-        if service.short_way is not None and service.short_way.takes(routed):
-            service.head_cache.note(block, head, routed, service.short_way.prove)
+        if service.fast_path is not None and service.fast_path.takes(routed):
+            service.head_cache.note(block, head, routed, service.fast_path.prove)
 
     def _run(self, head: RequestHead, wire: BodyReader | NoBody, routed: Routed | None, response: Response) -> Any:
         """Run the application on the fast path or through WSGI, and return the response body."""
         service, protocols = self._service, self._protocols[head.minor_version]
-        if routed is not None and service.short_way is not None and service.short_way.takes(routed):
+        if routed is not None and service.fast_path is not None and service.fast_path.takes(routed):
             peer, is_secure = self._peer[0], service.tls is not None
             incoming = Incoming(head.method, head.target, head.fields, wire, peer, is_secure, protocols)
-            return service.short_way.answer(incoming, response.start_response, routed)
+            return service.fast_path.respond(incoming, response.start_response, routed)
         # The shared NO_BODY has no connection, so long-running work could not detect a client disconnect.
         if wire is NO_BODY:
             wire = BodyReader(self._transport, head, service.limits)
@@ -295,9 +295,9 @@ class Connection:
     def _cached_response(self, head: RequestHead, routed: Routed) -> CachedResponse | None:
         """Return the cached response, or None if there is none or this is not an HTTP/1.1 keep-alive connection."""
         service = self._service
-        if service.short_way is None or service.is_stopping or not head.keeps_alive or head.minor_version == 0:
+        if service.fast_path is None or service.is_stopping or not head.keeps_alive or head.minor_version == 0:
             return None
-        return service.short_way.repeat(routed, head.fields, self._peer[0])
+        return service.fast_path.repeat(routed, head.fields, self._peer[0])
 
     def _send_cached(self, cached: CachedResponse) -> bool:
         """Send a cached response. Return whether the connection can be reused. Raises: TooSlow, Disconnected."""

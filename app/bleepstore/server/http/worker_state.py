@@ -40,7 +40,7 @@ class ManagedConnection(Protocol):
 class Service:
     """One worker's connections on one listener, and their shared state. Connections register and deregister themselves.
 
-    `short_way` is the application's fast path, if it has one. `note_connections` receives the connection count whenever
+    `fast_path` is the application's fast path, if it has one. `note_connections` receives the connection count whenever
     it changes. `note_rejected` receives a short reason whenever the HTTP layer rejects a request.
     """
 
@@ -49,14 +49,14 @@ class Service:
         application: Application,
         limits: WireLimits,
         tls: ssl.SSLContext | None = None,
-        short_way: FastPath | None = None,
+        fast_path: FastPath | None = None,
         note_connections: Callable[[int], None] | None = None,
         note_rejected: Callable[[str], None] | None = None,
     ) -> None:
         self.application = application
         self.limits = limits
         self.tls = tls
-        self.short_way = short_way
+        self.fast_path = fast_path
         self._note_connections = note_connections or _nothing
         self.note_rejected: Callable[[str], None] = note_rejected or _nothing
         self.is_stopping = False

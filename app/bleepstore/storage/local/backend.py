@@ -66,7 +66,7 @@ class LocalStorage(ObjectStorage):
     ) -> None:
         self.garbage_grace_s = garbage_grace_s
         self._root = os.path.abspath(root_dir)
-        self._place = LocalDirectories(self._root, self._sync_directory)
+        self._location = LocalDirectories(self._root, self._sync_directory)
         self._space = files.Space(self._root, reserve_bytes, monotonic)
         self._monotonic = monotonic
         self.buffers = Buffers()
@@ -94,18 +94,18 @@ class LocalStorage(ObjectStorage):
         """
         try:
             with as_s3_errors():
-                self._place.open()
+                self._location.open()
         except (SlowDown, ServiceUnavailable) as error:
-            if not self._place.is_open:
+            if not self._location.is_open:
                 raise ServiceUnavailable(f"{self._root}: {error.message}") from error
 
     def close(self) -> None:
-        self._place.close()
+        self._location.close()
         self._probed_at = None
 
     def is_current(self) -> bool:
         with as_s3_errors():
-            return self._place.is_current()
+            return self._location.is_current()
 
     def check(self) -> Health:
         """Test a real write, at most every PROBE_EVERY_S. If that write hangs, other callers get a failure at once."""
@@ -124,10 +124,10 @@ class LocalStorage(ObjectStorage):
 
     def _probe(self) -> Health:
         try:
-            with self._place.as_s3_errors():
-                self._place.require()
+            with self._location.as_s3_errors():
+                self._location.require()
                 self._space.require(0)
-                files.try_write(*self._place.create(new_reference()))
+                files.try_write(*self._location.create(new_reference()))
         except (SlowDown, ServiceUnavailable) as error:
             return Health(ok=False, detail=error.message)
         return Health(ok=True)
@@ -135,31 +135,31 @@ class LocalStorage(ObjectStorage):
     def read_mark(self) -> bytes | None:
         with as_s3_errors():
             try:
-                with open(self._place.mark, "rb") as file:
+                with open(self._location.mark, "rb") as file:
                     return file.read(MARK_MAX_BYTES)
             except (FileNotFoundError, NotADirectoryError):
                 return None
 
     def write_mark(self, mark: bytes) -> None:
-        with self._place.as_s3_errors():
-            self._place.write_mark(mark, new_reference())
+        with self._location.as_s3_errors():
+            self._location.write_mark(mark, new_reference())
 
     def create(self, size_hint: int | None = None) -> LocalWriter:
         return self.restore(new_reference(), size_hint)
 
     def restore(self, ref: BlobRef, size_hint: int | None = None) -> LocalWriter:
         self._path(ref)
-        with self._place.as_s3_errors():
+        with self._location.as_s3_errors():
             self.require_space(size_hint or 0)
-            return LocalWriter(self, ref, *self._place.create(ref), size_hint or 0)
+            return LocalWriter(self, ref, *self._location.create(ref), size_hint or 0)
 
     def read(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body:
         path = self._path(ref)
-        with self._place.as_s3_errors():
+        with self._location.as_s3_errors():
             try:
                 fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
             except FileNotFoundError as error:
-                self._place.require()
+                self._location.require()
                 raise BlobMissing(f"blob {ref} is missing") from error
             return _span(fd, ref, start, length)
 
@@ -173,27 +173,27 @@ class LocalStorage(ObjectStorage):
     def delete(self, ref: BlobRef) -> None:
         # The directory is not fsynced. If a power cut brings the blob back, the sweep finds it as an orphan.
         path = self._path(ref)
-        with self._place.as_s3_errors():
+        with self._location.as_s3_errors():
             try:
                 os.unlink(path)
             except FileNotFoundError:
-                self._place.require()
+                self._location.require()
 
     def scan(self, before_ms: int) -> Iterator[BlobInfo]:
-        with self._place.as_s3_errors():
-            self._place.require()
-            for first in files.names(self._place.blobs):
-                for second in files.names(os.path.join(self._place.blobs, first)):
-                    directory = os.path.join(self._place.blobs, first, second)
+        with self._location.as_s3_errors():
+            self._location.require()
+            for first in files.names(self._location.blobs):
+                for second in files.names(os.path.join(self._location.blobs, first)):
+                    directory = os.path.join(self._location.blobs, first, second)
                     for name, size_bytes, modified_ms in files.files(directory):
                         if modified_ms < before_ms and name[:2] == first + second and _REFERENCE.fullmatch(name):
                             yield BlobInfo(BlobRef(name), size_bytes, modified_ms)
-            self._place.require()
+            self._location.require()
 
     def clean_up(self) -> int:
-        with self._place.as_s3_errors():
-            self._place.require()
-            return remove_dead(self._place.tmp)
+        with self._location.as_s3_errors():
+            self._location.require()
+            return remove_dead(self._location.tmp)
 
     # -- for the writer ------------------------------------------------------------------------------------------
 
@@ -203,7 +203,7 @@ class LocalStorage(ObjectStorage):
 
     def move_in(self, temporary: str, ref: BlobRef) -> None:
         """Rename a written and fsynced file to its final name, and make the rename durable (I2)."""
-        self._place.move_in(temporary, self._path(ref))
+        self._location.move_in(temporary, self._path(ref))
 
     def _sync_directory(self, directory: str) -> None:
         files.sync_directory(directory)
@@ -211,7 +211,7 @@ class LocalStorage(ObjectStorage):
     def _path(self, ref: BlobRef) -> str:
         if not _REFERENCE.fullmatch(ref):
             raise BlobMissing("not a reference of this backend")
-        return os.path.join(self._place.blobs, ref[0], ref[1], ref)
+        return os.path.join(self._location.blobs, ref[0], ref[1], ref)
 
 
 def new_reference() -> BlobRef:

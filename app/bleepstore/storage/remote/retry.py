@@ -126,7 +126,7 @@ class Calls:
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self.watch: Watch = NoWatch()
-        self._back_end = back_end
+        self._backend = back_end
         self._classify = classify
         self.sleep = sleep
         self.monotonic = monotonic
@@ -173,7 +173,7 @@ class Calls:
             logging.INFO if kind is Kind.MISSING else logging.WARNING,
             "storage.request_failed",
             extra={
-                "back_end": self._back_end, "operation": op, "outcome": kind.value, "reason": str(trouble),
+                "back_end": self._backend, "operation": op, "outcome": kind.value, "reason": str(trouble),
                 "attempts": attempts,
             },
         )  # fmt: skip

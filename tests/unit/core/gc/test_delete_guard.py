@@ -37,16 +37,16 @@ class Doubts:
         self.names = set(names)
         self.is_away = False
 
-    def refusal(self, backend: str) -> str | None:
+    def rejection(self, backend: str) -> str | None:
         if backend in self.names and self.is_away:
             raise ServiceUnavailable("nobody answers")
         return REASON if backend in self.names else None
 
 
 def doubtful(town: Town, *names: str) -> Doubts:
-    custody = Doubts(*names)
-    town.store = dataclasses.replace(town.store, custody=custody)
-    return custody
+    delete_gate = Doubts(*names)
+    town.store = dataclasses.replace(town.store, delete_gate=delete_gate)
+    return delete_gate
 
 
 def fill(town: Town) -> None:
@@ -73,7 +73,7 @@ def nothing_goes_where_it_is_refused(metadata: MetadataStore) -> None:
     town = Town(metadata)
     fill(town)
     before = counts(town)
-    custody = doubtful(town, "cold")
+    delete_gate = doubtful(town, "cold")
     sweeper = Sweeper(town.store, "test")
     for _ in range(2):
         with pytest.raises(ServiceUnavailable, match=REASON):
@@ -84,7 +84,7 @@ def nothing_goes_where_it_is_refused(metadata: MetadataStore) -> None:
     for blob in town.blobs():  # Nothing was condemned either, because the operator may find that all of it is needed.
         town.publish(f"again-{blob}", Content(blob=blob), 1, "e")
         town.delete(f"again-{blob}")
-    custody.names.clear()
+    delete_gate.names.clear()
     for _ in range(2):
         town.later(8 * 86_400)
         sweeper.run_once()
@@ -109,7 +109,7 @@ def asks_nobody_about_orphans(patch: pytest.MonkeyPatch) -> None:
 
     def trusting(self: OrphanScanner, *args: object) -> None:
         init(self, *args)  # type: ignore[arg-type]
-        self._guard = DeleteGuard(dataclasses.replace(self._store, custody=Doubts()))
+        self._guard = DeleteGuard(dataclasses.replace(self._store, delete_gate=Doubts()))
 
     patch.setattr(OrphanScanner, "__init__", trusting)
 
@@ -136,11 +136,11 @@ def test_parts_of_a_deleted_bucket_wait_while_anything_is_refused(metadata: Meta
     town.upload("k", [b"one", b"two"])
     town.metadata.delete_bucket(BUCKET, town.op(), town.clock_ms)
     town.later(100)
-    custody = doubtful(town, "cold")
+    delete_gate = doubtful(town, "cold")
     with pytest.raises(ServiceUnavailable):
         Sweeper(town.store, "test").run_once()
     assert counts(town) == (2, 0)
-    custody.names.clear()
+    delete_gate.names.clear()
     assert Sweeper(town.store, "test").run_once().blobs_deleted == 2
 
 
@@ -152,14 +152,14 @@ def test_much_garbage_that_must_wait_keeps_none_waiting(metadata: MetadataStore)
             town.put_at(name, f"{name}{number}")
             town.delete(f"{name}{number}")
     town.later(100)
-    custody = doubtful(town, "cold")
+    delete_gate = doubtful(town, "cold")
     loop = Loop(town, storage=town.store.storage)
     loop.run(30)
     assert counts(town) == (0, 250)
     loop.sleeps.clear()
     loop.run(600)
     assert len(loop.sleeps) < 200
-    custody.names.clear()
+    delete_gate.names.clear()
     loop.run(30)
     assert counts(town) == (0, 0)
 
@@ -180,19 +180,19 @@ def test_temporary_files_stay_where_it_is_refused(tmp_path: Path) -> None:
     dead = tmp_path / "tmp" / f"1-{'d' * 16}"
     dead.mkdir()
     (dead / ("e" * 32)).write_bytes(SHORT)
-    custody = Doubts(MAIN)
-    store = dataclasses.replace(world.store, custody=custody)
+    delete_gate = Doubts(MAIN)
+    store = dataclasses.replace(world.store, delete_gate=delete_gate)
     with pytest.raises(ServiceUnavailable, match=f"backend main: {REASON}"):
         Sweeper(store, "test").run_once()
     assert (dead / ("e" * 32)).exists()
-    custody.names.clear()
+    delete_gate.names.clear()
     assert Sweeper(store, "test").run_once().temporary_removed == 1
     world.storage.close()
 
 
 def test_a_reason_is_logged_when_it_appears_then_hourly_and_when_it_ends(caplog: pytest.LogCaptureFixture) -> None:
     town = Town(MemoryStore())
-    custody = doubtful(town, "cold")
+    delete_gate = doubtful(town, "cold")
     loop = Loop(town, storage=town.store.storage)
     with caplog.at_level(logging.INFO, "bleepstore.sweep"):
         loop.run(5)
@@ -202,18 +202,18 @@ def test_a_reason_is_logged_when_it_appears_then_hourly_and_when_it_ends(caplog:
             ("sweep.refused", "cold", REASON)
         ]
         loop.run(2 * LOG_AGAIN_S + 200)
-        custody.names.clear()
+        delete_gate.names.clear()
         loop.run(LOG_AGAIN_S)
     assert [each.message for each in caplog.records] == ["sweep.refused"] * 3 + ["sweep.allowed"]
 
 
 def test_a_reason_of_the_first_seconds_is_not_logged(caplog: pytest.LogCaptureFixture) -> None:
     town = Town(MemoryStore())
-    custody = doubtful(town, "cold")
+    delete_gate = doubtful(town, "cold")
     loop = Loop(town, storage=town.store.storage)
     with caplog.at_level(logging.INFO, "bleepstore.sweep"):
         loop.run(5)
-        custody.names.clear()
+        delete_gate.names.clear()
         loop.run(100)
     assert caplog.records == []
 

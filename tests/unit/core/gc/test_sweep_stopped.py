@@ -55,9 +55,11 @@ def what_an_older_backup_needs_stays(kind: str, patch: pytest.MonkeyPatch) -> No
             world.blob(b"orphan %d" % number)
     world.later(4_000)
     refuses = [False]
-    custody = SimpleNamespace(refusal=lambda name: "The metadata are older than its blobs." if refuses[0] else None)
+    delete_gate = SimpleNamespace(
+        rejection=lambda name: "The metadata are older than its blobs." if refuses[0] else None
+    )
     storage = Stopping(world, patch, lambda: refuses.__setitem__(0, True))
-    store = dataclasses.replace(world.store, storage=storage, custody=custody)  # type: ignore[arg-type]
+    store = dataclasses.replace(world.store, storage=storage, delete_gate=delete_gate)  # type: ignore[arg-type]
     before = len(world.blobs())
     with suppress(ServiceUnavailable):
         Sweeper(store, "test").run_once()

@@ -38,15 +38,15 @@ class Server:
         self.metadata, self.folder, self.name = metadata, folder, name
         self.storage = LocalStorage(str(folder))
         self.now_s = 0.0
-        self.custodian = OwnershipMonitor(
+        self.monitor = OwnershipMonitor(
             metadata, lambda: home, seen_as=f"server {next(numbers)}", adopt=adopt, monotonic=lambda: self.now_s
         )
-        self.custodian.add(name, self.storage, str(folder))
+        self.monitor.add(name, self.storage, str(folder))
         with contextlib.suppress(BucketAlreadyOwnedByYou):
             metadata.create_bucket(NewBucket("bucket", OWNER, "", 0), f"{next(numbers)}")
 
     def start(self) -> PlaceUnavailable | None:
-        return self.custodian.start().get(self.name)
+        return self.monitor.start().get(self.name)
 
     def put(self, *, is_known: bool = True) -> BlobRef:
         """Store a blob. With `is_known`, also publish an object that refers to it."""
@@ -64,20 +64,20 @@ class Server:
     def later(self, beats: int = 1) -> None:
         for _ in range(beats):
             self.now_s += 3_600
-            self.custodian.heartbeat()
+            self.monitor.heartbeat()
 
-    def refusal(self) -> str | None:
+    def rejection(self) -> str | None:
         self.now_s += 60  # expires any cached result
-        return self.custodian.refusal(self.name)
+        return self.monitor.rejection(self.name)
 
     def mark(self) -> dict[str, object]:
         found: dict[str, object] = json.loads(self.storage.read_mark() or b"{}")
         return found
 
 
-def token_in(refusal: PlaceUnavailable | None) -> str:
-    assert refusal is not None
-    return refusal.advice.partition("--storage.adopt ")[2][:12]
+def token_in(rejection: PlaceUnavailable | None) -> str:
+    assert rejection is not None
+    return rejection.advice.partition("--storage.adopt ")[2][:12]
 
 
 @pytest.fixture
@@ -110,11 +110,11 @@ def blobs(tmp_path: Path) -> Path:
 
 def test_a_fresh_place_is_taken_and_may_be_swept(databases, blobs: Path) -> None:
     server = Server(databases("a.db"), blobs)
-    assert "no record of this storage location" in str(server.refusal())
+    assert "no record of this storage location" in str(server.rejection())
     assert server.start() is None
-    assert server.refusal() is None
+    assert server.rejection() is None
     again = Server(databases("a.db"), blobs)
-    assert (again.start(), again.refusal()) == (None, None)
+    assert (again.start(), again.rejection()) == (None, None)
     assert again.mark()["store"] == server.mark()["store"]
 
 
@@ -125,14 +125,14 @@ def test_empty_metadata_over_a_filled_place_are_refused(databases, blobs: Path, 
     first.put()
     before = first.mark()
     second = Server(make(databases), blobs)
-    refusal = second.start()
-    assert isinstance(refusal, PlaceForeign)
-    assert str(before["metadata"]) in refusal.advice
-    assert str(blobs) in refusal.advice
-    assert str(blobs) not in refusal.message  # clients see the message
-    assert second.refusal() is not None
+    rejection = second.start()
+    assert isinstance(rejection, PlaceForeign)
+    assert str(before["metadata"]) in rejection.advice
+    assert str(blobs) in rejection.advice
+    assert str(blobs) not in rejection.message  # clients see the message
+    assert second.rejection() is not None
     assert first.mark() == before
-    assert (first.start(), first.refusal()) == (None, None)
+    assert (first.start(), first.rejection()) == (None, None)
 
 
 def test_a_token_takes_a_place_over_and_another_one_lets_its_blobs_go(databases, blobs: Path) -> None:
@@ -144,34 +144,34 @@ def test_a_token_takes_a_place_over_and_another_one_lets_its_blobs_go(databases,
     assert isinstance(Server(second, blobs, adopt="0" * 12).start(), PlaceForeign)
     adopting = Server(second, blobs, adopt=token)
     assert adopting.start() is None
-    assert "does not know" in str(adopting.refusal())
+    assert "does not know" in str(adopting.rejection())
     again = Server(second, blobs, adopt=token)  # the token was left in the configuration
     assert again.start() is None
-    reason = str(again.refusal())
+    reason = str(again.rejection())
     assert "does not know" in reason
     settling = Server(second, blobs, adopt=reason.rpartition(" ")[2])
-    assert (settling.start(), settling.refusal()) == (None, None)
+    assert (settling.start(), settling.rejection()) == (None, None)
     settling.put()
     # If the former owner returns, it detects the takeover and deletes nothing.
     former = Server(databases("a.db"), blobs)
     assert former.start() is None
-    assert "other metadata has used the location" in str(former.refusal())
+    assert "other metadata has used the location" in str(former.rejection())
 
 
 def test_a_place_of_an_older_version_is_ours_where_its_blobs_are_known(databases, blobs: Path) -> None:
     server = Server(databases("a.db"), blobs)
     server.put()
     server.put(is_known=False)
-    assert (server.start(), server.refusal()) == (None, None)
+    assert (server.start(), server.rejection()) == (None, None)
 
 
 def test_a_place_of_an_older_version_with_unknown_blobs_only_is_refused(databases, blobs: Path) -> None:
     server = Server(databases("a.db"), blobs)
     server.put(is_known=False)
-    refusal = server.start()
-    assert isinstance(refusal, PlaceForeign)
+    rejection = server.start()
+    assert isinstance(rejection, PlaceForeign)
     assert server.storage.read_mark() is None
-    assert Server(databases("a.db"), blobs, adopt=token_in(refusal)).start() is None
+    assert Server(databases("a.db"), blobs, adopt=token_in(rejection)).start() is None
 
 
 def test_a_store_of_small_objects_only_is_served_and_not_swept(databases, blobs: Path) -> None:
@@ -180,7 +180,7 @@ def test_a_store_of_small_objects_only_is_served_and_not_swept(databases, blobs:
     server.put(is_known=False)
     metadata.publish(NewVersion("bucket", "k", "v", OWNER, 0, 1, "", Content(inline=b"x")), None, "op")
     assert server.start() is None
-    assert "refers to none of the blobs" in str(server.refusal())
+    assert "refers to none of the blobs" in str(server.rejection())
 
 
 def test_a_missing_place_is_not_an_empty_one(databases, blobs: Path, tmp_path: Path) -> None:
@@ -193,19 +193,19 @@ def test_a_missing_place_is_not_an_empty_one(databases, blobs: Path, tmp_path: P
     assert not blobs.exists()
     blobs.mkdir()  # an empty mount point
     again = Server(databases("a.db"), blobs)
-    refusal = again.start()
-    assert isinstance(refusal, PlaceMissing)
+    rejection = again.start()
+    assert isinstance(rejection, PlaceMissing)
     assert list(blobs.iterdir()) == []
-    assert again.refusal() is not None
+    assert again.rejection() is not None
     blobs.rmdir()
     elsewhere.rename(blobs)
     again.later()
-    assert again.refusal() is None
+    assert again.rejection() is None
     # The operator may decide to start with an empty location.
     shutil.rmtree(blobs)
     token = token_in(Server(databases("a.db"), blobs).start())
     fresh = Server(databases("a.db"), blobs, adopt=token)
-    assert (fresh.start(), fresh.refusal()) == (None, None)
+    assert (fresh.start(), fresh.rejection()) == (None, None)
 
 
 def test_a_place_without_blobs_is_missing_too_unless_the_configuration_names_another(databases, blobs: Path) -> None:
@@ -222,7 +222,7 @@ def test_a_mark_that_was_deleted_is_put_back(databases, blobs: Path) -> None:
     before = server.mark()
     (blobs / "identity.json").unlink()
     again = Server(databases("a.db"), blobs)
-    assert (again.start(), again.refusal()) == (None, None)
+    assert (again.start(), again.rejection()) == (None, None)
     assert again.mark()["place"] == before["place"]
 
 
@@ -234,9 +234,9 @@ def test_a_mark_that_cannot_be_read_is_named(databases, blobs: Path, text: str) 
     server.start()
     server.put()
     (blobs / "identity.json").write_text(text)
-    refusal = Server(databases("a.db"), blobs).start()
-    assert isinstance(refusal, PlaceForeign)
-    assert "identity.json" in refusal.advice
+    rejection = Server(databases("a.db"), blobs).start()
+    assert isinstance(rejection, PlaceForeign)
+    assert "identity.json" in rejection.advice
 
 
 def test_a_place_that_was_filled_from_a_backup_is_ours_whoever_had_it_before(databases, blobs: Path) -> None:
@@ -247,7 +247,7 @@ def test_a_place_that_was_filled_from_a_backup_is_ours_whoever_had_it_before(dat
     Server(databases("b.db"), other).start()  # another store has marked the location
     shutil.copytree(blobs / "blobs", other / "blobs", dirs_exist_ok=True)
     restored = Server(databases("a.db"), other)
-    assert (restored.start(), restored.refusal()) == (None, None)
+    assert (restored.start(), restored.rejection()) == (None, None)
 
 
 # -- metadata that was rolled back -------------------------------------------------------------------------------------
@@ -270,10 +270,10 @@ def test_metadata_restored_from_a_backup_delete_nothing(databases, blobs: Path, 
     for _ in range(2):  # deletes stay suspended until the operator decides
         restored = Server(databases("a.db"), blobs)
         assert restored.start() is None
-        reason = str(restored.refusal())
+        reason = str(restored.rejection())
         assert "metadata" in reason
     settled = Server(databases("a.db"), blobs, adopt=reason.rpartition(" ")[2])
-    assert (settled.start(), settled.refusal()) == (None, None)
+    assert (settled.start(), settled.rejection()) == (None, None)
 
 
 def test_metadata_from_before_the_first_mark_delete_nothing(databases, blobs: Path, tmp_path: Path) -> None:
@@ -291,7 +291,7 @@ def test_metadata_from_before_the_first_mark_delete_nothing(databases, blobs: Pa
     server.put()
     again = Server(databases("before.db"), blobs)
     assert again.start() is None
-    assert "other metadata has used the location" in str(again.refusal())
+    assert "other metadata has used the location" in str(again.rejection())
 
 
 # -- two servers -------------------------------------------------------------------------------------------------------
@@ -306,17 +306,17 @@ def test_two_copies_of_one_database_find_each_other_before_either_deletes(
     databases.close("a.db")
     shutil.copy(tmp_path / "a.db", tmp_path / "copy.db")
     first.metadata = databases("a.db")
-    first.custodian._metadata = first.custodian._markers._metadata = first.metadata  # the same process continues
+    first.monitor._metadata = first.monitor._markers._metadata = first.metadata  # the same process continues
     second = Server(databases("copy.db"), blobs, home="two")
     assert second.start() is None
-    assert "may still be running" in str(second.refusal())
+    assert "may still be running" in str(second.rejection())
     for _ in range(HEARTBEATS_MIN):
         first.later()
-        assert first.refusal() is not None
+        assert first.rejection() is not None
         second.later()
-        assert second.refusal() is not None
-    assert "another server" in str(first.refusal())
-    assert "another server" in str(second.refusal())
+        assert second.rejection() is not None
+    assert "another server" in str(first.rejection())
+    assert "another server" in str(second.rejection())
 
 
 def test_two_fresh_servers_in_one_empty_place_find_each_other(databases, blobs: Path) -> None:
@@ -327,17 +327,17 @@ def test_two_fresh_servers_in_one_empty_place_find_each_other(databases, blobs: 
     second.put()
     for server in (first, second, first):
         server.later()
-    assert "another server" in str(first.refusal())
-    assert "another server" in str(second.refusal())
+    assert "another server" in str(first.rejection())
+    assert "another server" in str(second.rejection())
 
 
 def test_a_server_that_moved_to_another_machine_sweeps_after_some_beats(databases, blobs: Path) -> None:
     Server(databases("a.db"), blobs, home="one").start()
     moved = Server(databases("a.db"), blobs, home="two")
     moved.start()
-    assert "may still be running" in str(moved.refusal())
+    assert "may still be running" in str(moved.rejection())
     moved.later(HEARTBEATS_MIN)
-    assert moved.refusal() is None
+    assert moved.rejection() is None
 
 
 def test_what_metadata_in_memory_left_may_go(databases, blobs: Path) -> None:
@@ -345,7 +345,7 @@ def test_what_metadata_in_memory_left_may_go(databases, blobs: Path) -> None:
     first.start()
     first.put()
     second = Server(MemoryStore(), blobs)
-    assert (second.start(), second.refusal()) == (None, None)
+    assert (second.start(), second.rejection()) == (None, None)
 
 
 def over_a_foreign_place(databases, blobs: Path, tmp_path: Path) -> tuple[Server, BlobRef]:
@@ -390,9 +390,9 @@ def test_the_custodian_is_what_saves_the_blob(databases, blobs: Path, tmp_path: 
     """The mutant trusts every storage location, so its sweep mistakes the blob for an orphan."""
     server, blob = scene(databases, blobs, tmp_path)
     server.start()
-    custody = OpenDeleteGate() if is_trusting else server.custodian
+    delete_gate = OpenDeleteGate() if is_trusting else server.monitor
     now_ms = runtime.now_ms()
-    store = Store(server.metadata, server.storage, lambda: now_ms, Limits(), custody=custody)
+    store = Store(server.metadata, server.storage, lambda: now_ms, Limits(), delete_gate=delete_gate)
     store = dataclasses.replace(store, monotonic=lambda: now_ms / 1_000)
     for _ in range(4):
         with contextlib.suppress(S3Error):  # the sweep raises if deletes are suspended
@@ -407,6 +407,6 @@ def test_a_back_end_under_another_name_is_refused(databases, blobs: Path) -> Non
     cold = Server(metadata, blobs, name="cold")
     cold.start()
     cold.put()
-    refusal = Server(metadata, blobs, name="archive").start()
-    assert isinstance(refusal, PlaceForeign)
-    assert "cold" in refusal.advice
+    rejection = Server(metadata, blobs, name="archive").start()
+    assert isinstance(rejection, PlaceForeign)
+    assert "cold" in rejection.advice

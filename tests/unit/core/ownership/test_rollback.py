@@ -88,9 +88,9 @@ def test_a_start_notices_a_restored_dump_until_the_operator_decides(database: Da
     server.later()
     database.restore("night")
     for _ in range(2):
-        reason = str(started(database, blobs).refusal())
+        reason = str(started(database, blobs).rejection())
         assert "an older copy was restored" in reason
-    assert started(database, blobs, adopt=reason.rpartition(" ")[2]).refusal() is None
+    assert started(database, blobs, adopt=reason.rpartition(" ")[2]).rejection() is None
 
 
 def test_restored_metadata_do_not_catch_up_with_a_place_that_was_away(database: Database, blobs: Path) -> None:
@@ -102,13 +102,13 @@ def test_restored_metadata_do_not_catch_up_with_a_place_that_was_away(database: 
     database.restore("night")
     blobs.rename(blobs.with_name("away"))
     server = Server(database.connect(), blobs)
-    server.custodian._sleep = lambda seconds: None
+    server.monitor._sleep = lambda seconds: None
     assert isinstance(server.start(), PlaceMissing)
     for _ in range(10):
-        server.custodian.tick()
+        server.monitor.tick()
     blobs.with_name("away").rename(blobs)
     server.later()
-    assert "an older copy was restored" in str(server.refusal())
+    assert "an older copy was restored" in str(server.rejection())
 
 
 def test_running_servers_notice_a_loss_that_no_mark_has_seen(database: Database, blobs: Path) -> None:
@@ -116,14 +116,14 @@ def test_running_servers_notice_a_loss_that_no_mark_has_seen(database: Database,
     servers = [started(database, blobs) for _ in range(2)]
     database.dump("replica")
     for server in servers * 2:
-        server.custodian.tick()
-    assert servers[0].refusal() is None
+        server.monitor.tick()
+    assert servers[0].rejection() is None
     database.restore("replica")
-    assert servers[0].custodian.refusal(MAIN) == WENT_BACK
+    assert servers[0].monitor.rejection(MAIN) == WENT_BACK
     for server in servers:
-        server.custodian.tick()
-        assert server.custodian.is_outdated
-    assert WENT_BACK in str(Server(database.connect(), blobs).refusal())
+        server.monitor.tick()
+        assert server.monitor.is_outdated
+    assert WENT_BACK in str(Server(database.connect(), blobs).rejection())
 
 
 def test_a_new_worker_notices_a_restore_by_the_mark(database: Database, blobs: Path) -> None:
@@ -133,9 +133,9 @@ def test_a_new_worker_notices_a_restore_by_the_mark(database: Database, blobs: P
     server.later()
     database.restore("night")
     worker = Server(database.connect(), blobs)
-    assert worker.refusal() is not None
+    assert worker.rejection() is not None
     worker.later(HEARTBEATS_MIN)
-    assert WENT_BACK in str(worker.refusal())
+    assert WENT_BACK in str(worker.rejection())
 
 
 def test_a_second_restore_is_noticed_although_its_dump_is_newer(database: Database, blobs: Path) -> None:
@@ -146,28 +146,28 @@ def test_a_second_restore_is_noticed_although_its_dump_is_newer(database: Databa
     database.dump("noon")
     for dump in ("night", "noon"):
         database.restore(dump)
-        server.custodian.tick()
-        assert server.custodian.is_outdated
+        server.monitor.tick()
+        assert server.monitor.is_outdated
         server = Server(database.connect(), blobs)
-        assert WENT_BACK in str(server.refusal())
+        assert WENT_BACK in str(server.rejection())
 
 
 def test_servers_that_come_and_go_raise_no_alarm(database: Database, blobs: Path) -> None:
     """Fails if a session that was evicted to make room for others is mistaken for a lost one."""
     first = started(database, blobs)
-    first.custodian.tick()
+    first.monitor.tick()
     for number in range(SESSIONS_MAX + 1):
         last = started(database, blobs, home=f"machine {number}")
-        last.custodian.tick()
+        last.monitor.tick()
         last.put()
         last.later()
-    first.custodian.tick()
+    first.monitor.tick()
     first.later(HEARTBEATS_MIN)
-    assert (first.custodian.is_outdated, first.refusal(), last.refusal()) == (False, None, None)
+    assert (first.monitor.is_outdated, first.rejection(), last.rejection()) == (False, None, None)
 
 
 def test_all_processes_together_count_once_a_round(database: Database, blobs: Path) -> None:
-    workers = [started(database, blobs).custodian for _ in range(4)]
+    workers = [started(database, blobs).monitor for _ in range(4)]
     counts = []
     for _ in range(5):
         for worker in workers:
@@ -189,7 +189,7 @@ def test_imported_metadata_may_delete_if_they_know_every_blob(
     new.metadata.put_note(STORE_NOTE, str(store_id), None)
     new.metadata.publish(NewVersion("bucket", "k", "v", OWNER, 0, 5, "", Content(blob=exported)), None, "import")
     assert new.start() is None
-    assert (new.refusal() is None) == is_complete
+    assert (new.rejection() is None) == is_complete
 
 
 # -- reused ids --------------------------------------------------------------------------------------------------------
@@ -241,9 +241,9 @@ def beside(
 
     Whenever the monitor waits, the running server does its background work.
     """
-    custodian = OwnershipMonitor(database.connect(), adopt=adopt, sleep=lambda _: running and running.custodian.tick())
-    custodian.add(MAIN, LocalStorage(str(folder)), str(location))
-    return custodian
+    monitor = OwnershipMonitor(database.connect(), adopt=adopt, sleep=lambda _: running and running.monitor.tick())
+    monitor.add(MAIN, LocalStorage(str(folder)), str(location))
+    return monitor
 
 
 @pytest.mark.parametrize("has_blobs", [False, True])
@@ -259,7 +259,7 @@ def test_a_disk_of_its_own_is_refused_beside_a_running_server(
         beside(first, database, own, blobs if is_same_path else own).start()
     assert "a local disk each" in refused.value.advice
     assert not own.exists()
-    assert first.refusal() is None
+    assert first.rejection() is None
 
 
 def test_a_shared_folder_may_have_another_path_on_each_server(database: Database, blobs: Path) -> None:

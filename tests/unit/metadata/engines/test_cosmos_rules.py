@@ -32,7 +32,7 @@ def service(monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Keyspace, Control
             lift(
                 monkeypatch,
                 pytest.importorskip("bleepstore.metadata.engines.cosmos"),
-                "ANSWER_MAX_S",
+                "REPLY_MAX_S",
                 "THROTTLED_MAX_S",
             )
             keyspace.prepare()

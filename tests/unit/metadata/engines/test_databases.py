@@ -33,7 +33,7 @@ def patient(server: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(f"{engine}.UNKNOWN_MAX_S", NEVER_S)
     monkeypatch.setattr(f"{engine}.CHECK_MAX_S", int(PATIENCE_S))
     if isinstance(server, Redis):
-        monkeypatch.setattr(f"{engine}.ANSWER_MAX_S", PATIENCE_S)
+        monkeypatch.setattr(f"{engine}.REPLY_MAX_S", PATIENCE_S)
     else:
         monkeypatch.setattr(f"{engine}.FREE_MAX_S", NEVER_S)
         monkeypatch.setattr(f"{engine}_pool.CONNECT_MAX_S", int(PATIENCE_S))

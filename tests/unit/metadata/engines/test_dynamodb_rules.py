@@ -87,7 +87,7 @@ def url() -> Iterator[str]:
 
 @pytest.fixture
 def table(url: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[Table]:
-    lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
+    lift(monkeypatch, engine, "REPLY_MAX_S", "CHECK_MAX_S")
     lift(monkeypatch, guards, "PAUSE_S")
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "any")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "any")

@@ -125,7 +125,7 @@ def test_another_server_adds_no_commit_to_those_that_wait(
     wait_until(admin.waiting, "the commit to wait")
     with closing(keyspace_of(server)) as other:
         assert other.check().ok  # a short wait is normal
-        monkeypatch.setattr(f"{ENGINE}_pool.ANSWER_MAX_S", 0)
+        monkeypatch.setattr(f"{ENGINE}_pool.REPLY_MAX_S", 0)
         assert "synchronous standby" in other.check().detail
         for refused in (other.prepare, lambda: other.commit(S, Batch({}, {b"second": b""}))):
             with pytest.raises(MetadataUnavailable):

@@ -61,7 +61,7 @@ def pair(monkeypatch: pytest.MonkeyPatch) -> Iterator[Pair]:
     require_python(Redis.package)
     from bleepstore.metadata.engines import redis as engine
 
-    lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
+    lift(monkeypatch, engine, "REPLY_MAX_S", "CHECK_MAX_S")
     with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:  # a socket's path has to be short
         yield Pair(Path(folder), stack)
 

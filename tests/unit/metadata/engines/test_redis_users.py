@@ -27,7 +27,7 @@ def admin(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     package = require_python(Redis.package)
     from bleepstore.metadata.engines import redis as engine
 
-    lift(monkeypatch, engine, "ANSWER_MAX_S", "CHECK_MAX_S")
+    lift(monkeypatch, engine, "REPLY_MAX_S", "CHECK_MAX_S")
     with Redis.running(tmp_path) as server, package.from_url(server.url) as client:
         yield client
 

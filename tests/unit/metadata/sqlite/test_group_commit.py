@@ -204,7 +204,7 @@ def test_a_delete_that_changes_nothing_writes_nothing(tmp_path: Path, disk: Faul
     with running_writer(store.path, vfs=disk.vfs_name) as writer:
         writer.submit(put("k"))
         before = disk.syncs
-        assert writer.submit(Request(REMOVE, of_removal(removal, None))).refusal == "nothing_to_do"
+        assert writer.submit(Request(REMOVE, of_removal(removal, None))).rejection == "nothing_to_do"
         assert disk.syncs == before
 
 
