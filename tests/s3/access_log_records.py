@@ -1,4 +1,4 @@
-"""Reads delivered access logs as their users do: by the fields that AWS documents."""
+"""Parses delivered access logs as a user would, by the fields that AWS documents."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def parse(line: str) -> Record:
 
 
 def delivered(s3: Any, target: str, prefix: str = "") -> list[Record]:
-    """All records in the log objects that begin with a prefix, in the order of the objects' keys."""
+    """Return the records of all log objects under a prefix, in the order of the objects' keys."""
     pages = s3.get_paginator("list_objects_v2").paginate(Bucket=target, Prefix=prefix)
     keys = [entry["Key"] for page in pages for entry in page.get("Contents", [])]
     texts = [s3.get_object(Bucket=target, Key=key)["Body"].read().decode("ascii") for key in keys]
@@ -36,7 +36,7 @@ def delivered(s3: Any, target: str, prefix: str = "") -> list[Record]:
 
 
 def wait_for(s3: Any, target: str, prefix: str, is_enough: Callable[[list[Record]], bool]) -> list[Record]:
-    """The delivered records, as soon as they are enough."""
+    """Wait until the delivered records satisfy `is_enough`, and return them."""
     for _ in attempts(pause_s=0.1):
         records = delivered(s3, target, prefix)
         if is_enough(records):

@@ -1,4 +1,4 @@
-"""Servers with a main and a named back end, both directories on this machine, and what lies in each."""
+"""Helpers for servers that have a main backend and a named backend, both in local directories."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ MIB = 1 << 20
 
 
 def flags(root: Path, *, inline_max_bytes: int = 0, **entry: Any) -> list[str]:
-    """Named "cold", in root/cold unless `entry` says what it is. What else it says comes on top."""
+    """Return the flags for a backend named "cold" with the settings in `entry`. By default it is local, in root/cold."""
     local = {} if "backend" in entry else {"backend": "local", "local": {"root_dir": str(root / "cold")}}
     cold = {**local, **entry}
     return [
@@ -21,7 +21,7 @@ def flags(root: Path, *, inline_max_bytes: int = 0, **entry: Any) -> list[str]:
 
 
 def blobs(directory: Path) -> list[int]:
-    """The sizes of the blobs below a local back end's directory, ascending."""
+    """Return the sizes of the blobs in a local backend's directory, in ascending order."""
     sizes = []
     for path in (directory / "blobs").glob("*/*/*"):
         with suppress(FileNotFoundError):  # the server's sweep has just deleted it

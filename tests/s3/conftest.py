@@ -1,7 +1,8 @@
-"""The servers that these tests share, or the store that BLEEPSTORE_ENDPOINT names in their place.
+"""Fixtures for the S3 tests: shared servers, or the running store that BLEEPSTORE_ENDPOINT names.
 
-The variable counts only if all paths on the command line are in this folder. Then a test runs if it gets its server
-from the fixtures `server` or `crowd` below and uses none of LOCAL_FIXTURES. endpoint.py says what skips it after that.
+The variable applies only if all paths on the command line are in this directory. A test then runs if it gets its server
+from the `server` or `crowd` fixture and uses none of LOCAL_FIXTURES. endpoint.py describes when such a test is still
+skipped.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ LOCAL_FIXTURES = {"start_server", "shared_server", "tmp_path"}
 
 @dataclass(frozen=True)
 class Person:
-    """A user: canonical id, the keys, and a boto3 client that signs with them."""
+    """A user's canonical id and keys, with a boto3 client that signs with those keys."""
 
     id: str
     keys: tuple[str, str]
@@ -39,7 +40,7 @@ class Person:
 
 @dataclass(frozen=True)
 class Crowd:
-    """The users of a server. An endpoint has one user, who is both root and alice."""
+    """The users of a server. An external endpoint has a single user, who acts as both root and alice."""
 
     server: RunningServer
     root: Person
@@ -53,7 +54,7 @@ class Crowd:
     def request(
         self, method: str, target: str, body: bytes = b"", *, by: Person | None = None, **options: Any
     ) -> raw.Reply:
-        """A raw request, anonymous unless `by` is given."""
+        """Send a raw request. It is anonymous unless `by` is given."""
         keys = None if by is None else by.keys
         return raw.request(self.server, method, target, body, keys=keys, is_anonymous=by is None, **options)
 
@@ -145,14 +146,14 @@ def bucket(s3: Any) -> str:
 
 @pytest.fixture
 def first_region(endpoint: Endpoint | None) -> None:
-    """For tests of what is special in us-east-1."""
+    """Skip a test of behaviour specific to us-east-1 if the endpoint is in another region."""
     if endpoint and endpoint.region != FIRST_REGION:
         pytest.skip(f"needs the region {FIRST_REGION}")
 
 
 @pytest.fixture(scope="session")
 def crowd(request: pytest.FixtureRequest, endpoint: Any) -> Crowd:
-    """root, alice and bob on a server of their own, or the endpoint's user. Use bucket names of your own."""
+    """root, alice and bob on a dedicated shared server, or the endpoint's user. Tests must use unique bucket names."""
     if endpoint:
         user = Person(endpoint.owner_id, (endpoint.access_key, endpoint.secret_key), endpoint.client())
         return Crowd(endpoint, user, user)

@@ -1,7 +1,7 @@
-"""A store that is already running, named by BLEEPSTORE_ENDPOINT. It may hold production data.
+"""Support for testing a store that is already running, named by BLEEPSTORE_ENDPOINT. It may hold production data.
 
-Every request is checked before it leaves this process. A test is skipped when it asks for something that only a server
-of its own can give, or that could harm the store.
+Every request is checked before it leaves this process. A test is skipped if it needs a server that the test suite has
+started itself, or if it could harm the store.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from tests.support.servers import RunningServer, boto_client
 URL, ACCESS_KEY, SECRET_KEY, REGION = (
     f"BLEEPSTORE_{name}" for name in ("ENDPOINT", "ACCESS_KEY", "SECRET_KEY", "REGION")
 )
-PREFIX = "bleepstore-test-"  # of all buckets, followed by a random part for each run
+PREFIX = "bleepstore-test-"  # the start of every bucket name, followed by a random part for each run
 FIRST_REGION = "us-east-1"
 
-# For a test that would pass the checks, but depends on the server's settings or is not safe on another store.
+# Marks a test that would pass the checks, but depends on the server's settings or is unsafe on an external store.
 own_server_only = pytest.mark.usefixtures("shared_server")
 
 
@@ -38,7 +38,7 @@ class Unusable(Exception):
 
 
 class Secret(str):
-    """A string that reports of failed tests do not show."""
+    """A string whose value is hidden in the reports of failed tests."""
 
     __slots__ = ()
 
@@ -48,7 +48,7 @@ class Secret(str):
 
 @dataclass
 class Endpoint:
-    """Takes the place of a `RunningServer`. `created` has the buckets that this run may have created and not removed."""
+    """A stand-in for a `RunningServer`. `created` lists the buckets that this run may have created and not removed."""
 
     endpoint: str
     access_key: str
@@ -60,9 +60,9 @@ class Endpoint:
 
     @classmethod
     def from_environment(cls) -> Endpoint:
-        """Raises: Unusable."""
+        """Build the endpoint from the environment variables. Raises: Unusable."""
         url = os.environ[URL].removesuffix("/")
-        if not _is_origin(url):  # it is not shown, because it may contain a password
+        if not _is_origin(url):  # the message omits the URL, which may contain a password
             raise Unusable(f"{URL} must be http://HOST[:PORT] or https://HOST[:PORT], without a user or a path")
         if missing := [name for name in (ACCESS_KEY, SECRET_KEY) if not os.environ.get(name)]:
             raise Unusable(f"{URL} is set, so set {' and '.join(missing)} too, or unset it to test this checkout")
@@ -82,7 +82,7 @@ class Endpoint:
         return client
 
     def probe(self) -> None:
-        """Check that the keys may list, create and delete buckets, and note their owner. Raises: Unusable."""
+        """Check that the keys may list, create and delete buckets, and record their owner. Raises: Unusable."""
         try:
             reply = raw.request(self, "GET", "/")
             if reply.status != 200:
@@ -103,7 +103,10 @@ class Endpoint:
 
     @contextmanager
     def guarded(self) -> Iterator[None]:
-        """Check all requests of Python's HTTP client, on which boto3, urllib and raw.py build, and start no server."""
+        """Check every request of Python's HTTP client, which boto3, urllib and raw.py use.
+
+        Prevent servers from starting.
+        """
         connection = http.client.HTTPConnection
         put_request, put_header = connection.putrequest, connection.putheader
 

@@ -1,4 +1,4 @@
-"""The server that stops unpacking an archive at the file named HELD, so that a kill always comes before the end."""
+"""Runs a server that pauses unpacking an archive at the file named HELD, so that a test can kill it midway."""
 
 from __future__ import annotations
 

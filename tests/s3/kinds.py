@@ -1,6 +1,6 @@
-"""Every kind of object in every state of versioning, and how to read them all back. See test_cross.py.
+"""Writes every kind of object in every versioning state, and reads them all back. See test_cross.py.
 
-A feature that stores objects in a new way adds a function to KINDS, and what it shows of them to `_read`.
+A feature that stores objects in a new way must add a function to KINDS, and add its visible properties to `_read`.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from typing import Any
 from tests.released.dump import OBJECT_HEADERS
 from tests.support.waiting import wait_until
 
-FOLDER = "in/"  # of all keys
+FOLDER = "in/"  # the prefix of all keys
 COLD = "GLACIER"
-BLOB_BYTES = 70_000  # too many for a row of any engine
+BLOB_BYTES = 70_000  # too large to be stored inline by any engine
 CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 LASTING = (
     *(name for name in OBJECT_HEADERS if name not in ("VersionId", "LastModified")),
@@ -24,14 +24,14 @@ LASTING = (
 )  # fmt: skip
 CURRENT = "current"
 
-# Each bucket gets all kinds once in each of its states, under the same keys.
+# In each of a bucket's versioning states, all kinds are written once, under the same keys.
 BUCKETS = {"unversioned": [None], "versioned": ["Enabled"], "suspended": ["Enabled", "Suspended"]}
 
-Held = dict[tuple[str, str, str], dict[str, Any]]  # by bucket, key, and the id of a version or upload, or CURRENT
+Held = dict[tuple[str, str, str], dict[str, Any]]  # keyed by bucket, key, and version id, upload id or CURRENT
 
 
 class Writer:
-    """Writes the objects of one kind. Their keys begin with its name."""
+    """Writes the objects of one kind. Their keys begin with the name of the kind."""
 
     def __init__(self, s3: Any, bucket: str, kind: str, seed: str) -> None:
         self.s3, self.bucket, self.kind = s3, bucket, kind
@@ -52,7 +52,7 @@ class Writer:
         self.s3.copy_object(**self.at(name), CopySource=source)
 
     def upload(self, sizes: list[int], listed: list[int], **more: Any) -> None:
-        """Upload parts, and complete the upload with the `listed` ones if there are any."""
+        """Upload parts. If `listed` is not empty, complete the upload with those parts."""
         upload = {**self.at(), "UploadId": self.s3.create_multipart_upload(**self.at(), **more)["UploadId"]}
         sent = [
             self.s3.upload_part(**upload, PartNumber=number, Body=self._random.randbytes(size_bytes))
@@ -82,7 +82,7 @@ def unfinished(new: Writer) -> None:
 
 
 def appended(new: Writer) -> None:
-    """With versions, the newest is deleted and another takes its place: then no manifest has all parts."""
+    """Append to an object. If it has versions, delete the newest and append again, so that no manifest has all parts."""
     new.put(size_bytes=100)
     newest = new.append(times=2).get("VersionId", "null")
     if newest != "null":
@@ -92,7 +92,7 @@ def appended(new: Writer) -> None:
 
 
 def copied(new: Writer) -> None:
-    """The early copy has fewer parts than its source, and is listed before it."""
+    """Copy an object between appends. The copy "early" has fewer parts than its source, and is listed before it."""
     new.put("source")
     new.copy(new.at("source"), "blob")
     new.append("source")
@@ -140,7 +140,7 @@ def annotated(new: Writer) -> None:
 
 
 def transitioned(new: Writer) -> None:
-    """`fill` has a rule move these."""
+    """Write the objects that `fill` then transitions with a lifecycle rule."""
     new.put("blob")
     new.put()
     new.append(times=2)
@@ -153,7 +153,7 @@ KINDS: tuple[Callable[[Writer], None], ...] = (
 
 
 def fill(s3: Any) -> None:
-    """The server needs a master key, a back end for the class COLD, and short lifecycle days."""
+    """Write all kinds of object. The server needs a master key, a backend for the class COLD and short lifecycle days."""
     for bucket, states in BUCKETS.items():
         s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=bucket == "versioned")
         for state in states:
@@ -174,7 +174,7 @@ def transition(s3: Any, prefix: str) -> None:
 
 
 def apply_rule(s3: Any, rule: dict[str, Any], is_due: Callable[[Any], bool]) -> None:
-    """Give all buckets a lifecycle rule until no listed version `is_due` any more."""
+    """Apply a lifecycle rule to all buckets until `is_due` is false for every listed version."""
     for bucket in BUCKETS:
         rules = {"Rules": [{"ID": "rule", "Status": "Enabled", **rule}]}
         s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration=rules)

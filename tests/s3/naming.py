@@ -1,4 +1,4 @@
-"""Names of one's own on a server that others use too, and what boto3 raises."""
+"""Helpers for unique names on a shared server, and for the errors that boto3 raises."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-run_prefix = ""  # set by endpoint.py while the tests run against somebody's store
+run_prefix = ""  # set by endpoint.py while the tests run against an external store
 _numbers = itertools.count()
 
 
@@ -19,7 +19,7 @@ def fresh_name(what: str = "test") -> str:
 
 
 def refusal(call: Any, **arguments: Any) -> tuple[int, str]:
-    """(status, code) of a boto3 call that must fail."""
+    """Make a boto3 call that must fail, and return its status and error code."""
     try:
         call(**arguments)
     except ClientError as error:

@@ -1,4 +1,4 @@
-"""Signed requests exactly as a test wants them, and their answers as they came."""
+"""Sends signed requests exactly as a test specifies them, and returns the responses unprocessed."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ TIMEOUT_S = PATIENCE_S
 
 
 class Place(Protocol):
-    """A running server and the keys to it. An `Endpoint` has a URL and a region instead of host and port."""
+    """A running server and its access keys. An `Endpoint` has a URL and a region instead of a host and a port."""
 
     host: str
     port: int
@@ -29,7 +29,7 @@ class Place(Protocol):
 
 @dataclass(frozen=True)
 class Reply:
-    """`headers` by lower-case name."""
+    """An HTTP response. The names in `headers` are in lower case."""
 
     status: int
     headers: dict[str, str]
@@ -41,11 +41,11 @@ class Reply:
 
     @property
     def code(self) -> str:
-        """The error's code; "" of an answer without a document."""
+        """The error code, or "" if the response has no XML body."""
         return self.text("Code") if self.body else ""
 
     def text(self, path: str) -> str:
-        """The text of the first element on the path, in S3's namespace or in none."""
+        """Return the text of the first element at `path`, in the S3 namespace or in no namespace."""
         found = self.xml.find("/".join(f"{NAMESPACE}{name}" for name in path.split("/")))
         if found is None:
             found = self.xml.find(path)
@@ -62,7 +62,7 @@ def request(
     keys: tuple[str, str] | None = None,
     is_anonymous: bool = False,
 ) -> Reply:
-    """One request on a connection of its own, signed with `keys` (the place's unless given). `target` goes out as it is."""
+    """Send one request on a new connection, signed with `keys` (by default the server's). `target` is sent unchanged."""
     sent = {"x-amz-content-sha256": hashlib.sha256(body).hexdigest(), **(headers or {})}
     if not is_anonymous:
         sent = signed(place, method, target, sent, keys=keys)
@@ -76,14 +76,14 @@ def request(
 
 
 def announce(place: Place, method: str, target: str, size_bytes: int, **options: Any) -> Reply:
-    """Send only the head of a request whose body is too long. Sending the body would race with the server's close."""
+    """Send only the headers of a request whose body is too long. Sending the body would race with the server's close."""
     return request(place, method, target, headers={"Content-Length": str(size_bytes)}, **options)
 
 
 def signed(
     place: Place, method: str, target: str, headers: dict[str, str], *, keys: tuple[str, str] | None = None
 ) -> dict[str, str]:
-    """The headers with a signature by `keys`; they must hold x-amz-content-sha256."""
+    """Return the headers, signed with `keys`. They must include x-amz-content-sha256."""
     request = AWSRequest(method, f"{_origin(place)}{target}", headers)
     _Signer(Credentials(*(keys or (place.access_key, place.secret_key))), "s3", region_of(place)).add_auth(request)
     return dict(request.headers.items())
@@ -104,7 +104,7 @@ def _origin(place: Any) -> str:
 
 
 class _Signer(S3SigV4Auth):  # type: ignore[misc]
-    """botocore's, with the payload hash that the headers have already."""
+    """botocore's signer, changed to use the payload hash that is already in the headers."""
 
     def payload(self, request: AWSRequest) -> str:
         return self._hash

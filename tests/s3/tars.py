@@ -1,4 +1,4 @@
-"""Tars for tests of archives."""
+"""Builds tar files for the archive tests."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 
 def tar(files: Iterable[tuple[str, bytes]], *others: tarfile.TarInfo, form: int = tarfile.PAX_FORMAT) -> bytes:
-    """A tar with these files, and behind them entries without bytes."""
+    """Return a tar that contains `files`, followed by the `others`, which are entries without content."""
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w", format=form) as archive:
         for name, data in files:
@@ -21,7 +21,7 @@ def tar(files: Iterable[tuple[str, bytes]], *others: tarfile.TarInfo, form: int 
 
 
 def entry(kind: bytes, data: bytes = b"", size_bytes: int | None = None) -> bytes:
-    """The blocks of one entry, which may declare another size than it has."""
+    """Return the blocks of one tar entry. Its declared size may differ from its real size."""
     info = tarfile.TarInfo("x")
     info.type, info.size = kind, len(data) if size_bytes is None else size_bytes
     return info.tobuf(tarfile.GNU_FORMAT) + data + bytes(-len(data) % tarfile.BLOCKSIZE)

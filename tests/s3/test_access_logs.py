@@ -1,4 +1,4 @@
-"""Access logs over HTTP: their configuration, the records that are delivered, and the objects that hold them."""
+"""Tests access logs over HTTP: their configuration, the delivered records, and the log objects."""
 
 from __future__ import annotations
 
@@ -301,7 +301,7 @@ def test_presigned_anonymous_and_refused_requests_are_told_apart(
 def test_a_repeated_read_has_a_record_each_time(s3: Any, source: str, target: str) -> None:
     s3.put_object(Bucket=source, Key="k", Body=b"k")
     for _ in range(5):
-        s3.get_object(Bucket=source, Key="k")["Body"].read()  # the answer is in memory when logging begins
+        s3.get_object(Bucket=source, Key="k")["Body"].read()  # the response is already cached when logging begins
     switch_on(s3, source, target)
     for _ in range(20):
         s3.get_object(Bucket=source, Key="k")["Body"].read()
@@ -375,7 +375,7 @@ def test_a_bucket_may_log_into_itself_without_records_about_deliveries(s3: Any, 
     assert written == ["k"]
 
 
-# -- records besides that of the request -----------------------------------------------------------------------------
+# -- additional records for one request --------------------------------------------------------------------------
 
 
 def test_each_key_of_a_batch_delete_has_its_own_record(s3: Any, source: str, target: str) -> None:

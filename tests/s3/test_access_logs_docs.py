@@ -1,4 +1,4 @@
-"""The commands of docs/access-logs.md, run by the AWS CLI."""
+"""Runs the commands in docs/access-logs.md with the AWS CLI."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ACLs and object ownership over HTTP: how they are written, what they show, and that they are enforced."""
+"""Tests ACLs and object ownership over HTTP: writing them, reading them and enforcing them."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ GRANT = (
 
 
 def policy(owner: str, *grants: tuple[str, str, str]) -> bytes:
-    """A body of grants: (grantee type, its element, permission)."""
+    """Return the XML body of an ACL. Each grant is a tuple of grantee type, grantee element and permission."""
     rows = "".join(GRANT.format(type=type_, who=who, permission=permission) for type_, who, permission in grants)
     return POLICY.format(owner=owner, grants=rows).encode()
 
@@ -37,13 +37,13 @@ def user(id_: str) -> tuple[str, str]:
 
 
 def shown(answer: dict[str, Any]) -> list[tuple[str, str]]:
-    """(grantee, permission) of what Get…Acl answers."""
+    """Return the (grantee, permission) pairs in a GetBucketAcl or GetObjectAcl response."""
     return [(grant["Grantee"].get("ID") or grant["Grantee"]["URI"], grant["Permission"]) for grant in answer["Grants"]]
 
 
 @pytest.fixture
 def theirs(crowd: Crowd) -> str:
-    """Alice's bucket, where everybody may write, with her object "hers" and bob's "his"."""
+    """A publicly writable bucket of alice's. It contains her object "hers" and bob's object "his"."""
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name, ACL="public-read-write")
     crowd.alice.s3.put_object(Bucket=name, Key="hers", Body=b"hers")
@@ -137,7 +137,7 @@ def test_groups_are_shown_before_users_and_else_grants_in_the_order_given(crowd:
 
 
 def test_the_owner_may_always_put_things_right(crowd: Crowd, theirs: str) -> None:
-    """Without a single grant, the owner reads and writes bucket, object and ACL still."""
+    """Even if an ACL has no grants, the owner can still read and write the bucket, the object and the ACL."""
     for target in (f"/{theirs}?acl", f"/{theirs}/hers?acl"):
         assert crowd.request("PUT", target, policy(crowd.alice.id), by=crowd.alice).status == 200
         assert crowd.request("GET", target, by=crowd.alice).status == 200
@@ -146,7 +146,7 @@ def test_the_owner_may_always_put_things_right(crowd: Crowd, theirs: str) -> Non
 
 
 def refusals(crowd: Crowd) -> Iterator[tuple[str, bytes, dict[str, str], int, str]]:
-    """(what, body, headers, status, code) of PUT ?acl by alice."""
+    """Yield alice's invalid PUT ?acl requests as (description, body, headers, expected status, expected code)."""
     mine, his = crowd.alice.id, crowd.bob.id
     good = policy(mine, (*user(his), "READ"))
     yield "nothing at all", b"", {}, 400, "MissingSecurityHeader"
@@ -243,7 +243,7 @@ def test_a_bucket_grant_allows_what_it_says(crowd: Crowd, grant: str, allowed: s
         reply = crowd.request(method, target, by=crowd.bob, headers=headers)
         assert reply.status == (200 if action in allowed else 403), action
         assert crowd.request(method, target, headers=headers).status == 403, action
-    # Configurations are the owner's alone, whatever the grant.
+    # Only the owner can access bucket configurations, whatever the grant.
     for method, target in (("GET", "?versioning"), ("GET", "?location"), ("DELETE", ""), ("GET", "?tagging")):
         assert crowd.request(method, f"/{name}{target}", by=crowd.bob).status == 403
 
@@ -365,7 +365,7 @@ def test_enforced_ownership_switches_acls_off(crowd: Crowd, theirs: str) -> None
 
 
 def test_without_acls_only_the_buckets_own_account_may_write_as_private(crowd: Crowd, theirs: str) -> None:
-    """Another account would ask for an object that the bucket's owner cannot read."""
+    """From another account, the ACL "private" would request an object that the bucket owner cannot read."""
     crowd.alice.s3.put_bucket_acl(Bucket=theirs, ACL="private")
     own(crowd.alice, theirs, "BucketOwnerEnforced")
     writing = {"Effect": "Allow", "Principal": "*", "Action": "s3:Put*", "Resource": f"arn:aws:s3:::{theirs}/*"}

@@ -1,4 +1,4 @@
-"""Annotations of objects over HTTP."""
+"""Tests object annotations over HTTP."""
 
 from __future__ import annotations
 
@@ -181,7 +181,7 @@ def test_an_object_with_a_customers_key_has_none(s3: Any, bucket: str) -> None:
     assert names(s3, bucket) == []
 
 
-# -- who may -----------------------------------------------------------------------------------------------------
+# -- permissions -------------------------------------------------------------------------------------------------
 
 
 def test_a_lock_protects_annotations_from_deletion(crowd: Crowd) -> None:
@@ -226,7 +226,7 @@ def test_annotations_are_the_owners_unless_a_policy_says_more(crowd: Crowd) -> N
     assert refusal(get, s3=bob, bucket=bucket) == denied
 
 
-# -- what is stored ----------------------------------------------------------------------------------------------
+# -- storage -----------------------------------------------------------------------------------------------------
 
 
 def test_annotations_outlive_a_kill(tmp_path: Any) -> None:

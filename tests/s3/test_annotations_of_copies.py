@@ -1,4 +1,4 @@
-"""What becomes of annotations when their object is copied, renamed, or deleted."""
+"""Tests what happens to annotations when their object is copied, renamed or deleted."""
 
 from __future__ import annotations
 

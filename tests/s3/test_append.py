@@ -1,4 +1,4 @@
-"""Appends over HTTP: PutObject with x-amz-write-offset-bytes."""
+"""Tests appends over HTTP: PutObject with x-amz-write-offset-bytes."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ def test_with_versions_each_append_makes_one(crowd: Crowd, bucket: str) -> None:
 
 
 def test_of_all_who_append_at_one_offset_one_succeeds(crowd: Crowd, bucket: str) -> None:
-    """Writers who try again with the new size lose nothing and write nothing twice."""
+    """Writers that retry with the new size lose no data and write no data twice."""
     s3, named = crowd.root.s3, {"Bucket": bucket, "Key": "log"}
     s3.put_object(**named, Body=b"")
     codes: set[str] = set()
@@ -225,7 +225,7 @@ def test_what_was_appended_survives_a_kill(start_server: StartServer, count: int
 @pytest.mark.beside_the_server
 @pytest.mark.parametrize("sweeps", [1, pytest.param(3, marks=pytest.mark.full)])
 def test_the_sweep_keeps_what_is_needed_and_nothing_else(start_server: StartServer, sweeps: int) -> None:
-    """Appends, copies and renames share blobs in every way that they can."""
+    """The test combines appends, copies and renames so that they share blobs in every possible way."""
     grace = ("--storage.garbage_grace_s", "1")
     server = start_server(*grace)
     s3 = server.client()

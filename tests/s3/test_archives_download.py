@@ -1,4 +1,4 @@
-"""Many objects as one tar or ZIP, over HTTP."""
+"""Tests downloading many objects as one tar or ZIP file over HTTP."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ BELOW = sorted((key for key in OBJECTS if key.startswith("train/")), key=str.enc
 
 @pytest.fixture(scope="module")
 def bucket(crowd: Crowd) -> str:
-    """alice's."""
+    """A bucket that alice owns."""
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     for key, data in OBJECTS.items():
@@ -73,7 +73,7 @@ def listed(crowd: Crowd, bucket: str, keys: Any, by: Person | None, kind: str = 
 
 
 def unpacked(reply: raw.Reply) -> list[tuple[str, bytes]]:
-    """Names and bytes, in order, after a look at whether the archive is whole."""
+    """Check that the archive is complete, and return the names and contents of its files in order."""
     assert reply.status == 200, reply.body[:500]
     if reply.headers["content-type"] == "application/zip":
         with zipfile.ZipFile(io.BytesIO(reply.body)) as archive:
@@ -107,7 +107,7 @@ def test_a_list_keeps_its_order_and_its_repetitions(crowd: Crowd, bucket: str, k
 
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_many_objects(crowd: Crowd, own: str, kind: str) -> None:
-    """More than a page of the listing, and than one batch."""
+    """The archive has more objects than fit in one listing page or one batch."""
     files = [(f"{number:05d}", b"%d" % number) for number in range(1_100)]
     metadata = {"snowball-auto-extract": "true"}
     crowd.alice.s3.put_object(Bucket=own, Key="all.tar", Body=tar(files), Metadata=metadata)
@@ -135,7 +135,7 @@ def test_names_lead_no_unpacker_out_of_its_folder(crowd: Crowd, own: str) -> Non
 
 
 def test_objects_that_the_caller_may_not_read(crowd: Crowd, own: str) -> None:
-    """bob may list everything, and read what lies below open/."""
+    """bob may list the whole bucket, but read only the objects under open/."""
     bob = crowd.bob
     for key in ("open/1", "open/2", "secret/3"):
         crowd.alice.s3.put_object(Bucket=own, Key=key, Body=key.encode())
@@ -172,7 +172,7 @@ def test_strangers_learn_nothing(crowd: Crowd, bucket: str) -> None:
 
 
 def test_the_acl_of_each_object_counts(crowd: Crowd, own: str) -> None:
-    """Nobody is asked for a list who may not list the bucket, nor read anything by its policy."""
+    """A caller's list of keys is not read unless the caller may list the bucket, or its policy lets them read."""
     crowd.alice.s3.put_object(Bucket=own, Key="public", Body=b"x", ACL="public-read")
     crowd.alice.s3.put_object(Bucket=own, Key="private", Body=b"x")
     assert listed(crowd, own, ["public"], None).code == "AccessDenied"
@@ -222,7 +222,7 @@ def test_other_methods_and_objects_are_refused(crowd: Crowd, bucket: str) -> Non
 
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_an_archive_that_breaks_does_not_look_whole(crowd: Crowd, own: str, kind: str) -> None:
-    """bob may not read the last object, which the server finds out when much has been sent."""
+    """bob may not read the last object. The server discovers this only after it has sent much of the archive."""
     for number in range(6):
         crowd.alice.s3.put_object(
             Bucket=own, Key=f"{number}", Body=random.Random(number).randbytes(MIB), ACL="public-read"
@@ -262,7 +262,7 @@ def read_members(body: bytes, seen: list[str]) -> None:
 @pytest.mark.any_storage
 @own_server_only
 def test_a_client_that_goes_away_leaves_nothing_open(crowd: Crowd, own: str) -> None:
-    """It leaves within a large object, whose file is open then."""
+    """The client disconnects in the middle of a large object, while that object's file is open."""
     crowd.alice.s3.put_object(Bucket=own, Key="large", Body=bytes(40 * MIB))
     headers = {"x-amz-content-sha256": hashlib.sha256(b"").hexdigest()}
     headers = raw.signed(crowd.server, "GET", target(own), headers, keys=crowd.alice.keys)
@@ -280,14 +280,14 @@ def open_blobs(server: RunningServer) -> list[str]:
     return [name for pid in server.worker_pids() for _, name in open_files(pid) if "/blobs/" in name]
 
 
-# -- Encrypted objects and those in parts ------------------------------------------------------------------------
+# -- Encrypted and multipart objects -----------------------------------------------------------------------------
 
 CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 
 
 @pytest.mark.parametrize("kind", ["tar", "zip"])
 def test_encrypted_objects_and_parts(encrypting: RunningServer, kind: str) -> None:
-    """A bucket that encrypts by default, into which files are unpacked; parts; and an object with a customer's key."""
+    """The test covers files unpacked into a bucket with default encryption, a multipart object, and an SSE-C object."""
     s3, bucket = encrypting.client(), fresh_name()
     s3.create_bucket(Bucket=bucket)
     rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}

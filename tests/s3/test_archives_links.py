@@ -1,4 +1,4 @@
-"""Tars as people make them: with hard links, labels, and names that are not UTF-8."""
+"""Tests real-world tar files, with hard links, volume labels, and names that are not UTF-8."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def link(name: str, to: str, kind: bytes = tarfile.LNKTYPE) -> tarfile.TarInfo:
 
 
 def joined(*tars: bytes) -> bytes:
-    """One tar with the entries of several."""
+    """Combine the entries of several tar files into one."""
     entries = [each.rstrip(b"\0") for each in tars]
     return b"".join(each + bytes(-len(each) % tarfile.BLOCKSIZE) for each in entries) + bytes(2 * tarfile.BLOCKSIZE)
 
@@ -53,7 +53,7 @@ def test_a_link_has_the_bytes_that_its_file_had_at_that_point(s3: Any, bucket: s
 
 
 def test_a_link_never_leads_to_an_object_from_outside_the_archive(s3: Any, bucket: str) -> None:
-    """Otherwise whoever may write one key could read any other."""
+    """Otherwise, permission to write one key would be enough to read any other key."""
     s3.put_object(Bucket=bucket, Key="secret", Body=b"secret")
     said = refusal(s3, bucket, tar([("a", b"a")], link("copy", "secret")))
     assert "copy in the archive is a hard link to secret, which does not appear earlier" in said["Message"]
@@ -66,7 +66,7 @@ def test_a_link_never_leads_to_an_object_from_outside_the_archive(s3: Any, bucke
 
 
 def test_a_link_does_not_copy_what_replaced_its_file(s3: Any, bucket: str) -> None:
-    """The second name has the same key, so it stands for a client that writes while the archive is unpacked."""
+    """The second name maps to the same key. It simulates a client that writes while the archive is being unpacked."""
     said = refusal(s3, bucket, tar([("a", b"mine"), ("./a", b"another's")], link("copy", "a")))
     assert "has been replaced" in said["Message"]
     assert keys(s3, bucket) == ["a"]

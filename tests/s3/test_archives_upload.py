@@ -1,4 +1,4 @@
-"""Tars that the server unpacks, over HTTP, as MinIO's clients and boto3 send them."""
+"""Tests uploads of tar files that the server unpacks, as MinIO's clients and boto3 send them."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def entry(name: str, kind: bytes) -> tarfile.TarInfo:
 def put(
     s3: Any, bucket: str, body: bytes, key: str = "a.tar", minio: dict[str, str] | None = None, **options: Any
 ) -> Any:
-    """The answer's headers."""
+    """Upload an archive and return the response headers."""
     metadata = EXTRACT | {f"minio-snowball-{name}": value for name, value in (minio or {}).items()}
     metadata |= options.pop("Metadata", {})
     return s3.put_object(Bucket=bucket, Key=key, Body=body, Metadata=metadata, **options)["ResponseMetadata"][
@@ -89,7 +89,7 @@ def test_each_file_becomes_an_object(s3: Any, bucket: str, pack: Any, form: int)
 
 
 def test_many_small_files(s3: Any, bucket: str) -> None:
-    """More than several batches, and a name that comes twice: the later one counts."""
+    """The files fill several batches. One name occurs twice, and its later entry wins."""
     files = [(f"{number:04d}", b"%d" % number) for number in range(1_000)]
     put(s3, bucket, tar([*files, ("0001", b"newer")]))
     assert keys(s3, bucket) == [name for name, _ in files]
@@ -145,7 +145,7 @@ def test_a_bad_archive_changes_nothing(s3: Any, bucket: str, body: bytes, code: 
 
 @pytest.mark.any_storage
 def test_an_archive_is_gone_when_it_is_unpacked_or_refused(crowd: Crowd, s3: Any, bucket: str) -> None:
-    """It waits as a file when it is long."""
+    """A large archive is spooled to a file before it is unpacked."""
     before = blobs(crowd)
     small = [(f"{number}", b"x" * 1_000) for number in range(400)]
     put(s3, bucket, tar(small))
@@ -154,7 +154,7 @@ def test_an_archive_is_gone_when_it_is_unpacked_or_refused(crowd: Crowd, s3: Any
 
 
 def blobs(crowd: Crowd) -> set[Path]:
-    """The files of the data directory, but for those of the database."""
+    """Return the files in the data directory, except those of the database."""
     return {path for path in paths_below(crowd.server.data_dir) if path.is_file() and "metadata" not in path.name}
 
 
@@ -166,7 +166,7 @@ def test_digests_are_verified_before_anything_is_stored(crowd: Crowd, bucket: st
 
 
 def test_each_key_needs_permission(crowd: Crowd, bucket: str) -> None:
-    """bob may write below open/."""
+    """bob may write only under open/."""
     bob = crowd.bob.s3
     allowed = {"Effect": "Allow", "Principal": {"AWS": ["arn:aws:iam::000000000000:user/bob"]}}
     allowed |= {"Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/open/*"}
@@ -183,7 +183,7 @@ def test_each_key_needs_permission(crowd: Crowd, bucket: str) -> None:
 
 
 def test_existing_objects_can_be_kept(s3: Any, bucket: str) -> None:
-    """A failure while objects are stored names the key and says how many there are."""
+    """If storing an object fails, the error names its key and the number of objects already stored."""
     s3.put_object(Bucket=bucket, Key="2", Body=b"old")
     refused = refusal(s3, bucket, WHOLE, IfNoneMatch="*")
     assert (refused["Code"], refused["Key"], refused["ObjectsStored"]) == ("PreconditionFailed", "2", "2")
@@ -240,7 +240,7 @@ def test_a_killed_server_has_whole_objects_only(
     start_server: StartServer, metadata_engine: str | None, count: int
 ) -> None:
     if metadata_engine is not None:
-        count //= 4  # other engines take a commit for each
+        count //= 4  # other engines need one commit per file
     files = {f"{number:05d}": b"%d" % number * 100 for number in range(count)} | {HELD: b"last"}
     server = start_server(module="tests.s3.held_archive")
     s3, name = server.client(read_timeout=NEVER_S), fresh_name()

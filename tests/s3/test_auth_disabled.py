@@ -1,4 +1,4 @@
-"""`auth.enabled: false`: everybody may do everything, however the request is signed, and bodies are still checked."""
+"""Tests `auth.enabled: false`: every request is allowed however it is signed, but bodies are still verified."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_signatures_by_unknown_keys_are_not_looked_at(open_server: RunningServer
 
 
 def test_a_presigned_url_works_by_either_version(open_server: RunningServer) -> None:
-    """boto3 makes them by Version 2 unless it is told otherwise."""
+    """boto3 presigns URLs with Signature Version 2 unless it is configured otherwise."""
     s3: Any = boto_client(open_server.endpoint, "nobody", "wrong-secret-0123")
     s3.create_bucket(Bucket="linked")
     s3.put_object(Bucket="linked", Key="key", Body=b"bytes")

@@ -1,4 +1,4 @@
-"""Named back ends over HTTP: which one a bucket's bytes go to, and that reading never depends on it."""
+"""Tests named backends over HTTP: which backend stores a bucket's data, and that reads work with any of them."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_the_bucket_decides_where_its_bytes_go(start_server: StartServer, tmp_pa
     s3.create_bucket(Bucket="frozen", **in_location("deep"))
     s3.put_object(Bucket="frozen", Key="k", Body=body(3, 300_000))
     assert (blobs(main), blobs(cold)) == ([100_000], [200_000, 300_000])
-    # The region is the server's, which is what clients sign with.
+    # The reported region is the server's, because clients sign with it.
     assert s3.get_bucket_location(Bucket="frozen")["LocationConstraint"] is None
     assert s3.head_bucket(Bucket="frozen")["BucketRegion"] == "us-east-1"
 
@@ -146,12 +146,12 @@ def test_a_copy_to_another_back_end_is_one_of_its_own(start_server: StartServer,
     assert answer["Body"].read() == body(1)
 
     copied = s3.copy_object(Bucket="frozen", Key="parts", CopySource="plain/parts")["CopyObjectResult"]
-    assert "-" not in copied["ETag"]  # in one piece, as AWS makes it
+    assert "-" not in copied["ETag"]  # a single part, as AWS creates it
     assert read(s3, "frozen", "parts") == body(1, 5 * MIB) + body(2, 1_000)
     assert blobs(main) == before
     assert len(blobs(cold)) == 2
 
-    # Within one back end nothing is copied, and the parts stay parts.
+    # A copy within one backend copies no bytes, and keeps the parts.
     s3.copy_object(Bucket="frozen", Key="again", CopySource="frozen/k")
     s3.copy_object(Bucket="plain", Key="again", CopySource="plain/parts")
     assert (blobs(main), len(blobs(cold))) == (before, 2)
@@ -172,7 +172,7 @@ def test_a_copy_of_a_source_that_has_changed_on_disk_is_refused(start_server: St
 
 
 def test_each_back_end_has_its_word_on_health(start_server: StartServer, tmp_path: Path) -> None:
-    """A named one that cannot even be opened is no reason not to start, nor for the others' clients to wait."""
+    """If a named backend cannot be opened, the server must still start and serve buckets on the other backends."""
     (tmp_path / "cold").write_bytes(b"no directory")
     server = start_server(*flags(tmp_path, buckets=["frozen"]))
     s3 = server.client()
@@ -216,7 +216,7 @@ def test_bytes_on_a_back_end_that_is_no_longer_configured_are_not_lost(
 
 
 def counts(server: RunningServer, name: str) -> dict[str, float]:
-    """Samples of /metrics by their labels."""
+    """Return a metric's samples from /metrics, keyed by their labels."""
     connection = http.client.HTTPConnection(server.host, server.port, timeout=PATIENCE_S)
     try:
         connection.request("GET", "/metrics")

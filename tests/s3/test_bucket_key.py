@@ -1,4 +1,4 @@
-"""Which objects have a bucket key, and which default encryption a bucket reports."""
+"""Tests which objects have a bucket key, and which default encryption a bucket reports."""
 
 from __future__ import annotations
 

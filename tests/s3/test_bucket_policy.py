@@ -1,4 +1,4 @@
-"""Bucket policies over HTTP: how they are put and shown, and that they decide, for every way to an object."""
+"""Tests bucket policies over HTTP: storing them, reading them, and enforcing them on every way to reach an object."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.any_storage
 
 @pytest.fixture
 def bucket(crowd: Crowd) -> str:
-    """Alice's, with her object "k" and nobody else let in."""
+    """A private bucket of alice's that contains her object "k"."""
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     crowd.alice.s3.put_object(Bucket=name, Key="k", Body=b"hers", Tagging="level=open")
@@ -42,7 +42,7 @@ def put(person: Person, bucket: str, *statements: dict[str, Any]) -> str:
 
 
 def status_of(url: str, headers: dict[str, str] | None = None, *, body: bytes | None = None) -> int:
-    """Of a plain GET, or of a PUT with a body, without the header that would have to be signed."""
+    """Return the status of a plain GET of the URL, or of a PUT if `body` is given. The request is not signed here."""
     request = urllib.request.Request(url, body, headers or {}, method="GET" if body is None else "PUT")
     try:
         with urllib.request.urlopen(request, timeout=PATIENCE_S) as answer:
@@ -98,7 +98,10 @@ def test_a_refused_one_changes_nothing_and_says_why(crowd: Crowd, bucket: str) -
 
 
 def test_it_is_the_owners_alone_whatever_it_says(crowd: Crowd, bucket: str) -> None:
-    """Source: "Permissions" of PutBucketPolicy, AWS API reference: 405 for those whom the policy allows it, else 403."""
+    """Other accounts get 405 if the policy allows them the action, and 403 otherwise.
+
+    Source: "Permissions" of PutBucketPolicy, AWS API reference.
+    """
     asked = [("GET", b""), ("PUT", b'{"Statement": []}'), ("DELETE", b"")]
 
     def told(by: Person | None = None) -> set[tuple[int, str]]:
@@ -130,7 +133,7 @@ def test_everybody_reads_and_nothing_more(crowd: Crowd, bucket: str) -> None:
     target = f"/{bucket}/k"
     assert crowd.request("GET", target).code == "AccessDenied"
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject"))
-    for _ in range(4):  # the later ones are answered from memory
+    for _ in range(4):  # the later responses come from the cache
         assert crowd.request("GET", target).body == b"hers"
         assert crowd.request("HEAD", target).status == 200
     assert crowd.bob.s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"hers"
@@ -138,7 +141,7 @@ def test_everybody_reads_and_nothing_more(crowd: Crowd, bucket: str) -> None:
     assert crowd.request("DELETE", target).code == "AccessDenied"
     assert crowd.request("GET", f"{target}?tagging").code == "AccessDenied"
     assert crowd.request("GET", f"/{bucket}?list-type=2").code == "AccessDenied"
-    # Who may not list does not learn what is absent.
+    # A caller who may not list the bucket does not learn which keys are missing.
     assert crowd.request("GET", f"/{bucket}/absent").code == "AccessDenied"
     crowd.alice.s3.delete_bucket_policy(Bucket=bucket)
     for _ in range(4):
@@ -200,7 +203,7 @@ def test_many_keys_at_once_are_decided_one_by_one(crowd: Crowd, bucket: str) -> 
         ("b/1", "AccessDenied"),
         ("a/1", "AccessDenied"),
     ]
-    # The owner is denied by key too.
+    # A Deny for certain keys applies to the owner too.
     put(crowd.alice, bucket, statement(bucket, "s3:DeleteObject*", where="/b/*", Effect="Deny"))
     answer = s3.delete_objects(Bucket=bucket, Delete=doomed)
     assert [each["Key"] for each in answer["Errors"]] == ["b/1"]
@@ -242,7 +245,7 @@ def test_attributes_need_the_object_too(crowd: Crowd, bucket: str) -> None:
 def test_a_condition_is_asked_of_every_request(
     crowd: Crowd, bucket: str, effect: str, condition: dict[str, Any]
 ) -> None:
-    """The second read would be answered from memory, where nobody looks at a header."""
+    """The second read could be served from the response cache, which does not inspect headers."""
     if effect == "Deny":
         crowd.alice.s3.put_object_acl(Bucket=bucket, Key="k", ACL="public-read")
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject", Effect=effect, Condition=condition))
@@ -331,7 +334,7 @@ def test_a_write_with_tags_or_an_acl_needs_more_than_put_object(crowd: Crowd, bu
         write(**allowed)
     put(crowd.alice, bucket, statement(bucket, ["s3:PutObject", "s3:PutObjectTagging", "s3:PutObjectAcl"]))
     write(Tagging="a=b", ACL="public-read")
-    # Whoever may write without the policy needs nothing of it.
+    # A caller who may write without the policy needs no permission from it.
     assert crowd.alice.s3.put_object(Bucket=bucket, Key="k", Body=b"", Tagging="a=b", ACL="public-read")
 
 
@@ -355,7 +358,7 @@ def test_tags_in_a_header_and_in_a_body(crowd: Crowd, bucket: str) -> None:
 def test_a_policy_outlives_the_process_and_not_the_bucket(crowd: Crowd, bucket: str) -> None:
     put(crowd.alice, bucket, statement(bucket, "s3:GetObject"))
     crowd.server.restart()
-    crowd.alice.s3.put_object(Bucket=bucket, Key="k", Body=b"hers")  # a back end in memory has lost its bytes
+    crowd.alice.s3.put_object(Bucket=bucket, Key="k", Body=b"hers")  # an in-memory backend has lost the object's bytes
     assert crowd.request("GET", f"/{bucket}/k").body == b"hers"
     crowd.alice.s3.delete_object(Bucket=bucket, Key="k")
     crowd.alice.s3.delete_bucket(Bucket=bucket)

@@ -1,4 +1,4 @@
-"""ListBuckets, CreateBucket, DeleteBucket, HeadBucket, GetBucketLocation over HTTP."""
+"""Tests ListBuckets, CreateBucket, DeleteBucket, HeadBucket and GetBucketLocation over HTTP."""
 
 from __future__ import annotations
 
@@ -215,7 +215,7 @@ def test_anonymous_callers_create_nothing(crowd: Crowd) -> None:
     assert crowd.request("PUT", f"/{fresh_name()}").code == "AccessDenied"
 
 
-# -- deleting, asking --------------------------------------------------------------------------------------------
+# -- deleting and querying ---------------------------------------------------------------------------------------
 
 
 def test_a_bucket_with_objects_stays(s3: Any, bucket: str) -> None:

@@ -1,4 +1,4 @@
-"""Conditions of writes and deletes over HTTP, in the meaning that RFC 9110 gives them."""
+"""Tests conditional writes and deletes over HTTP, with the semantics of RFC 9110."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""CORS: the configuration of a bucket, and what pages of other origins may read of its answers."""
+"""Tests CORS: a bucket's configuration, and which responses pages from other origins may read."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ GIVEN = {"allow-origin": PAGE, "allow-methods": "GET, PUT, POST, DELETE", "allow
 RULE = rule(methods=["GET", "PUT", "POST", "DELETE"], ExposeHeaders=["ETag"])
 ALLOWED = GIVEN | {"expose-headers": "ETag"}
 LARGE = hashlib.shake_128(b"large").digest(3 << 20)
-TIMES = 6  # the first answers are made, later ones may come from memory
+TIMES = 6  # the first responses are computed, and later ones may come from the cache
 
 
 def put(s3: Any, bucket: str, *rules: dict[str, Any]) -> None:
@@ -141,7 +141,7 @@ MINIMAL = "<AllowedOrigin>*</AllowedOrigin><AllowedMethod>GET</AllowedMethod>"
 def test_a_wrong_configuration_changes_nothing(
     server: RunningServer, s3: Any, bucket: str, document: str, code: str, message: str
 ) -> None:
-    """Braces stand for a rule."""
+    """In `document`, a pair of braces stands for a CORSRule element."""
     put(s3, bucket, RULE)
     if document.startswith("{"):
         rules = document.replace("{", "<CORSRule>").replace("}", "</CORSRule>")
@@ -169,7 +169,7 @@ def test_the_configuration_is_its_owners(crowd: Crowd) -> None:
     assert crowd.alice.s3.get_bucket_cors(Bucket="cors-of-alice")["CORSRules"] == [RULE]
 
 
-# -- Answers to pages --------------------------------------------------------------------------------------------
+# -- Responses to cross-origin requests --------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="module", params=["true", "false"], ids=["short way", "WSGI"])
@@ -208,7 +208,7 @@ REQUESTS: tuple[tuple[str, str, bytes, int], ...] = (
 def test_a_page_reads_what_its_rule_allows(
     pages: RunningServer, method: str, target: str, body: bytes, status: int
 ) -> None:
-    """Again and again, for later answers may come from memory."""
+    """Each request is repeated, because later responses may come from the cache."""
     for _ in range(TIMES):
         ruled, plain = target.format("ruled"), target.format("plain")
         reply = raw.request(pages, method, ruled, body, ORIGIN)
@@ -216,7 +216,7 @@ def test_a_page_reads_what_its_rule_allows(
         for where, headers in ((ruled, STRANGER), (ruled, {}), (plain, ORIGIN)):
             reply = raw.request(pages, method, where, body, headers)
             assert (reply.status, cors_headers(reply)) == (status, {}), (where, headers)
-            # Else a cache would answer a page with what it keeps for others.
+            # Without Vary, an HTTP cache could serve a page the response that it stored for another origin.
             is_kept = status < 300 or headers == STRANGER
             assert reply.headers.get("vary") == (VARY if where == ruled and is_kept else None)
 
@@ -244,12 +244,12 @@ def test_a_page_learns_why_it_was_refused(pages: RunningServer) -> None:
 
 
 def test_a_rule_for_get_is_none_for_head(pages: RunningServer) -> None:
-    """At AWS, and here, HEAD is a method of its own."""
+    """As at AWS, CORS rules treat HEAD as a separate method from GET."""
     assert cors_headers(raw.request(pages, "HEAD", "/ruled/small", headers=ORIGIN)) == {}
 
 
 def test_the_headers_of_a_question_count_with_other_methods_too(pages: RunningServer) -> None:
-    """As at AWS. Browsers send them with OPTIONS only."""
+    """Access-Control-Request-* headers apply to any method, as at AWS, although browsers send them only with OPTIONS."""
     for asked, allowed in (
         ({"Access-Control-Request-Method": "HEAD"}, {}),
         ({"Access-Control-Request-Method": "PUT"}, ALLOWED),
@@ -259,7 +259,7 @@ def test_the_headers_of_a_question_count_with_other_methods_too(pages: RunningSe
 
 
 def test_a_request_obeys_the_rules_from_before_it(pages: RunningServer) -> None:
-    """Otherwise a page could not read whether it has deleted a bucket or its rules."""
+    """Otherwise a page could not read the response to its own deletion of a bucket or of the bucket's rules."""
     s3 = pages.client()
     s3.create_bucket(Bucket="short-lived")
     put(s3, "short-lived", RULE)
@@ -309,12 +309,12 @@ def test_a_form_is_answered_with_the_headers(crowd: Crowd) -> None:
     assert (reply.status, cors_headers(reply)) == (403, ALLOWED)
 
 
-# -- Answers from memory -----------------------------------------------------------------------------------------
+# -- Cached responses --------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
 def short_way(start_server: StartServer) -> Iterator[FastPath]:
-    """The application in this process, on data of a server that has ended."""
+    """The application's fast path, running in this process on the data of a stopped server."""
     server = start_server()
     s3 = server.client()
     for bucket in ("ruled", "plain"):
@@ -336,7 +336,7 @@ def short_way(start_server: StartServer) -> Iterator[FastPath]:
 
 
 def is_repeated(short_way: FastPath, target: str, headers: dict[str, str]) -> bool:
-    """Whether a read that has come often is answered from memory."""
+    """Return whether a frequently repeated read is served from the response cache."""
     keys = Keys(ACCESS_KEY, SECRET_KEY)
     head = parse_head(sign(Draft("GET", target, list(headers.items())), keys).head()[:-4], WireLimits())
     routed = short_way.route(head.method, head.target, head.fields)

@@ -1,9 +1,10 @@
-"""The cross test: no tool loses or changes any kind of object, on any family of engines.
+"""Tests that no tool loses or changes any kind of object, on any family of engines.
 
-A store is filled with all KINDS (kinds.py). One of the TOOLS works on it, a sweep without grace follows, and everything is
-read back. A feature that walks, copies, moves or frees objects adds a function to TOOLS.
+A store is filled with all KINDS (kinds.py), and one of the TOOLS runs on it. After a sweep with no grace period,
+everything is read back. A feature that scans, copies, moves or frees objects must add a function to TOOLS.
 
-Seen to fail when an import completes an upload with its oldest manifest, and when move-bucket walks only the first one.
+The test is known to fail if an import completes an upload with its oldest manifest, or if move-bucket reads only the
+first manifest.
 """
 
 from __future__ import annotations
@@ -36,7 +37,10 @@ ENGINES: dict[str, type[Database] | None] = {"sqlite": None, "redis": Redis, "rq
 
 
 class Site:
-    """A server with three back ends. `expected` is what it must hold; a tool that changes objects on purpose says so there."""
+    """A server with three backends.
+
+    `expected` is the content that the server must have. A tool that changes objects on purpose updates it.
+    """
 
     def __init__(self, folder: Path, engine: type[Database] | None, stack: ExitStack) -> None:
         self.folder, self._engine, self._stack = folder, engine, stack
@@ -80,7 +84,10 @@ class Site:
         return run(self.server, *words)
 
     def start_on_other_metadata(self) -> None:
-        """A store deletes nothing while it doubts that its metadata are complete. End that, so that the sweep counts."""
+        """Start the server and let deletes resume, so that the sweep has an effect.
+
+        A store suspends deletes while it suspects that its metadata is incomplete.
+        """
         self.server.start()
         self.run("fsck", "--adopt", *NO_GRACE)
 
@@ -94,7 +101,10 @@ def export_and_import(site: Site) -> None:
 
 
 def import_over_itself(site: Site) -> None:
-    """Locks forbid replacing a bucket, so that one is taken out of the file. Unfinished uploads cannot go on."""
+    """Export the metadata and import it over the same store. Unfinished uploads cannot be continued afterwards.
+
+    A bucket with object locks cannot be replaced, so it is removed from the export.
+    """
     site.server.kill9()
     records = [json.loads(line) for line in site.run("export", "-").splitlines()[:-1]]
     kept = [each for each in records if "versioned" not in (each.get("bucket"), each.get("name"))]
@@ -106,7 +116,11 @@ def import_over_itself(site: Site) -> None:
 
 
 def backup_and_restore(site: Site) -> None:
-    """`bleepstore backup` copies SQLite only. Other engines are copied by their own means, and the blobs stay."""
+    """Back up the store and restore it.
+
+    `bleepstore backup` supports only SQLite. Other engines are copied with their own tools, and the blobs stay in
+    place.
+    """
     if site.database is None:
         site.run("backup", str(site.folder / "backups"))
         site.server.kill9()
@@ -135,7 +149,7 @@ def mv(site: Site) -> None:
         (bucket, key.replace(FOLDER, "out/", 1) if name == CURRENT else key, name): each
         for (bucket, key, name), each in site.expected.items()
     }
-    for each in kinds.versions(site.s3, "versioned"):  # here a rename adds a version
+    for each in kinds.versions(site.s3, "versioned"):  # in this bucket, a rename adds a version
         if each["Key"].startswith("out/"):
             site.expected["versioned", each["Key"], each["VersionId"]] = site.expected[
                 "versioned", each["Key"], CURRENT
@@ -150,7 +164,7 @@ def lifecycle_transition(site: Site) -> None:
 
 
 def lifecycle_expiry(site: Site) -> None:
-    """Noncurrent versions go, unless they are locked. Many of them share bytes with those that stay."""
+    """Expire the noncurrent versions that are not locked. Many of them share blobs with versions that remain."""
 
     def is_due(listed: dict[str, str]) -> bool:
         return not listed["IsLatest"] and "/locked/" not in listed["Key"]
@@ -166,7 +180,7 @@ def lifecycle_expiry(site: Site) -> None:
 
 
 def fsck(site: Site) -> None:
-    """Its salvage must not take anything for lost."""
+    """Run fsck, which must not move any blob to lost and found."""
     assert "salvaged 0" in site.run("fsck", "--adopt", *NO_GRACE)
 
 

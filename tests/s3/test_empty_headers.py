@@ -1,6 +1,6 @@
-"""Empty ACL, grant, tagging and storage class headers count as absent. Other empty headers do not.
+"""Tests that empty ACL, grant, tagging and storage class headers count as absent, and other empty headers do not.
 
-tests/security/test_ways_to_write.py has the same for permissions and conditions, with each way to write.
+tests/security/test_ways_to_write.py tests the same for permissions and conditions, with every way to write an object.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ def test_they_may_be_parameters_of_a_presigned_url(server: RunningServer, bucket
     ],
 )
 def test_an_empty_protection_is_refused(server: RunningServer, s3: Any, bucket: str, name: str, code: str) -> None:
-    """It may come from a variable that was not set, and the client relies on it."""
+    """An empty value may come from an unset variable, while the client relies on the protection that it requested."""
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept")
     assert raw.request(server, "PUT", f"/{bucket}/k", headers={name: ""}).code == code
     assert raw.request(server, "GET", f"/{bucket}/k").body == b"kept"

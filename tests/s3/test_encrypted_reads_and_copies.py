@@ -1,4 +1,4 @@
-"""The encryption headers that reads need or must not have, and copies that encrypt an object in its place."""
+"""Tests which encryption headers a read requires or forbids, and copies that encrypt an object in place."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def new_bucket(s3: Any) -> str:
 def test_a_read_cannot_ask_for_encryption(server: RunningServer, s3: Any, bucket: str, method: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     for kind, status in (("", 200), ("AES256", 400), ("aws:kms", 400)):
-        assert raw.request(server, method, f"/{bucket}/k").status == 200  # so that the answer is in memory
+        assert raw.request(server, method, f"/{bucket}/k").status == 200  # so that the response is cached
         assert raw.request(server, method, f"/{bucket}/k", headers={SSE: kind}).status == status
 
 

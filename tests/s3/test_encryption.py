@@ -1,4 +1,4 @@
-"""Encryption over HTTP: every kind of it, for inline, large and multipart objects, copies and ranges."""
+"""Tests every kind of encryption over HTTP, with inline, large and multipart objects, copies and ranges."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def key_for_reading(kind: str) -> dict[str, str]:
 
 
 def upload(s3: Any, bucket: str, key: str, data: bytes, kind: str) -> dict[str, Any]:
-    """In three parts."""
+    """Upload the data in three parts."""
     id_ = s3.create_multipart_upload(Bucket=bucket, Key=key, **KINDS[kind])["UploadId"]
     named = {"Bucket": bucket, "Key": key, "UploadId": id_, **key_for_reading(kind)}
     parts = [
@@ -200,7 +200,7 @@ def test_without_master_keys_nobody_is_promised_anything(crowd: Crowd, wish: dic
     assert s3.get_object(Bucket=name, Key="k", **CUSTOMERS)["Body"].read() == b"k"
 
 
-# -- what lies on the disk -----------------------------------------------------------------------------------------
+# -- data on disk ------------------------------------------------------------------------------------------------
 
 PLAIN = b"the plain text of an object " * 40
 
@@ -213,7 +213,7 @@ def on_disk(data_dir: Path) -> Iterator[bytes]:
 
 @pytest.fixture
 def own(tmp_path: Path) -> Iterator[RunningServer]:
-    """A server of the test's own, which encrypts all by default."""
+    """A dedicated server that encrypts all objects by default."""
     environ = {"BLEEPSTORE_ENCRYPTION_KEYS": ring("first"), "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "true"}
     running = RunningServer(tmp_path / "data", environ=environ)
     try:

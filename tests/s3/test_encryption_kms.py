@@ -1,4 +1,4 @@
-"""Master keys in a key management service: AWS KMS, as its emulator has it."""
+"""Tests master keys in AWS KMS, using an emulator."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.servers import RunningServer, boto_client
 
 pytestmark = [pytest.mark.any_storage, pytest.mark.full]
 
-IDENTITY = {"AWS_ACCESS_KEY_ID": "kms", "AWS_SECRET_ACCESS_KEY": "kms"}  # of the service on this machine
+IDENTITY = {"AWS_ACCESS_KEY_ID": "kms", "AWS_SECRET_ACCESS_KEY": "kms"}  # for the local emulator
 KMS = {"ServerSideEncryption": "aws:kms"}
 
 
@@ -61,7 +61,7 @@ def test_the_service_wraps_the_data_keys(kms: Any, server: RunningServer) -> Non
     )
     assert put["SSEKMSKeyId"] == own["Arn"]
     server.kill9()
-    server.start()  # without the data keys that it remembered
+    server.start()  # the restart clears the cached data keys
     assert s3.get_object(Bucket="b-ucket", Key="own")["Body"].read() == b"o" * 100_000
     s3.copy_object(Bucket="b-ucket", Key="copy", CopySource="b-ucket/own", SSEKMSKeyId=default, **KMS)
     assert s3.get_object(Bucket="b-ucket", Key="copy")["Body"].read() == b"o" * 100_000

@@ -1,4 +1,4 @@
-"""Master keys in Vault's transit engine."""
+"""Tests master keys in Vault's transit engine."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ Ask = Callable[..., Any]
 
 @pytest.fixture(scope="module")
 def service() -> Iterator[tuple[str, Ask]]:
-    """The address of a Vault with two engines and a policy for their keys, and root's requests."""
+    """The address of a Vault with two engines and a policy for their keys, and a function that calls it as root."""
     with vault() as (address, token):
 
         def ask(path: str, **document: Any) -> Any:
@@ -72,7 +72,7 @@ def test_vault_wraps_the_data_keys(service: tuple[str, Ask], tmp_path: Path) -> 
         old = token_file.read_text().strip()
         token_file.write_text(new_token(ask))
         ask("auth/token/revoke", token=old)
-        server.restart()  # without the data keys that it remembered
+        server.restart()  # the restart clears the cached data keys
         assert s3.get_object(Bucket="b-ucket", Key="default")["Body"].read() == b"d"
         assert s3.get_object(Bucket="b-ucket", Key="own")["Body"].read() == b"o" * 100_000
         for name in ("mistyped", "../transit/main", "elsewhere//own", "a?b"):

@@ -1,4 +1,4 @@
-"""`pytest tests/s3` against the store that BLEEPSTORE_ENDPOINT names: it runs there, and leaves the store as it was."""
+"""Tests that `pytest tests/s3` runs against the store that BLEEPSTORE_ENDPOINT names, and leaves it unchanged."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ pytestmark = [
     ),
 ]
 
-# Names that tests use on servers of their own, and one that looks like a bucket of another run.
+# Bucket names that tests use on their own servers, and one that looks like a bucket of another run.
 FOREIGN = ("abc", "a.b", "absent-bucket", "region", f"{PREFIX}00000000-test-0000")
 PART = ("test_buckets.py", "test_object_lock.py", "test_versioning_http.py", "test_uploads_http.py")
 
@@ -89,7 +89,7 @@ def test_a_run_leaves_the_store_as_it_was(
     assert counts.keys() == {"passed", "skipped", "deselected"}
     assert server.secret_key not in output
     (prefix,) = re.findall(r"buckets (\S+)\*", output)
-    # The line of the last request before the run may be written after `logged` was taken.
+    # The last request before the run may be logged after `logged` was measured.
     named = re.findall(r"operation=(\w+) bucket=(\S+)", server.log()[logged:])
     assert len(named) > passed_min
     assert [name for _, name in named[1:] if not name.startswith(prefix)] == []

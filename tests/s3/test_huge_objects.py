@@ -1,4 +1,4 @@
-"""An object of the largest size, 10,000 parts of 5 GiB. Only rows have that size: all parts share one sparse file."""
+"""Tests an object of the maximum size: 10,000 parts of 5 GiB. All parts share one sparse file, to save disk space."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ NAMED = {"Bucket": "huge", "Key": "object"}
 
 
 def crc_of_a_part() -> str:
-    """The checksum of BEGIN, zeros, END, by doubling the zeros."""
+    """Return the checksum of a part (BEGIN, zeros, END), computed by repeatedly doubling the run of zeros."""
     zeros, count = combine_crcs("CRC64NVME", []), 0
     pieces = [(checksum_of("CRC64NVME", BEGIN), len(BEGIN))]
     power, size_bytes = checksum_of("CRC64NVME", b"\0"), 1
@@ -46,7 +46,7 @@ def etags() -> list[str]:
 
 @pytest.fixture
 def server(start_server: StartServer, etags: list[str]) -> RunningServer:
-    """A server with an upload whose parts are all there."""
+    """A server with a multipart upload that has all its parts."""
     server: RunningServer = start_server()
     s3 = server.client()
     s3.create_bucket(Bucket=NAMED["Bucket"])

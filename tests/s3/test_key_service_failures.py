@@ -1,4 +1,4 @@
-"""Key management services that fail, hang or have a CA of their own."""
+"""Tests key management services that fail, hang or use a private CA."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ WRAPPED = {"CiphertextBlob": "AAAA", "KeyId": "main", "data": {"ciphertext": "va
 
 
 class Service(ThreadingHTTPServer):
-    """Gives every request the same `answer`, and hangs while `answering` is cleared."""
+    """A fake service that sends `answer` in response to every request, and hangs while `answering` is cleared."""
 
     daemon_threads = True
     request_queue_size = 2 * REMOTE_THREADS
@@ -85,7 +85,7 @@ def service() -> Iterator[Service]:
 def _one_patient_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
     for name, value in (IDENTITY | {"VAULT_TOKEN": "token"}).items():
         monkeypatch.setenv(name, value)
-    monkeypatch.setattr("boto3.DEFAULT_SESSION", None)  # it remembers credentials
+    monkeypatch.setattr("boto3.DEFAULT_SESSION", None)  # the default session caches credentials
     monkeypatch.setattr("bleepstore.keys.aws.ATTEMPTS_MAX", 1)
     monkeypatch.setattr("bleepstore.keys.aws.TIMEOUT_S", NEVER_S)
     monkeypatch.setattr("bleepstore.keys.vault.TIMEOUT_S", NEVER_S)

@@ -1,4 +1,4 @@
-"""Objects stay readable when a key management service is added, changed or removed beside a ring of keys."""
+"""Tests that objects stay readable when a key management service is added, changed or removed next to a key ring."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.any_storage
 
 
 class PlugIn(MasterKeys):
-    """A third party's service, with only the methods that it must have."""
+    """A third-party key service that implements only the required methods."""
 
     is_remote = True
 
@@ -47,7 +47,7 @@ class PlugIn(MasterKeys):
 
 @pytest.mark.parametrize("kind", [SSE_S3, SSE_KMS])
 def test_whoever_has_wrapped_a_key_unwraps_it(kind: str) -> None:
-    """Fails if the kind of encryption decides who is asked."""
+    """This test fails if the key provider is chosen by the kind of encryption."""
     own, former, present = KeyRing({"main": bytes(32)}), PlugIn(), PlugIn()
     made = [keys.make(EncryptionSpec(kind)) for keys in (Keys(own), Keys(None, former), Keys(None, present))]
     assert [Keys(own, present, former_kms=former).unwrap(each.encryption) for each in made] == [
@@ -69,7 +69,7 @@ def test_a_timeout_of_a_third_partys_service_is_one_that_clients_retry() -> None
 
 
 def test_the_log_says_why_vault_was_not_reached(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    """Clients are told the same for a wrong address and a missing token. Fails if the cause is not logged."""
+    """Clients get the same error for a wrong address and for a missing token, so the log must give the cause."""
     address, token = f"http://{nowhere.ADDRESS}", tmp_path / "token"
     for reason in ("FileNotFoundError", "ConnectionError"):
         with pytest.raises(ServiceUnavailable):

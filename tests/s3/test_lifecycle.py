@@ -1,4 +1,4 @@
-"""Lifecycle rules over HTTP: documents, headers, and objects that really go."""
+"""Tests lifecycle rules over HTTP: their configuration, their response headers, and the actual expiry of objects."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ def test_two_rules_cannot_have_one_id(crowd: Crowd) -> None:
 
 
 def test_what_is_not_understood_is_refused_by_its_name(crowd: Crowd) -> None:
-    """It might have restricted what the rule deletes."""
+    """An unknown element might have been meant to restrict what the rule deletes."""
     bucket = fresh_name()
     crowd.root.s3.create_bucket(Bucket=bucket)
     document = (
@@ -164,7 +164,7 @@ def test_answers_say_when_an_object_expires(crowd: Crowd) -> None:
     assert {copied["Expiration"], done["Expiration"]} <= {stored["Expiration"], last["Expiration"]}
 
 
-# -- with days of a second ---------------------------------------------------------------------------------------
+# -- with days that last one second ------------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="module")
@@ -260,7 +260,7 @@ def test_a_preview_knows_that_locked_versions_stay(crowd: Crowd, tmp_path: Path)
     assert free.endswith("(rule keep)")
     assert held.endswith("(rule keep, after its legal hold)")
     assert retained.startswith("2099-01-01T")
-    assert "4 due now, 2 later" in shown.stderr  # a lock does not keep a delete marker from hiding a version
+    assert "4 due now, 2 later" in shown.stderr  # a lock does not prevent a delete marker from hiding a version
 
 
 @pytest.mark.beside_the_server

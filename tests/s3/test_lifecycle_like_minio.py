@@ -1,4 +1,7 @@
-"""Lifecycle rules that MinIO takes and AWS refuses. tests/unit/core/lifecycle/test_worker.py carries them out."""
+"""Tests lifecycle rules that MinIO accepts and AWS rejects.
+
+tests/unit/core/lifecycle/test_worker.py tests their execution.
+"""
 
 from __future__ import annotations
 

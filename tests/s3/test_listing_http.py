@@ -1,4 +1,4 @@
-"""ListObjectsV2, ListObjects and ListObjectVersions over HTTP: order, pages, prefixes, encoding, owners."""
+"""Tests ListObjectsV2, ListObjects and ListObjectVersions over HTTP: order, pages, prefixes, encoding and owners."""
 
 from __future__ import annotations
 
@@ -193,7 +193,7 @@ def test_an_entry_describes_its_object(s3: Any, bucket: str) -> None:
 
 
 def test_optional_attributes_are_tolerated(s3: Any, bucket: str) -> None:
-    """An object that was never restored has no restore status, so it is listed as without the attribute."""
+    """An object that was never restored has no restore status, so requesting that attribute changes nothing."""
     fill(s3, bucket, ["a"])
     (entry,) = s3.list_objects_v2(Bucket=bucket, OptionalObjectAttributes=["RestoreStatus"])["Contents"]
     assert (entry["Key"], "RestoreStatus" in entry) == ("a", False)
@@ -311,7 +311,11 @@ def test_a_version_page_may_end_with_a_prefix(s3: Any, bucket: str) -> None:
 
 
 def test_version_pages_continue_after_versions_that_were_deleted(s3: Any, bucket: str) -> None:
-    """Source: "If you happen to delete this version, AWS will return the next value in line", localstack pull request 12259."""
+    """A listing continues from a version marker even if that version has been deleted.
+
+    Source: "If you happen to delete this version, AWS will return the next value in line", localstack pull request
+    12259.
+    """
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     for key in ("k", "k", "k", "k", "k", "l"):
         s3.put_object(Bucket=bucket, Key=key, Body=b"x")
@@ -328,7 +332,7 @@ def test_version_pages_continue_after_versions_that_were_deleted(s3: Any, bucket
 def test_boto3_deletes_all_versions_of_a_bucket_page_by_page(
     start_server: StartServer, engine: str, count: int, page_size: int
 ) -> None:
-    """Its collection asks for the next page when all of the last one is deleted."""
+    """boto3's collection requests the next page only after it has deleted every version on the previous page."""
     server = start_server("--metadata.engine", engine, "--storage.backend", "memory")
     s3 = boto_client(server.endpoint, server.access_key, server.secret_key)
     s3.create_bucket(Bucket="bucket")
@@ -357,7 +361,7 @@ def test_a_malformed_version_marker_is_refused(server: RunningServer, bucket: st
     assert (reply.status, reply.code) == (400, "InvalidArgument")
 
 
-# -- who may, and whose ------------------------------------------------------------------------------------------
+# -- permissions and owners --------------------------------------------------------------------------------------
 
 
 def test_owners_are_the_writers_until_ownership_is_enforced(crowd: Crowd) -> None:

@@ -1,4 +1,4 @@
-"""A real server and a master key that is not the one of its name: at the start, at a reload, and after an import."""
+"""Tests a real server that is given the wrong master key for a name: at startup, on reload, and after an import."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def read(server: RunningServer) -> bytes:
 
 
 def test_another_key_under_the_same_name_is_refused_at_the_start(server: Configured) -> None:
-    """Fails if recovery does not compare the keys."""
+    """This test fails if recovery does not compare the keys."""
     write(server.start())
     server.kill9()
     give(server, IMPOSTOR)
@@ -55,7 +55,7 @@ def test_another_key_under_the_same_name_is_refused_at_the_start(server: Configu
 @pytest.mark.full
 @pytest.mark.needs_sqlite
 def test_a_reload_records_new_keys_and_refuses_wrong_ones(server: Configured) -> None:
-    """Fails if a reload does not compare the keys."""
+    """This test fails if a reload does not compare the keys."""
     give(server, ring("early"))
     write(server.start())
     for keys in ((FIRST, ring("early")), (ring("early"),)):
@@ -70,7 +70,7 @@ def test_a_reload_records_new_keys_and_refuses_wrong_ones(server: Configured) ->
 @pytest.mark.needs_sqlite
 @pytest.mark.parametrize(("out", "back"), [("export", "import"), ("backup", "restore")])
 def test_check_values_travel_with_the_metadata(server: Configured, tmp_path: Path, out: str, back: str) -> None:
-    """The store has no encrypted object that could tell. Fails if the export leaves the check values out."""
+    """The store has no encrypted object that could reveal a wrong key, so the export must include the check values."""
     server.start().kill9()
     other = RunningServer(tmp_path / "other", environ={"BLEEPSTORE_ENCRYPTION_KEYS": IMPOSTOR})
     for store, verb in ((server, out), (other, back)):

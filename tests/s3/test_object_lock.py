@@ -1,4 +1,4 @@
-"""Object lock over HTTP. No operation deletes or changes what a lock protects."""
+"""Tests object lock over HTTP. No operation may delete or change a locked version."""
 
 from __future__ import annotations
 
@@ -228,7 +228,7 @@ def test_a_policy_can_limit_retentions(crowd: Crowd, locked: str) -> None:
     s3.put_object_retention(Bucket=locked, Key="k", Retention={**retention, "RetainUntilDate": SOON})
 
 
-# -- S-25: whatever the operation --------------------------------------------------------------------------------
+# -- S-25: every operation ---------------------------------------------------------------------------------------
 
 LOCKS: dict[str, dict[str, Any]] = {
     "compliance": {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": SOON},
@@ -246,7 +246,7 @@ BODIES = (
 
 
 def attacks(rule: Rule, bucket: str, versions: dict[str, str]) -> Iterator[tuple[str, str, bytes]]:
-    """All that this operation may try with a locked version: method, target and body."""
+    """Yield the method, target and body of each request that this operation can make against a locked version."""
     doomed = "".join(
         f"<Object><Key>{key}</Key><VersionId>{version}</VersionId></Object><Object><Key>{key}</Key></Object>"
         for key, version in versions.items()
@@ -264,9 +264,9 @@ def attacks(rule: Rule, bucket: str, versions: dict[str, str]) -> Iterator[tuple
 
 @pytest.mark.parametrize("who", [pytest.param("bob", marks=pytest.mark.full), "root"])
 def test_no_operation_bypasses_a_lock(crowd: Crowd, locked: str, who: str) -> None:
-    """S-25. Asked by the bucket's owner, and by a user who may do everything but bypass governance.
+    """S-25: The callers are the bucket owner, and a user who may do everything except bypass governance mode.
 
-    Without the lock in the commit's condition, versions are gone at the end.
+    If the commit's condition did not check the lock, versions would be missing at the end.
     """
     root = crowd.root.s3
     resources = [f"arn:aws:s3:::{locked}", f"arn:aws:s3:::{locked}/*"]
@@ -286,12 +286,12 @@ def test_no_operation_bypasses_a_lock(crowd: Crowd, locked: str, who: str) -> No
             headers |= {"x-amz-copy-source": f"{locked}/hold"} if rule.copies else {}
             for bypass in ("false", "true"):
                 if bypass == "true" and who == "root" and rule.operation in MAY_BYPASS:
-                    continue  # governance gives way to the owner: see above
+                    continue  # the owner may bypass governance mode: see above
                 given = {**headers, "x-amz-bypass-governance-retention": bypass}
                 answer = crowd.request(method, target, body, by=person, headers=given)
                 statuses[rule.operation, answer.status] += 1
     assert {operation for operation, _ in statuses} == {rule.operation for rule in RULES}
-    assert statuses["DeleteObjects", 200]  # with a refusal for each version
+    assert statuses["DeleteObjects", 200]  # with an error for each version
     for key, version in versions.items():
         found = root.get_object(Bucket=locked, Key=key, VersionId=version)
         assert found["Body"].read() == key.encode()

@@ -1,4 +1,4 @@
-"""Checksums of single parts, as GET and HEAD with partNumber or a range show them."""
+"""Tests the checksums of individual parts, as returned by GET and HEAD with partNumber or a range."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def sha256(content: bytes) -> str:
 
 
 def put_parts(s3: Any, bucket: str, algorithm: str, type_: str) -> dict[int, str]:
-    """Upload PARTS as one object "k"; the checksum of each part as the server answered it."""
+    """Upload PARTS as the object "k", and return the checksum that the server reported for each part."""
     target = {"Bucket": bucket, "Key": "k"}
     created = s3.create_multipart_upload(**target, ChecksumAlgorithm=algorithm, ChecksumType=type_)
     target["UploadId"] = created["UploadId"]
@@ -31,7 +31,7 @@ def put_parts(s3: Any, bucket: str, algorithm: str, type_: str) -> dict[int, str
 
 @pytest.mark.parametrize("read", ["get_object", "head_object"])
 def test_a_part_shows_its_own_checksum_and_the_objects_type(s3: Any, bucket: str, read: str) -> None:
-    """The type says how the parts' checksums make the object's; a part has none of its own."""
+    """A part has no checksum type of its own. The type says how the parts' checksums combine into the object's."""
     put_parts(s3, bucket, "SHA256", "COMPOSITE")
     for number, content in PARTS.items():
         answer = getattr(s3, read)(Bucket=bucket, Key="k", PartNumber=number, ChecksumMode="ENABLED")

@@ -1,4 +1,4 @@
-"""Condition keys over HTTP: those that every request has at AWS have a value here, so that a Deny which uses them bites."""
+"""Tests that the condition keys which every AWS request has are set here too, so that a Deny that uses them works."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.s3.naming import fresh_name, refusal
 from tests.s3.raw import request
 from tests.security.policies import policy, statement
 
-# Of signed requests in headers, whatever they ask for.
+# EVERYWHERE lists the condition keys of every request that is signed in its headers, whatever the operation.
 pytestmark = pytest.mark.any_storage
 
 EVERYWHERE = [
@@ -56,7 +56,7 @@ def test_their_values(crowd: Crowd, bucket: str, condition: dict[str, Any]) -> N
 
 @pytest.mark.parametrize("spelling", ["s3:ExistingObjectTag", "S3:existingobjecttag"])
 def test_a_tag_as_a_variable(crowd: Crowd, bucket: str, spelling: str) -> None:
-    """Its key counts letter by letter; the rest of the name is spelled as one likes."""
+    """The tag key in a policy variable is case-sensitive, but the rest of the variable's name is not."""
     condition = {"StringEquals": {"aws:username": f"${{{spelling}/Reader}}"}}
     put(crowd, bucket, statement(bucket, "GetObject", who=crowd.bob.id, condition=condition))
     for tag, expected in (("Reader=bob", None), ("reader=bob", DENIED), ("Reader=ann", DENIED)):

@@ -1,4 +1,4 @@
-"""What a policy's conditions see of copies and of DeleteObjects, where values stand elsewhere than in the request's query."""
+"""Tests policy conditions on copies and DeleteObjects, where some condition values do not come from the query string."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ KEY = "a b?c"
 
 @pytest.fixture
 def bucket(crowd: Crowd) -> str:
-    """Alice's, versioned, with her object "k", which has tags."""
+    """A versioned bucket of alice's that contains her tagged object "k"."""
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     crowd.alice.s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
@@ -30,7 +30,7 @@ def bucket(crowd: Crowd) -> str:
 
 @pytest.fixture
 def target(crowd: Crowd) -> str:
-    """Bob's, and empty."""
+    """An empty bucket that bob owns."""
     name = fresh_name()
     crowd.bob.s3.create_bucket(Bucket=name)
     return name
@@ -92,7 +92,7 @@ def test_deletes_by_etag_meet_a_condition_on_if_match(crowd: Crowd, bucket: str)
     ],
 )
 def test_a_condition_on_the_source_sees_the_key_however_it_is_spelled(crowd: Crowd, target: str, spelled: str) -> None:
-    """In the header a blank and a "?" may stand for themselves."""
+    """In the copy source header, a space and a "?" may appear unescaped."""
     crowd.bob.s3.put_object(Bucket=target, Key=KEY, Body=b"his")
     source = {"StringEquals": {"s3:x-amz-copy-source": f"{target}/{KEY}"}}
     denial = statement(target, "PutObject", effect="Deny", condition=source)
@@ -137,7 +137,7 @@ def test_a_copy_with_its_tags_needs_the_right_to_set_them(crowd: Crowd, bucket: 
 
 
 def test_a_condition_on_tags_sees_those_that_a_copy_gets(crowd: Crowd, bucket: str) -> None:
-    """Those of the header are ignored unless the directive says REPLACE."""
+    """The tags in the request header are ignored unless the tagging directive is REPLACE."""
     actions = ["GetObject", "GetObjectTagging", "PutObject", "PutObjectTagging"]
     is_open = {"StringEquals": {"s3:RequestObjectTag/level": "open"}}
     allow(

@@ -1,4 +1,4 @@
-"""Browsers' forms: fields, signed policies, and the objects they make."""
+"""Tests browser form uploads (POST Object): fields, signed policies, and the resulting objects."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ BOUNDARY = "----8f6e3b"
 
 @pytest.fixture
 def bucket(crowd: Crowd) -> str:
-    """Alice's."""
+    """A bucket that alice owns."""
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     return name
 
 
 def form(fields: Sequence[tuple[str, str]], data: bytes | None = b"the file", filename: str = "a.txt") -> bytes:
-    """The body, its file last; `data` None: without one."""
+    """Return the body of a form, with the file as the last field. If `data` is None, the form has no file."""
     parts = [
         f'--{BOUNDARY}\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}\r\n'.encode()
         for name, value in fields
@@ -55,14 +55,14 @@ def send(server: RunningServer, bucket: str, body: bytes, content_type: str | No
 def signed(
     crowd: Crowd, bucket: str, fields: dict[str, str], conditions: list[Any], key: str = "k", **options: Any
 ) -> list[tuple[str, str]]:
-    """The fields of a form as boto3 signs them, in alice's name."""
+    """Return the fields of a form that boto3 has signed with alice's keys."""
     signer = crowd.signer(crowd.alice)
     made = signer.generate_presigned_post(bucket, key, fields, conditions, **options)["fields"]
     return list(made.items())
 
 
 def signed_policy(crowd: Crowd, policy: bytes, fields: dict[str, str]) -> list[tuple[str, str]]:
-    """Fields with a policy of any kind, rightly signed. Not for real keys: such a form may be valid for any bucket."""
+    """Return form fields that correctly sign any policy. Never use real keys: the form may be valid for any bucket."""
     from bleepstore.auth.canonical import sign, signing_key
 
     now = dt.datetime.now(dt.UTC)
@@ -86,7 +86,7 @@ def keys(crowd: Crowd, bucket: str) -> list[str]:
     return [each["Key"] for each in crowd.alice.s3.list_objects_v2(Bucket=bucket).get("Contents", ())]
 
 
-# -- what it makes -----------------------------------------------------------------------------------------------
+# -- the resulting object ----------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("size_bytes", [0, 1, 20_000, 70_000, 3_000_000])
@@ -193,7 +193,7 @@ def test_a_policy_of_the_bucket_may_want_forms_only(crowd: Crowd, bucket: str) -
     assert refusal(crowd.alice.s3.put_object, Bucket=bucket, Key="k", Body=b"") == (403, "AccessDenied")
 
 
-# -- S-10: each condition, broken --------------------------------------------------------------------------------
+# -- S-10: violating each condition ------------------------------------------------------------------------------
 
 
 def changed(fields: list[tuple[str, str]], **other: str | None) -> list[tuple[str, str]]:
@@ -261,7 +261,7 @@ def test_a_policy_that_does_not_allow_the_form(crowd: Crowd, bucket: str, policy
     if isinstance(policy, dict) and policy.get("conditions"):
         policy["conditions"] += [["starts-with", f"${name}", ""] for name in ours]
         if {"bucket": None} in policy["conditions"]:
-            policy["conditions"].remove({"bucket": None})  # the one that names no bucket
+            policy["conditions"].remove({"bucket": None})  # this case tests a policy that names no bucket
         else:
             policy["conditions"].append(["starts-with", "$bucket", ""])
         text = json.dumps(policy).encode()
@@ -272,7 +272,7 @@ def test_a_policy_that_does_not_allow_the_form(crowd: Crowd, bucket: str, policy
 
 @own_server_only
 def test_what_a_policy_allows(crowd: Crowd, bucket: str) -> None:
-    """Names in any case, lengths as texts, and fields that need no condition."""
+    """A policy accepts names in any case and lengths given as strings, and some fields need no condition."""
     conditions = [["starts-with", "$KEY", "user/"], ["content-length-range", "8", 8]]
     named = ("x-amz-algorithm", "x-amz-credential", "x-amz-date", "bucket")
     conditions += [["starts-with", f"${name}", ""] for name in named]
@@ -295,7 +295,7 @@ def test_a_condition_on_the_type_is_about_each_of_a_list(crowd: Crowd, bucket: s
         assert send(crowd.server, bucket, form(fields)).status == status, types
 
 
-# -- forms that are none -----------------------------------------------------------------------------------------
+# -- malformed forms ---------------------------------------------------------------------------------------------
 
 
 def test_broken_forms_change_nothing(crowd: Crowd, bucket: str) -> None:
@@ -332,6 +332,6 @@ def test_a_field_cannot_smuggle_a_header(crowd: Crowd, bucket: str) -> None:
 def test_who_and_what_are_in_the_log(crowd: Crowd, bucket: str) -> None:
     send(crowd.server, bucket, form(signed(crowd, bucket, {}, [], key="logged")))
     expected = f"operation=PostObject bucket={bucket} key=logged status=204"
-    # The line is written after the answer.
+    # The line is logged after the response is sent.
     lines = wait_until(lambda: [line for line in crowd.server.log().splitlines() if expected in line], expected)
     assert "principal=alice" in lines[0]

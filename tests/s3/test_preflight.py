@@ -1,4 +1,4 @@
-"""OPTIONS, the question that browsers ask before a request of another origin: what a bucket's CORS rules answer."""
+"""Tests CORS preflight requests: how a bucket's rules determine the response to OPTIONS."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ Configure = Callable[..., str]
 
 @pytest.fixture
 def configure(s3: Any, bucket: str) -> Configure:
-    """Give the bucket rules, and return its name."""
+    """A function that sets the bucket's CORS rules and returns the bucket's name."""
 
     def put(*rules: dict[str, Any]) -> str:
         s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": list(rules)})
@@ -56,13 +56,13 @@ def ask(server: RunningServer, target: str, headers: dict[str, str]) -> raw.Repl
 
 
 def cors_headers(reply: raw.Reply) -> dict[str, str]:
-    """By name, without "access-control-"."""
+    """Return the CORS headers of a response, with "access-control-" removed from their names."""
     beginning = "access-control-"
     return {name[len(beginning) :]: value for name, value in reply.headers.items() if name.startswith(beginning)}
 
 
 def refused(reply: raw.Reply, status: int, code: str) -> str:
-    """The message of a refusal, which has no Access-Control header."""
+    """Check that the response is the given error and has no Access-Control header. Return its message."""
     assert (reply.status, reply.code, cors_headers(reply)) == (status, code, {})
     return reply.text("Message")
 
@@ -211,7 +211,7 @@ def test_the_first_rule_that_allows_everything_counts(server: RunningServer, con
 
 
 def test_a_changed_rule_counts_for_the_next_question(server: RunningServer, s3: Any, configure: Configure) -> None:
-    """By every worker, whatever it remembers of the bucket."""
+    """Every worker must apply the change, even if it has cached the bucket."""
     bucket = configure(rule())
     for _ in range(5):
         assert [ask(server, f"/{bucket}/k", asked("GET")).status for _ in range(4)] == [200] * 4
@@ -232,5 +232,5 @@ def test_a_virtual_host_and_a_presigned_url_are_asked_about_too(start_server: St
     for target, host in (("/k", "pages.s3.test"), ("/", "pages.s3.test"), (presigned, "s3.test")):
         for method, status in (("PUT", 200), ("GET", 403)):
             assert ask(server, target, asked(method) | {"Host": host}).status == status, (target, method)
-    # A line is written behind its answer.
+    # A line is logged after its response is sent.
     assert eventually(lambda: server.log().count("operation=Preflight bucket=pages") == 6)

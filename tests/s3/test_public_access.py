@@ -1,4 +1,4 @@
-"""The public access block and the policy status, as the owner, another user and anonymous callers meet them."""
+"""Tests the public access block and the policy status, for the owner, another user and anonymous callers."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ PUBLIC = ("public-read", "public-read-write", "authenticated-read")
 
 @pytest.fixture
 def bucket(crowd: Crowd) -> str:
-    """Alice's, with her object "k" and nobody else let in."""
+    """A private bucket of alice's that contains her object "k"."""
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name)
     crowd.alice.s3.put_object(Bucket=name, Key="k", Body=b"hers")
@@ -31,7 +31,7 @@ def bucket(crowd: Crowd) -> str:
 
 
 def block(crowd: Crowd, bucket: str, *names: str) -> None:
-    """Switch on these, and all others off."""
+    """Turn the named settings of the public access block on, and all others off."""
     crowd.alice.s3.put_public_access_block(
         Bucket=bucket, PublicAccessBlockConfiguration={name: name in names for name in SWITCHES}
     )
@@ -112,7 +112,7 @@ def test_blocked_acls_are_refused_wherever_they_can_be_given(crowd: Crowd, bucke
     s3.delete_object(Bucket=bucket, Key="new")
     reply = crowd.request("PUT", f"/{bucket}/new", headers={"x-amz-acl": "public-read"}, by=crowd.alice)
     assert "BlockPublicAcls" in reply.text("Message")
-    # A bucket that is created again keeps its block, and the request fails for its ACL.
+    # Recreating the bucket keeps its public access block, so the request fails because of its ACL.
     assert refusal(s3.create_bucket, Bucket=bucket, ACL="public-read")[0] == 409
     assert refusal(s3.head_object, Bucket=bucket, Key="new")[0] == 404
     assert grantees(s3.get_bucket_acl(Bucket=bucket)) == ["a user"]
@@ -127,7 +127,7 @@ def test_blocked_acls_are_refused_in_documents_and_forms(crowd: Crowd, bucket: s
     policy = {key: s3.get_bucket_acl(Bucket=bucket)[key] for key in ("Owner", "Grants")}
     block(crowd, bucket, "BlockPublicAcls")
     assert refusal(s3.put_bucket_acl, Bucket=bucket, AccessControlPolicy=policy) == REFUSED
-    assert grantees(s3.get_bucket_acl(Bucket=bucket))[:2] == ["AllUsers", "AllUsers"]  # what is there stays
+    assert grantees(s3.get_bucket_acl(Bucket=bucket))[:2] == ["AllUsers", "AllUsers"]  # existing grants remain
     assert post_form(crowd, bucket, key="posted", acl="public-read").status == 403
     assert post_form(crowd, bucket, key="posted", acl="private").status == 204
 
@@ -149,21 +149,21 @@ def test_ignored_acls_give_nothing_until_the_block_is_gone(crowd: Crowd, bucket:
     s3.put_object(Bucket=bucket, Key="bobs", Body=b"for bob", GrantRead=f"id={crowd.bob.id},{ALL_USERS}")
 
     def reads() -> list[int]:
-        """By bob and by a stranger: the object for users, the one for him and all, and the listing."""
+        """Return the statuses of reading both objects and listing the bucket, first as bob and then anonymously."""
         return [
             crowd.request("GET", f"/{bucket}{path}", by=person).status
             for person in (crowd.bob, None)
             for path in ("/open", "/bobs", "")
         ]
 
-    for _ in range(3):  # the answers come from memory in the end
+    for _ in range(3):  # the last responses come from the cache
         assert reads() == [200, 200, 200, 403, 200, 200]
     assert is_public(crowd, bucket)
     block(crowd, bucket, "IgnorePublicAcls")
     for _ in range(3):
         assert reads() == [403, 200, 403, 403, 403, 403]
     assert not is_public(crowd, bucket)
-    # What is shown is what applies.
+    # The ACL that is returned is the one in effect.
     assert grantees(s3.get_bucket_acl(Bucket=bucket)) == grantees(s3.get_object_acl(Bucket=bucket, Key="open"))
     assert grantees(s3.get_object_acl(Bucket=bucket, Key="open")) == ["a user"]
     s3.put_object(Bucket=bucket, Key="open", Body=b"for all", ACL="authenticated-read")
@@ -195,7 +195,7 @@ def test_a_blocked_policy_is_refused_and_the_old_one_stays(crowd: Crowd, bucket:
 
 
 def test_a_restricted_bucket_with_a_public_policy_is_the_owners_alone(crowd: Crowd, bucket: str) -> None:
-    """Those whom the policy or an ACL names are shut out too. Source: the example in AWS's user guide."""
+    """Even users named in the policy or in an ACL are denied. Source: the example in AWS's user guide."""
     alice, bob = crowd.alice.s3, crowd.bob.s3
     reads, bobs = ["s3:GetObject", "s3:DeleteObject"], {"AWS": crowd.bob.id}
     lists = statement(bucket, "s3:ListBucket", where="", Principal=bobs)
@@ -225,7 +225,7 @@ def test_a_restricted_bucket_with_a_public_policy_is_the_owners_alone(crowd: Cro
     assert is_public(crowd, bucket)
     assert alice.get_object(Bucket=bucket, Key="k")["Body"].read() == b"hers"
     assert alice.list_objects_v2(Bucket=bucket)["KeyCount"] == 2
-    # Without the public statement, the others count again.
+    # Without the public statement, the other statements apply again.
     put(crowd.alice, bucket, statement(bucket, reads, Principal=bobs), lists)
     assert tries() == [200] * 5
 

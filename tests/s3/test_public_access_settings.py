@@ -1,4 +1,4 @@
-"""Small settings of buckets: who pays for requests, transfer acceleration, and policies that test a bucket's tags."""
+"""Tests minor bucket settings: Requester Pays, transfer acceleration, and policy conditions on bucket tags."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PAYS = {"RequestPayer": "requester"}
 
 @pytest.fixture
 def bucket(crowd: Crowd) -> str:
-    """Alice's, with her object "k", which everybody may read, list and replace."""
+    """A bucket of alice's that contains her object "k". Everybody may read, list and replace that object."""
     name = fresh_name()
     crowd.alice.s3.create_bucket(Bucket=name, ACL="public-read-write")
     crowd.alice.s3.put_object(Bucket=name, Key="k", Body=b"hers", ACL="public-read")
@@ -38,7 +38,7 @@ def tag(crowd: Crowd, bucket: str, **tags: str) -> None:
 
 
 def deletes(crowd: Crowd, bucket: str) -> int:
-    """The status of a request by bob to delete several objects; 403 also if its answer refuses one of them."""
+    """Send DeleteObjects as bob and return its status, or 403 if the response reports an error for any key."""
     try:
         answer = crowd.bob.s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": "a"}, {"Key": "b"}]})
     except ClientError as error:
@@ -47,14 +47,14 @@ def deletes(crowd: Crowd, bucket: str) -> int:
 
 
 def post_form(crowd: Crowd, bucket: str, **fields: str) -> raw.Reply:
-    """The answer to an upload by a browser's form, signed if its fields are."""
+    """Upload with a browser form and return the response. The form is signed only if `fields` has a signature."""
     parts = [f'--x\r\nContent-Disposition: form-data; name="{name}"\r\n\r\n{value}' for name, value in fields.items()]
     parts.append('--x\r\nContent-Disposition: form-data; name="file"; filename="f"\r\n\r\nbytes\r\n--x--\r\n')
     headers = {"content-type": "multipart/form-data; boundary=x"}
     return crowd.request("POST", f"/{bucket}", "\r\n".join(parts).encode(), headers=headers)
 
 
-# -- requesters that pay -----------------------------------------------------------------------------------------
+# -- Requester Pays ----------------------------------------------------------------------------------------------
 
 
 def test_who_pays_is_kept_until_it_is_changed(crowd: Crowd, bucket: str) -> None:
@@ -82,7 +82,7 @@ def test_others_than_the_owner_must_agree_to_pay(crowd: Crowd, bucket: str) -> N
         (bob.copy_object, source),
         (bob.delete_objects, {"Bucket": bucket, "Delete": {"Objects": [{"Key": "his"}]}}),
     ]
-    for _ in range(3):  # from memory in the end
+    for _ in range(3):  # the last responses come from the cache
         assert crowd.request("GET", f"/{bucket}/k").body == b"hers"
         assert crowd.request("GET", f"/{bucket}/k", by=crowd.bob).body == b"hers"
     charge(crowd, bucket, "Requester")
@@ -94,7 +94,7 @@ def test_others_than_the_owner_must_agree_to_pay(crowd: Crowd, bucket: str) -> N
         assert (own.body, "x-amz-request-charged" in own.headers) == (b"hers", False)
         reply = crowd.request("GET", f"/{bucket}/k", by=crowd.bob)
         assert (reply.code, "x-amz-request-payer" in reply.text("Message")) == ("AccessDenied", True)
-        # Nobody can charge a stranger.
+        # An anonymous caller cannot be charged.
         assert crowd.request("GET", f"/{bucket}/k", headers={"x-amz-request-payer": "requester"}).status == 403
     assert crowd.request("GET", f"/{bucket}/k", headers={"x-amz-request-payer": "owner"}, by=crowd.bob).status == 403
     assert post_form(crowd, bucket, key="form").status == 403
@@ -163,7 +163,7 @@ def test_a_policy_can_test_the_buckets_tags_while_that_is_enabled(crowd: Crowd, 
     )
 
     def tries() -> list[int]:
-        """Read, list, copy from there, and delete several at once: each finds the tags in its own way."""
+        """Try a read, a listing, a copy from the bucket and DeleteObjects. Each looks up the tags differently."""
         copy = {"x-amz-copy-source": f"/{bucket}/k"}
         return [
             crowd.request("GET", f"/{bucket}/k", by=crowd.bob).status,

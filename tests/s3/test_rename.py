@@ -1,4 +1,4 @@
-"""RenameObject over HTTP, with boto3."""
+"""Tests RenameObject over HTTP, with boto3."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.any_storage
 FAILED = (412, "PreconditionFailed")
 DENIED = (403, "AccessDenied")
 ABSENT = (404, "NoSuchKey")
-SMALL, LARGE = b"small", b"l" * 400_000  # in the row, and in a blob
+SMALL, LARGE = b"small", b"l" * 400_000  # stored inline, and in a blob
 PART_BYTES = 5 << 20
 
 

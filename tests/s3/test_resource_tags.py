@@ -1,4 +1,4 @@
-"""The tags of buckets through S3 Control, with boto3's client of it."""
+"""Tests bucket tags through the S3 Control API, with boto3's client for it."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def of(bucket: str) -> dict[str, str]:
 
 @pytest.fixture(autouse=True)
 def _resolver(monkeypatch: pytest.MonkeyPatch) -> None:
-    """AWS's clients put the account before the host name. Resolve that name as an entry in /etc/hosts would."""
+    """Resolve the host name that AWS's clients prefix with the account id, as an entry in /etc/hosts would."""
     resolve = socket.getaddrinfo
 
     def resolve_account(host: Any, *arguments: Any, **options: Any) -> Any:
@@ -157,7 +157,8 @@ def test_a_bucket_may_have_the_name_of_the_interface_or_of_the_account(
     assert client.list_tags_for_resource(**of("tagged"))["Tags"] == TAGS
     client.untag_resource(**of("tagged"), TagKeys=["a b"])
     assert s3.get_object(Bucket="v20180820", Key=key)["Body"].read() == b"by path"
-    # The account's id counts only if it was signed. Otherwise a URL for reading could be turned into another request.
+    # The account id header counts only if it is signed. Otherwise a presigned URL could be turned into a different
+    # request.
     url = s3.generate_presigned_url("delete_object", {"Bucket": "v20180820", "Key": key}).partition(str(server.port))[2]
     reply = raw.request(server, "DELETE", url, headers={"x-amz-account-id": ACCOUNT}, is_anonymous=True)
     assert reply.status in (400, 403)

@@ -1,4 +1,4 @@
-"""`server.cors_origins`: pages that may use whatever has no CORS rules of its own, as at MinIO."""
+"""Tests `server.cors_origins`. As in MinIO, these origins may access anything that has no CORS rules of its own."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.servers import RunningServer
 pytestmark = pytest.mark.any_storage
 
 STRANGER = "https://stranger.example.org"
-TIMES = 6  # the first answers are made, later ones may come from memory
+TIMES = 6  # the first responses are computed, and later ones may come from the cache
 
 
 @pytest.fixture(scope="module")
@@ -37,7 +37,7 @@ def s3(server: RunningServer) -> Any:
 
 @pytest.fixture
 def bucket(s3: Any) -> str:
-    """With the public object "k"."""
+    """A bucket that contains the public object "k"."""
     name = fresh_name()
     s3.create_bucket(Bucket=name)
     s3.put_object(Bucket=name, Key="k", Body=b"bytes", ACL="public-read")

@@ -1,4 +1,4 @@
-"""Storage classes with back ends of their own: written there, moved there by rules, and brought back."""
+"""Tests storage classes that have their own backends: direct writes, lifecycle transitions and restores."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def bucket(s3: Any, cold: Path) -> Iterator[str]:
 
 
 def stored(folder: Path) -> int:
-    """The bytes of all blobs there."""
+    """Return the total size of the blobs in a directory."""
     return sum(blobs(folder / "objects"))
 
 
@@ -131,7 +131,7 @@ def test_rules_move_objects_and_restore_brings_them_back(s3: Any, bucket: str, c
     assert classes() == moved
     assert s3.get_object(Bucket=bucket, Key="old/parts")["Body"].read() == data
     s3.restore_object(Bucket=bucket, Key="old/parts", RestoreRequest={"Days": 1})
-    # The restored copy's day is over.
+    # The restored copy expires after its one day.
     assert eventually(lambda: "Restore" not in s3.head_object(Bucket=bucket, Key="old/parts"), WAIT_MAX_S)
     assert stored(cold) == in_cold
     assert s3.get_object(Bucket=bucket, Key="old/parts")["Body"].read() == data

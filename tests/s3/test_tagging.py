@@ -1,4 +1,4 @@
-"""Tags of buckets and objects over HTTP."""
+"""Tests bucket and object tags over HTTP."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""What AWS can and this server cannot be told yet: probed safely, refused by name, and nothing is touched."""
+"""Tests AWS features that this server does not support: reads are safe, and changes are rejected by name.
+
+Neither kind of request may modify anything.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +21,14 @@ from tests.s3.naming import fresh_name, refusal
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
-# AWS's operations without a rule of ours, and why.
+# NOT_FOR_US lists the AWS operations that have no route here, each with the reason.
 pytestmark = pytest.mark.any_storage
 
 NOT_FOR_US = {
     "CreateSession": "of directory buckets only",
     "ListDirectoryBuckets": "at the same place as ListBuckets, on another endpoint",
     "WriteGetObjectResponse": "of an Object Lambda endpoint only",
-    # One rule answers with and without an id or name.
+    # One route handles requests with and without an id or name.
     "ListBucketAnalyticsConfigurations": "GetBucketAnalyticsConfiguration",
     "ListBucketIntelligentTieringConfigurations": "GetBucketIntelligentTieringConfiguration",
     "ListBucketInventoryConfigurations": "GetBucketInventoryConfiguration",
@@ -48,7 +51,7 @@ def model() -> dict[str, Any]:
 
 
 def place(operation: dict[str, Any]) -> tuple[str, Level, str]:
-    """(method, level, sub-resource) of one of the model's operations."""
+    """Return the method, level and sub-resource of an operation in the service model."""
     path, _, query = operation["http"]["requestUri"].partition("?")
     level = Level.OBJECT if "{Key+}" in path else Level.BUCKET if "{Bucket}" in path else Level.SERVICE
     name = query.partition("&")[0]
@@ -63,7 +66,7 @@ def parameters(operation: dict[str, Any], shapes: dict[str, Any]) -> set[str]:
 
 
 def test_every_operation_of_aws_has_its_rule() -> None:
-    """Of its method, level and sub-resource, with the parameters of the model."""
+    """The route must match the operation's method, level and sub-resource, and have the model's parameters."""
     wrong = []
     document = model()
     for name, operation in document["operations"].items():
@@ -151,7 +154,7 @@ def test_defaults_that_say_something(server: RunningServer, bucket: str) -> None
 
 
 def operations(*methods: str) -> list[Any]:
-    """The rules of blueprint "unconfigured" as pytest parameters."""
+    """Return the routes of the blueprint "unconfigured" as pytest parameters."""
     unconfigured = next(blueprint for blueprint in BLUEPRINTS if blueprint.name == "unconfigured")
     return [pytest.param(rule, id=rule.operation) for rule in unconfigured.rules if rule.method in methods]
 
@@ -186,7 +189,7 @@ def test_only_an_empty_notification_configuration_is_accepted(s3: Any, bucket: s
 
 
 def test_a_refused_change_does_not_wait_for_its_body(server: RunningServer, bucket: str) -> None:
-    """The head announces a gigabyte that never comes; the answer does."""
+    """The headers announce a gigabyte that is never sent, and the response must arrive anyway."""
     target = f"/{bucket}?replication"
     headers = raw.signed(server, "PUT", target, {"x-amz-content-sha256": "UNSIGNED-PAYLOAD"})
     lines = [f"PUT {target} HTTP/1.1", f"Host: {server.host}:{server.port}", "Content-Length: 1073741824"]
@@ -207,7 +210,7 @@ def test_deleting_what_is_absent_is_no_error(server: RunningServer, s3: Any, buc
 @pytest.mark.parametrize("rule", operations("GET", "PUT", "POST", "DELETE"))
 def test_strangers_learn_and_change_nothing(crowd: Crowd, rule: Rule) -> None:
     name = fresh_name()
-    # POST on a bucket is an upload: whoever may write may ask for it.
+    # POST on a bucket is an upload, so any caller with write permission may send it.
     crowd.alice.s3.create_bucket(
         Bucket=name, **({} if rule.operation == "PostObject" else {"ACL": "public-read-write"})
     )
@@ -249,7 +252,7 @@ NOWHERE = [
 
 
 def test_a_known_subresource_never_runs_the_base_operation(server: RunningServer, s3: Any, bucket: str) -> None:
-    """All of them on one bucket and object: what AWS has no operation for is 405, and both are as they were."""
+    """Each method and sub-resource for which AWS has no operation gets 405, and changes neither bucket nor object."""
     s3.put_object(Bucket=bucket, Key="k", Body=b"kept", Tagging="a=b")
     before = s3.head_object(Bucket=bucket, Key="k")
     for method, level, name in NOWHERE:

@@ -1,4 +1,4 @@
-"""Requests of generic signers, which sign the hash of their body but do not send it in x-amz-content-sha256."""
+"""Tests requests from generic signers, which sign the body's hash but do not send it in x-amz-content-sha256."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ NAME = "unhashed"
 
 @pytest.fixture(scope="module", params=["true", "false"])
 def place(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    """A server with and without the short way, and a bucket on it."""
+    """A server with one bucket, once with the fast path and once without it."""
     server = RunningServer(tmp_path_factory.mktemp("unhashed") / "data", ("--server.short_way", request.param))
     try:
         server.start().client().create_bucket(Bucket=NAME)
@@ -38,7 +38,7 @@ def place(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 
 
 def signed(place: RunningServer, method: str, target: str, body: bytes, **keys: str) -> dict[str, str]:
-    """The headers that botocore makes for services that do not need the hash in a header."""
+    """Return the headers that botocore creates for services that do not require the hash in a header."""
     request = AWSRequest(method, f"http://{place.host}:{place.port}{target}", data=body)
     names = {"access_key": place.access_key, "secret_key": place.secret_key, **keys}
     SigV4Auth(Credentials(**names), "s3", "us-east-1").add_auth(request)
@@ -51,7 +51,7 @@ def ask(place: RunningServer, method: str, target: str, body: bytes = b"", sent:
     connection = http.client.HTTPConnection(place.host, place.port, timeout=PATIENCE_S)
     try:
         headers = signed(place, method, target, body, **keys)
-        with suppress(BrokenPipeError, ConnectionResetError):  # a refusal may come before the body's end
+        with suppress(BrokenPipeError, ConnectionResetError):  # the server may reject the request before the body ends
             connection.request(method, target, body if sent is None else sent, headers)
         answer = connection.getresponse()
         return Reply(answer.status, {name.lower(): value for name, value in answer.getheaders()}, answer.read())
@@ -136,7 +136,7 @@ class Clock:
 
 
 class Sender:
-    """A body that comes piece by piece, each after a number of seconds."""
+    """A request body that arrives in chunks, each after a given number of seconds."""
 
     is_chunked = True
     length = None

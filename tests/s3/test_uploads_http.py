@@ -1,4 +1,4 @@
-"""Multipart uploads over HTTP: repeated and mistaken Completes, foreign hands, and words that must not be passed over."""
+"""Tests multipart uploads over HTTP: repeated or invalid completions, other users, and input that must not be ignored."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def complete(
 
 
 def raw_upload(crowd: Crowd, by: Person | None, bucket: str) -> str:
-    """An upload that names no checksum algorithm; boto3 would name one by itself."""
+    """Start an upload without a checksum algorithm. boto3 would add one automatically."""
     return crowd.request("POST", f"/{bucket}/key?uploads", by=by).text("UploadId")
 
 
@@ -124,7 +124,7 @@ def test_upload_pages_continue_after_uploads_that_were_aborted(crowd: Crowd, buc
     s3 = crowd.alice.s3
     for _ in range(5):
         s3.create_multipart_upload(Bucket=bucket, Key="key")
-    ids = [each["UploadId"] for each in s3.list_multipart_uploads(Bucket=bucket)["Uploads"]]  # in their order
+    ids = [each["UploadId"] for each in s3.list_multipart_uploads(Bucket=bucket)["Uploads"]]  # in listing order
     first = s3.list_multipart_uploads(Bucket=bucket, MaxUploads=2)
     for upload in first["Uploads"]:
         s3.abort_multipart_upload(Bucket=bucket, Key="key", UploadId=upload["UploadId"])

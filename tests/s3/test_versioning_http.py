@@ -1,4 +1,4 @@
-"""The versioning configuration of a bucket over HTTP. What it does to objects is tested with them."""
+"""Tests a bucket's versioning configuration over HTTP. The object tests cover its effect on objects."""
 
 from __future__ import annotations
 

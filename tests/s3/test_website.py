@@ -1,4 +1,4 @@
-"""Buckets as websites: what a browser gets, on the S3 port by a host below the domain and on the websites' own port."""
+"""Tests static websites, both on the website port and on the S3 port with a host name under the website domain."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S
 
 DOMAIN = "web.test"
-LARGE = bytes(range(256)) * 4096 * 3  # a file of its own, not a row
+LARGE = bytes(range(256)) * 4096 * 3  # large enough to be stored as a file, not inline
 PAGES: dict[str, tuple[bytes, str]] = {
     "index.html": (b"<h1>home</h1>", "text/html"),
     "error.html": (b"<h1>lost</h1>", "text/html"),
@@ -196,7 +196,7 @@ def test_a_site_shows_only_what_everybody_may_read(sites: Sites) -> None:
     assert sites.get(name).status == 200
     secret = sites.get(name, "/docs/index.html")
     assert (secret.status, secret.headers["content-type"]) == (403, "text/html; charset=utf-8")
-    assert sites.get(name, "/docs").status == 403  # a redirect would tell that there is an index
+    assert sites.get(name, "/docs").status == 403  # a redirect would reveal that an index document exists
     sites.s3.delete_bucket_policy(Bucket=name)
     assert sites.get(name).status == 403
     sites.s3.put_object_acl(Bucket=name, Key="index.html", ACL="public-read")

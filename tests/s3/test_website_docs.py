@@ -1,4 +1,4 @@
-"""The commands of docs/websites.md, run by the AWS CLI."""
+"""Runs the commands in docs/websites.md with the AWS CLI."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Visits of a website in the access log of its bucket, by AWS's names."""
+"""Tests that website requests appear in the bucket's access log, under AWS's operation names."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What clients put into requests and look for in answers, beside what an operation is about."""
+"""Tests protocol details that clients send or expect in addition to an operation's own parameters."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ COPIED = {
 def test_a_presigned_upload_may_have_its_headers_in_the_query_too(
     server: RunningServer, s3: Any, bucket: str, name: str
 ) -> None:
-    """The AWS SDK for JavaScript v2 signs so. What is stored is what was sent as a header, as at AWS."""
+    """The AWS SDK for JavaScript v2 signs this way. As at AWS, the server stores the values sent as headers."""
     target = f"/{bucket}/k?{name}={quote(COPIED[name], safe='')}"
     for headers in ([], [(name, COPIED[name])]):
         answer = ask(server, Draft("PUT", target, headers, b"hi"), presign)
@@ -61,7 +61,7 @@ def test_headers_in_the_query_are_unknown_parameters_of_other_requests(server: R
 
 
 def test_a_refusal_names_the_region_of_an_existing_bucket_to_everybody(crowd: Crowd) -> None:
-    """Clients that are set to another region find the right one by it, on HEAD too, which has no document."""
+    """A client configured for another region finds the right one in this header, even for HEAD, which has no body."""
     crowd.root.s3.create_bucket(Bucket="region")
     stranger = Keys(crowd.server.access_key, "another secret")
     root = Keys(*crowd.root.keys)
@@ -94,7 +94,7 @@ def test_a_client_of_another_region_finds_the_right_one(server: RunningServer, s
 
 @pytest.mark.full
 def test_the_region_told_is_the_one_that_is_accepted(start_server: StartServer) -> None:
-    """A bucket keeps the region that it was made in; the server may have been given another since."""
+    """A bucket keeps the region in which it was created, but the server's region may have changed since then."""
     server = start_server("--server.region", "eu-north-1")
     client = boto_client(server.endpoint, server.access_key, server.secret_key, region="eu-north-1")
     client.create_bucket(Bucket="moved", CreateBucketConfiguration={"LocationConstraint": "eu-north-1"})
@@ -105,14 +105,14 @@ def test_the_region_told_is_the_one_that_is_accepted(start_server: StartServer) 
     assert client.list_objects_v2(Bucket="moved")["KeyCount"] == 0
 
 
-# -- Refusals without a document, and of methods
+# -- Errors without a body, and disallowed methods
 
 
 @pytest.mark.parametrize(("target", "status"), [("/absent-bucket", 404), ("/{}/absent", 404), ("/{}/k?acl", 405)])
 def test_head_claims_no_length_of_a_document_that_it_does_not_have(
     server: RunningServer, bucket: str, target: str, status: int
 ) -> None:
-    """RFC 9110, section 8.6: the length would be that of GET's answer. The connection stays."""
+    """Content-Length would have to be that of the GET response (RFC 9110, section 8.6). The connection stays open."""
     signed = sign(Draft("HEAD", target.format(bucket)), Keys(server.access_key, server.secret_key))
     wire = Wire(server.port)
     try:
@@ -139,7 +139,7 @@ def test_head_claims_no_length_of_a_document_that_it_does_not_have(
 def test_a_refused_method_comes_with_those_that_are_allowed(
     server: RunningServer, bucket: str, method: str, target: str, allowed: str
 ) -> None:
-    """RFC 9110, section 15.5.6."""
+    """Source: RFC 9110, section 15.5.6."""
     answer = ask(server, Draft(method, target.format(bucket)))
     assert (answer.status, answer.header("allow")) == (405, allowed)
 
@@ -157,8 +157,9 @@ def test_a_refused_method_comes_with_those_that_are_allowed(
     ],
 )
 def test_metadata_come_back_in_ascii(server: RunningServer, bucket: str, sent: bytes, text: str) -> None:
-    """RFC 2047. Clients written in Rust refuse an object whose headers are not ASCII. Source: "Working with object
-    metadata", AWS S3 user guide.
+    """Non-ASCII metadata is encoded as in RFC 2047, because clients written in Rust reject non-ASCII headers.
+
+    Source: "Working with object metadata", AWS S3 user guide.
     """
     value = sent.decode("latin-1")
     assert ask(server, Draft("PUT", f"/{bucket}/k", [("x-amz-meta-note", value)], b"x")).status == 200
@@ -170,7 +171,7 @@ def test_metadata_come_back_in_ascii(server: RunningServer, bucket: str, sent: b
 
 
 def test_an_empty_region_is_accepted_where_any_is(shared_server: StartServer) -> None:
-    """Apache Libcloud's driver for MinIO signs for none."""
+    """Apache Libcloud's MinIO driver signs with an empty region."""
     server, target = shared_server("--server.region", ""), f"/{fresh_name()}"
     keys = Keys(server.access_key, server.secret_key)
     drafts = [Draft("PUT", target, region=""), Draft("GET", target, region="")]

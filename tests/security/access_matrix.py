@@ -1,7 +1,8 @@
-"""S-09 by AWS's documentation, as a function of a server: each route × four callers × four means.
+"""S-09: Checks a server against AWS's documentation, for each route × four callers × four means of access.
 
-What a caller may do follows from tests/security/documented_actions.py, never from the server's own rules. Buckets are
-alice's. Objects and uploads are hers or bob's, because a bucket's policy gives nothing of objects that others own.
+The expected results come from tests/security/documented_actions.py, never from the server's own rules. alice owns the
+buckets. Objects and uploads belong to her or to bob, because a bucket policy grants no access to objects that other
+accounts own.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from tests.server.wire import Answer
 from tests.support.exchange import exchange
 from tests.support.signing import Draft
 
-# The owner is the last, because she may delete the policy.
+# The owner comes last, because she may delete the policy.
 CALLERS = {
     BOB: "bob, whose object or upload it may be",
     ROOT: "another user",
@@ -61,7 +62,7 @@ class Means(StrEnum):
 
 @dataclass(frozen=True)
 class Route:
-    """A rule of the router, with the key that it is asked about, and whether a version is named."""
+    """A route of the router, with the key to request and whether the request names a version."""
 
     rule: Rule
     key: str = HERS
@@ -79,8 +80,8 @@ class Route:
 
 
 def routes() -> Iterator[Route]:
-    """Raises: KeyError, for a rule whose operation is not documented."""
-    # An aborted upload is of no use to the others.
+    """Yield every route to test. Raises: KeyError, for a route whose operation is not documented."""
+    # AbortMultipartUpload comes last, because the other routes need the upload.
     for rule in sorted(RULES, key=lambda rule: rule.operation == "AbortMultipartUpload"):
         about_object = rule.operation in ON_OBJECT or rule.copies
         for key in (HERS, HIS) if about_object else (ABSENT,) if rule.operation in ON_KEY else (HERS,):
@@ -89,7 +90,7 @@ def routes() -> Iterator[Route]:
                 yield Route(rule, key, names_version=True)
 
 
-# -- What is documented ------------------------------------------------------------------------------------------
+# -- Documented behaviour ----------------------------------------------------------------------------------------
 
 
 def expected(route: Route, caller: str, means: Means) -> str:
@@ -98,14 +99,14 @@ def expected(route: Route, caller: str, means: Means) -> str:
     if caller == ANYBODY and route.rule.operation in SIGNED_ONLY:
         return REFUSED
     if means is Means.NOTHING and caller != ALICE and route.rule.operation == "DownloadListedObjects":
-        return REFUSED  # nobody is asked for a list who may neither list the bucket nor read anything by its policy
+        return REFUSED  # the caller may neither list the bucket nor read by policy, so the list of keys is not read
     return ALLOWED if all(_may(route, action, caller, means) for action in route.actions) else REFUSED
 
 
 def _may(route: Route, action: str, caller: str, means: Means) -> bool:
     operation = route.rule.operation
     if operation in ON_ACCOUNT:
-        return True  # no bucket's policy or ACL is about these
+        return True  # no bucket policy or ACL applies to these operations
     if means is Means.DENIAL:
         return caller == ALICE and action in OF_OWNERS_ACCOUNT
     if (operation in ON_OBJECT and action != "PutObject") or action == "GetObject":
@@ -113,18 +114,18 @@ def _may(route: Route, action: str, caller: str, means: Means) -> bool:
         by_acl = action in BY_OBJECT_ACL
     else:
         owner = ALICE
-        # An ACL gives nothing of uploads that others began.
+        # An ACL grants no access to uploads that other users started.
         by_acl = action in BY_BUCKET_ACL and (operation not in ON_UPLOAD or caller == BOB)
     if caller == owner or (caller == BOB and action in ("AbortMultipartUpload", "ListMultipartUploadParts")):
         return True
     return by_acl if means is Means.ACL else means is Means.POLICY and owner == ALICE
 
 
-# -- What the server does ----------------------------------------------------------------------------------------
+# -- Actual behaviour --------------------------------------------------------------------------------------------
 
 
 def check_access(world: World, means: Means) -> int:
-    """Ask everything on one connection, in order; return the number of cells."""
+    """Send all requests in order on one connection and check the results. Return the number of matrix cells."""
     place = _Place(world, means)
     cells: list[tuple[Route, str] | None] = []  # None: a change of the policy
     requests: list[tuple[str, bytes]] = []
@@ -150,14 +151,14 @@ def check_access(world: World, means: Means) -> int:
 
 
 def outcome(answer: Answer) -> str:
-    """Whoever may do it can still get an error: that nothing is configured, or that the request's body is no document."""
-    if answer.status == 403 or answer.code == "AccessDenied":  # DeleteObjects refuses key by key
+    """Classify a response. An allowed request can still fail because nothing is configured or its body is invalid."""
+    if answer.status == 403 or answer.code == "AccessDenied":  # DeleteObjects reports a denial for each key
         return REFUSED
     return ALLOWED if answer.status not in (405, 500) else str(answer.status)
 
 
 class _Place:
-    """alice's bucket, with an object of hers and one of bob's, and bob's uploads to both keys, one for each caller."""
+    """alice's bucket, with one object of hers and one of bob's. For each caller, bob has started uploads to both keys."""
 
     def __init__(self, world: World, means: Means) -> None:
         alice, bob = world.client(ALICE), world.client(BOB)
@@ -175,7 +176,7 @@ class _Place:
         self._denies = means is Means.DENIAL
 
     def policy(self, actions: Sequence[str]) -> Draft:
-        """PutBucketPolicy. A policy that denies some actions allows all others."""
+        """Return a PutBucketPolicy request. A policy that denies some actions allows all others."""
         statements = [statement(self._bucket, *actions, effect="Deny" if self._denies else "Allow")]
         statements += [statement(self._bucket, "*")] if self._denies else []
         return Draft("PUT", f"/{self._bucket}?policy", body=policy(*statements).encode())
@@ -186,7 +187,7 @@ class _Place:
 
 
 def request_of(route: Route, scene: Scene) -> Draft:
-    """Return a request of this route, which would do something if it were let in."""
+    """Return a request for this route that would have an effect if it were authorised."""
     draft = draft_of(route.rule, scene, UNSIGNED_PAYLOAD)
     match route.rule.operation:
         case "CompleteMultipartUpload":
@@ -198,7 +199,7 @@ def request_of(route: Route, scene: Scene) -> Draft:
         case "DownloadListedObjects":
             draft = draft.copy(body=json.dumps([route.key]).encode())
         case "PostObject":
-            # The field does not make the upload a form once more.
+            # The Content-Type field is the form's own media type, but the file must not be parsed as another form.
             body = form_of({"key": ABSENT, "Content-Type": FORM})
             draft = draft.copy(body=body, headers=[("Content-Type", FORM)])
     if route.names_version:

@@ -1,6 +1,6 @@
-"""S-09 for what is there now, as functions of a server: who may do what, by a table of its own and not the server's.
+"""S-09: Checks a server's ACL enforcement against a permission table that is independent of the server's code.
 
-Four callers, six kinds of bucket, four kinds of object, every operation of the router.
+The matrix covers four callers, six kinds of bucket, four kinds of object and every operation of the router.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from tests.support.signing import Draft, Keys, Signed, anonymous, sign
 ALICE, BOB, ROOT, ANYBODY = "alice", "bob", "root", "anonymous"
 CALLERS = (ALICE, BOB, ROOT, ANYBODY)
 
-# What a bucket's ACL or ownership gives to those who do not own it. The bucket is alice's.
+# The permissions that a bucket's ACL or ownership setting grants to users other than its owner, alice.
 BUCKETS: dict[str, dict[str, set[str]]] = {
     "private": {},
     "public-read": {BOB: {"READ"}, ROOT: {"READ"}, ANYBODY: {"READ"}},
@@ -33,7 +33,8 @@ BUCKETS: dict[str, dict[str, set[str]]] = {
     "granted to bob": {BOB: {"WRITE", "READ_ACP"}},
     "enforced": {},
 }
-# Object -> its owner, and what its ACL gives to others. Bucket owners have nothing of an object by themselves.
+# Object -> its owner, and the permissions that its ACL grants to others. Owning the bucket grants no access to an
+# object.
 OBJECTS: dict[str, tuple[str, dict[str, set[str]]]] = {
     "hers": (ALICE, {}),
     "his": (BOB, {}),
@@ -41,7 +42,8 @@ OBJECTS: dict[str, tuple[str, dict[str, set[str]]]] = {
     "open": (ALICE, {who: {"READ"} for who in (BOB, ROOT, ANYBODY)}),
 }
 
-# An operation that is in none of these is the bucket owner's alone: a new one, too, until it is put here.
+# Only the bucket owner may call an operation that is in none of these sets. That includes new operations until they are
+# added here.
 SIGNED_IN = {"ListBuckets", "CreateBucket"}
 BUCKET_PERMISSION = {
     **dict.fromkeys(
@@ -71,7 +73,7 @@ OF_INITIATOR = {"AbortMultipartUpload", "ListParts"}
 OF_WRITING_INITIATOR = {"UploadPart", "CompleteMultipartUpload"}
 NEVER_ANONYMOUS = {"CreateMultipartUpload", "CopyObject", "SelectObjectContent"}
 
-# In this order, behind all others: they take away what others look at.
+# These operations run last and in this order, because they remove things that other operations need.
 LAST = (
     "AbortMultipartUpload",
     "CopyObject",
@@ -112,7 +114,7 @@ def is_allowed(caller: str, bucket: str, key: str, operation: str) -> bool:
 
 @dataclass(frozen=True)
 class World:
-    """The server, and the keys of everybody."""
+    """The server and the keys of every user."""
 
     server: RunningServer
 
@@ -127,7 +129,7 @@ class World:
         return anonymous(draft) if caller == ANYBODY else sign(draft, self.keys(caller))
 
     def scene(self, kind: str, key: str, alice: Any, bob: Any) -> Scene:
-        """alice's bucket of this kind, with all objects and an upload that bob began."""
+        """Create a bucket of this kind for alice, with all objects and an upload that bob started."""
         bucket = f"access-{secrets.token_hex(8)}"
         alice.create_bucket(Bucket=bucket, ACL="public-read-write")
         for name, (owner, _) in OBJECTS.items():
@@ -147,7 +149,7 @@ class World:
 
 
 def check_table(world: World, caller: str, kind: str) -> None:
-    """Each rule is allowed or refused as the table has it."""
+    """Check that each route is allowed or denied as the table says."""
     alice, bob = world.client(ALICE), world.client(BOB)
     for key in OBJECTS:
         scene = world.scene(kind, key, alice, bob)
@@ -155,7 +157,7 @@ def check_table(world: World, caller: str, kind: str) -> None:
         if key != "hers":
             rules = [rule for rule in rules if rule.level is Level.OBJECT]
         requests = [(rule.method, world.signed(_draft(rule, scene), caller).wire()) for rule in rules]
-        # On one connection they are answered in order.
+        # Requests on one connection are processed in order.
         answers = exchange(scene.port, requests, lanes=1)
         for rule, answer in zip(rules, answers, strict=True):
             _check(
@@ -173,7 +175,7 @@ def check_refusals_change_nothing(world: World, caller: str, kind: str) -> None:
     drafts = [_draft(rule, scene) for rule in RULES if not is_allowed(caller, kind, "hers", rule.operation)]
     named = [rule for rule in RULES if rule.version_action and not is_allowed(caller, kind, "hers", rule.operation)]
     drafts += [_of_null_version(_draft(rule, scene)) for rule in named]
-    # Deleting a version is the bucket owner's, whoever may write.
+    # Only the bucket owner may delete a version, even if others may write.
     drafts.append(Draft("DELETE", f"/{scene.bucket}/hers?versionId=null"))
     requests = [(draft.method, world.signed(draft, caller).wire()) for draft in drafts]
     with leaves_no_files(world.server.data_dir):
@@ -184,7 +186,7 @@ def check_refusals_change_nothing(world: World, caller: str, kind: str) -> None:
 def _draft(rule: Rule, scene: Scene) -> Draft:
     draft = draft_of(rule, scene, UNSIGNED_PAYLOAD)
     if rule.operation == "CompleteMultipartUpload":
-        # Of no part that is there: who may complete gets InvalidPart.
+        # The part does not exist, so an authorised caller gets InvalidPart.
         return draft.copy(body=completion({9: "0" * 32}))
     return draft
 

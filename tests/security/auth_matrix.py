@@ -1,4 +1,4 @@
-"""S-01 as a function of a server: every route of the router, however the body travels, with each wrong signature."""
+"""S-01: Checks a server with every kind of bad signature, on every route and with every way to send the body."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ BODY = b"what must not be stored"
 CRC32_OF_BODY = "/MkRjw=="
 
 
-# Whatever a caller gets who was let in, it is none of these.
+# An authenticated caller never gets one of these error codes.
 REFUSALS = frozenset(
     refusal.code for refusal in (DENIED, MISMATCH, SKEWED, UNKNOWN, MALFORMED, PARAMETERS, CHUNKS_WITHOUT_SIGNATURE)
 ) - {"InvalidRequest"}
@@ -56,7 +56,7 @@ REFUSALS = frozenset(
 
 @dataclass(frozen=True)
 class Scene:
-    """A place to attack: a bucket with an object and an open upload, and keys that may do everything there."""
+    """The target of a test: a bucket with an object and an open upload, and keys with full access to it."""
 
     port: int
     keys: Keys
@@ -68,7 +68,7 @@ class Scene:
 
 @dataclass(frozen=True)
 class Mode:
-    """How a body travels. `payload_hash` None: the hash of the body."""
+    """A way to send a request body. If `payload_hash` is None, the body's real hash is used."""
 
     name: str
     payload_hash: str | None
@@ -102,7 +102,7 @@ class Case(NamedTuple):
 
 
 def draft_of(rule: Rule, scene: Scene, mode: Mode) -> Draft:
-    """A request that is the rule's, and would do something if it were let in."""
+    """Return a request for this route that would have an effect if it were accepted."""
     path = {Level.SERVICE: "/", Level.BUCKET: f"/{scene.bucket}", Level.OBJECT: f"/{scene.bucket}/{scene.key}"}
     parameters = []
     if rule.subresource == "uploadId":
@@ -146,7 +146,7 @@ def wrong_cases(scene: Scene, rules: Sequence[Rule] = RULES, flaws: Sequence[Fla
 
 
 def right_cases(scene: Scene, rules: Sequence[Rule] = RULES) -> Iterator[Case]:
-    """The same requests without a flaw: they show that it is the flaw that is refused."""
+    """Yield the same requests with valid signatures. They show that the flaw is what causes a rejection."""
     for rule in rules:
         for mode in MODES:
             for by in (sign, presign):
@@ -163,12 +163,12 @@ def _anonymous_case(rule: Rule, mode: Mode, scene: Scene) -> Case:
 
 
 def _explicit(draft: Draft, by: Sign) -> Draft:
-    """In a query a hash is said or there is none."""
+    """Set the payload hash explicitly for a presigned URL, which otherwise has none."""
     return draft.copy(payload_hash=draft.declared_hash) if by is presign else draft
 
 
 def check_wrong_is_denied(scene: Scene, rules: Sequence[Rule] = RULES, flaws: Sequence[Flaw] = FLAWS) -> int:
-    """Every case gets exactly the refusal it should; how many there were."""
+    """Check that every case is rejected with exactly the expected error, and return the number of cases."""
     cases = list(wrong_cases(scene, rules, flaws))
     answers = exchange(scene.port, [(case.method, case.wire) for case in cases])
     wrong = [_complaint(case, answer) for case, answer in zip(cases, answers, strict=True) if not _fits(case, answer)]
@@ -188,7 +188,7 @@ def check_right_is_let_in(scene: Scene, rules: Sequence[Rule] = RULES) -> None:
 
 
 def _fits(case: Case, answer: Answer) -> bool:
-    """An answer to HEAD has no document to say the code in."""
+    """Return whether the response has the expected error. A response to HEAD has no body, and so no error code."""
     is_code_right = case.method == "HEAD" or answer.code == case.expected.code
     return answer.status == case.expected.status and is_code_right
 

@@ -1,10 +1,13 @@
-"""Who may do what, as AWS documents it. This is the measure for the server, so it uses none of the server's decisions.
+"""A reference implementation of AWS's documented access rules. It is the test oracle, so it shares no server logic.
 
-Each question is answered from the policies' JSON anew, which is slow and short. What differs from AWS on purpose stands in
-specs/identities.md: limits also narrow what a bucket's policy allows, and a user is excepted by a NotPrincipal that names
-him alone.
-Source: "Policy evaluation logic" and "Cross-account policy evaluation logic", AWS IAM user guide; "How Amazon S3 authorizes
-a request", AWS S3 user guide.
+Each decision evaluates the policies' JSON from scratch, which is slow but keeps the code short. specs/identities.md
+lists the deliberate differences from AWS:
+
+ * Limits also narrow what a bucket policy allows.
+ * A NotPrincipal exempts a user even if it names only that user.
+
+Source: "Policy evaluation logic" and "Cross-account policy evaluation logic", AWS IAM user guide; "How Amazon S3
+authorizes a request", AWS S3 user guide.
 """
 
 from __future__ import annotations
@@ -19,7 +22,7 @@ from tests.unit.domain.policy.reference import Values, holds, is_like, listed
 Document = Mapping[str, Any]
 Documents = Sequence[Document]
 
-# Actions on objects that are there. All others are about the bucket, even those that name a key.
+# Actions on existing objects. All other actions apply to the bucket, even those that name a key.
 ABOUT_OBJECTS = frozenset(action for actions in ON_OBJECT.values() for action in actions.split()) - {
     action for actions in ON_KEY.values() for action in actions.split()
 } | {"GetObjectVersion", "GetObjectVersionAcl", "GetObjectVersionAttributes", "GetObjectVersionTagging",
@@ -28,11 +31,11 @@ ABOUT_OBJECTS = frozenset(action for actions in ON_OBJECT.values() for action in
 
 @dataclass(frozen=True)
 class Who:
-    """A caller. `account` is a canonical id, empty for anonymous callers.
+    """A caller. `account` is a canonical id, or empty for an anonymous caller.
 
-    `policies` None: an account's root user, who may do all that his account may. `limits` are a permissions boundary, a
-    session's policies or an access key's: each is a set of policies, and has to allow an action too. `is_federated`: he has
-    a part of the account's rights, under a name of his own.
+    If `policies` is None, the caller is an account's root user and has all of the account's permissions. `limits` are a
+    permissions boundary, session policies or an access key's policies. Each limit is a set of policies that must also
+    allow the action. A caller with `is_federated` has a subset of the account's permissions, under their own name.
     """
 
     account: str
@@ -55,7 +58,7 @@ class Who:
 
 @dataclass(frozen=True)
 class Place:
-    """A bucket. `acl` and an object's ACL are the accounts, or "*", to which they grant everything that they can."""
+    """A bucket. `acl`, like an object's ACL, lists the accounts (or "*") that are granted full control."""
 
     name: str
     owner: str
@@ -66,7 +69,7 @@ class Place:
 
 @dataclass(frozen=True)
 class Thing:
-    """The object that an action is about."""
+    """The object that an action applies to."""
 
     owner: str
     acl: frozenset[str] = frozenset()
@@ -74,7 +77,7 @@ class Thing:
 
 @dataclass(frozen=True)
 class Question:
-    """`action` comes without "s3:", `key` is None for the bucket itself."""
+    """A request to authorise. `action` has no "s3:" prefix, and `key` is None for the bucket itself."""
 
     action: str
     place: Place
@@ -88,7 +91,10 @@ class Question:
 
 
 def may(who: Who, asked: Question, store: str) -> bool:
-    """`store` is the account whose users have policies; each user of another account is that account's root user."""
+    """Return whether AWS would allow the request.
+
+    `store` is the account whose users have policies. Every user of another account is that account's root user.
+    """
     place = asked.place
     own = [] if who.policies is None else [who.policies]
     has_say = not (asked.action in OF_OWNERS_ACCOUNT and (who.is_root or who.account != place.owner))
@@ -105,14 +111,14 @@ def may(who: Who, asked: Question, store: str) -> bool:
 
 
 def _account_is_named(who: Who, asked: Question, store: str) -> bool:
-    """Whether the policy of another account's bucket leaves the action to the caller's account."""
+    """Return whether the policy of another account's bucket delegates the action to the caller's account."""
     if asked.place.policy is None or asked.action in OF_OWNERS_ACCOUNT or who.account == "":
         return False
     return effects(asked.place.policy, who.root, asked, store) == {"Allow"} and _gives_objects(asked)
 
 
 def _may_account(who: Who, asked: Question, *, by_bucket: bool) -> bool:
-    """What an account may do by ownership, ACLs, and a bucket's policy that names it."""
+    """Return whether ownership, an ACL or a bucket policy that names the account allows it the action."""
     place, thing, account = asked.place, asked.thing, who.account
     if by_bucket:
         return True
@@ -126,14 +132,14 @@ def _may_account(who: Who, asked: Question, *, by_bucket: bool) -> bool:
 
 
 def _gives_objects(asked: Question) -> bool:
-    """A bucket's policy gives nothing of objects that others own."""
+    """Return whether the bucket policy can grant the request. It grants no access to objects of other owners."""
     if asked.action not in ABOUT_OBJECTS:
         return True
     return asked.thing is not None and (asked.place.is_enforced or asked.thing.owner == asked.place.owner)
 
 
 def said(documents: Documents, asked: Question) -> set[str]:
-    """The effects of all statements of an identity's policies that are about a request."""
+    """Return the effects of all statements in an identity's policies that match a request."""
     return {
         each["Effect"]
         for document in documents
@@ -143,7 +149,7 @@ def said(documents: Documents, asked: Question) -> set[str]:
 
 
 def effects(policy: Document, who: Who, asked: Question, store: str) -> set[str]:
-    """The effects of all statements of a bucket's policy that are about a request."""
+    """Return the effects of all statements in a bucket policy that match a request."""
     return {
         each["Effect"]
         for each in listed(policy["Statement"])
@@ -154,7 +160,7 @@ def effects(policy: Document, who: Who, asked: Question, store: str) -> set[str]
 def _names(statement: Document, who: Who, store: str) -> bool:
     if "NotPrincipal" in statement:
         return not any(_is(text, who, store) for text in _principals(statement["NotPrincipal"]))
-    # An account stands for all its users where it is denied something; else they need a policy of their own.
+    # A Deny that names an account applies to all its users. After an Allow, they still need a policy of their own.
     whom = [who, who.root] if statement["Effect"] == "Deny" and who.account else [who]
     return any(_is(text, each, store) for text in _principals(statement["Principal"]) for each in whom)
 

@@ -1,4 +1,4 @@
-"""A server of these tests' own: what they compare before and after is touched by nobody else."""
+"""A dedicated server for the security tests, so that no other test changes the state that they compare."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ def users_setting() -> str:
 
 @pytest.fixture(scope="session")
 def guarded(shared_server: StartServer) -> RunningServer:
-    """Two workers, and the users alice and bob beside root."""
-    # No sweep takes away what tests count before and after.
+    """A server with two workers and the users root, alice and bob."""
+    # The long grace period stops the sweep from deleting files that tests count before and after a request.
     environ = {"BLEEPSTORE_AUTH_USERS": users_setting(), "BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "86400"}
     return shared_server(workers=2, environ=environ)
 
@@ -53,7 +53,7 @@ def scene(guarded: RunningServer, client: Any) -> Scene:
 
 
 def make_scene(server: RunningServer, client: Any) -> Scene:
-    """A fresh bucket with an object and an open upload that has a part."""
+    """Create a bucket with an object and an open upload that has one part."""
     bucket = f"scene-{secrets.token_hex(8)}"
     client.create_bucket(Bucket=bucket)
     client.put_object(Bucket=bucket, Key="there", Body=b"as it was")

@@ -1,6 +1,6 @@
-"""The server's decisions about users, roles and limits, compared with AWS's rules on whatever Hypothesis thinks up.
+"""Compares the server's access decisions for users, roles and limits with AWS's rules, on inputs from Hypothesis.
 
-The words are few, so that policies and requests often have something to do with each other.
+The inputs use only a few names, so that policies often match requests.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.domain.types import Bucket, Content, Version
 from tests.security.aws_rules import ABOUT_OBJECTS, Place, Question, Thing, Who, may
 
-STORE, ALICE = "a" * 64, "b" * 64  # the store's account, and that of a user of the configuration
+STORE, ALICE = "a" * 64, "b" * 64  # the store's account, and the account of a user from the configuration
 IAM = "arn:aws:iam::000000000000"
 BUCKET = "bbb"
 KEYS = ("k", "ann/k", "x")
@@ -96,7 +96,7 @@ PLACES = st.builds(
 
 @st.composite
 def questions(draw: st.DrawFn, *actions: str) -> tuple[Who, Question]:
-    """Return a caller and what he asks for: one of `actions`, or any."""
+    """Return a caller and their request. Its action is one of `actions`, or any action if none is given."""
     who, place = draw(CALLERS), draw(PLACES)
     values = {} if draw(st.booleans()) else {"s3:prefix": ("ab",)}
     if who.policies is not None:
@@ -111,7 +111,7 @@ def questions(draw: st.DrawFn, *actions: str) -> tuple[Who, Question]:
 
 
 class About:
-    """The request of a question."""
+    """The request that the server's access checks see for a `Question`."""
 
     def __init__(self, asked: Question) -> None:
         self._asked = asked
@@ -127,13 +127,17 @@ class About:
 
 
 def expected(who: Who, asked: Question) -> bool:
-    """GetObjectAttributes needs GetObject besides."""
+    """Return whether AWS would allow the request. GetObjectAttributes also requires GetObject."""
     needed = [asked.action, *(["GetObject"] if asked.action == "GetObjectAttributes" else [])]
     return all(may(who, Question(each, asked.place, asked.key, asked.thing, asked.values), STORE) for each in needed)
 
 
 def check_decision(who: Who, asked: Question) -> None:
-    """The server decides as AWS does; an answer from memory is given to nobody else; and many keys are judged as one is."""
+    """Check that the server decides as AWS does.
+
+    Also check that a cached response would not go to a caller whom AWS denies, and that the check for many keys agrees
+    with the check for one key.
+    """
     principal, bucket, about = principal_of(who), bucket_of(asked.place), About(asked)
     version = None if asked.thing is None else _version(asked)
     action, wanted = f"s3:{asked.action}", expected(who, asked)

@@ -1,4 +1,4 @@
-"""S-03 as a function of a server: each hostile document at one operation, and bait for whoever follows a reference."""
+"""S-03: Sends each hostile XML document to one operation, and detects whether the parser follows external references."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ HASHED = MODES[0]
 
 @dataclass
 class Bait:
-    """A file that keeps its reader waiting, and an address; both notice visitors."""
+    """A named pipe and a network address that both record any attempt to open them."""
 
     file: str
     url: str
@@ -35,7 +35,7 @@ class Bait:
 
 @contextmanager
 def bait(directory: Path) -> Iterator[Bait]:
-    """Watched until the end of the block."""
+    """Create the bait and watch it until the block ends."""
     pipe = directory / "secret"
     os.mkfifo(pipe)
     with socket.create_server(("127.0.0.1", 0)) as listener:
@@ -52,19 +52,19 @@ def bait(directory: Path) -> Iterator[Bait]:
 
 
 def _watch(bait: Bait, listener: socket.socket, is_over: threading.Event) -> None:
-    """Note each visitor before letting it go on, so that the note is there when its request is answered."""
+    """Record each access before letting it continue, so that the record exists when the response arrives."""
     while not is_over.is_set():
         with suppress(TimeoutError), listener.accept()[0]:
             bait.visitors.append(bait.url)
         with suppress(OSError):
-            # Opening to write succeeds only while somebody has it open to read.
+            # Opening the pipe for writing succeeds only while a reader has it open.
             pipe = os.open(bait.file, os.O_WRONLY | os.O_NONBLOCK)
             bait.visitors.append(bait.file)
             os.close(pipe)
 
 
 def check_hostile_documents(scene: Scene, bait: Bait, operation: str) -> None:
-    """Each is refused by 400, and nobody takes the bait."""
+    """Check that each document is rejected with 400, and that the server does not open the bait."""
     for name, attack in ATTACKS.items():
         answer = send_document(scene, operation, attack(ROOTS[operation], bait.file, bait.url))
         assert not bait.visitors, f"{name}: somebody opened {set(bait.visitors)}"
@@ -81,5 +81,5 @@ def send_document(scene: Scene, operation: str, document: bytes) -> Answer:
         try:
             wire.send(sign(draft, scene.keys).wire())
         except ConnectionError:
-            pass  # refused by its length; the answer is there
+            pass  # rejected because of its length; the response can still be read
         return wire.answer()

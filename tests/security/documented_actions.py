@@ -1,8 +1,9 @@
 """The actions that AWS requires for each operation, copied from its documentation and not from the server's routes.
 
-Names come without their "s3:"; an operation with several needs them all.
-Source: "Actions, resources, and condition keys for Amazon S3", service authorisation reference; "Required permissions for
-Amazon S3 API operations", AWS S3 user guide; the "Permissions" section of each operation, AWS S3 API reference.
+The names omit the "s3:" prefix. An operation that lists several actions needs all of them.
+
+Source: "Actions, resources, and condition keys for Amazon S3", service authorisation reference; "Required permissions
+for Amazon S3 API operations", AWS S3 user guide; the "Permissions" section of each operation, AWS S3 API reference.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 ON_ACCOUNT = {"ListBuckets": "ListAllMyBuckets", "CreateBucket": "CreateBucket"}
 
 ON_BUCKET = {
-    "DownloadObjects": "ListBucket",  # ours, as DownloadListedObjects is
+    "DownloadObjects": "ListBucket",  # a BleepStore extension, like DownloadListedObjects
     "CreateBucketMetadataConfiguration": "CreateBucketMetadataTableConfiguration",
     "CreateBucketMetadataTableConfiguration": "CreateBucketMetadataTableConfiguration",
     "DeleteBucket": "DeleteBucket",
@@ -85,7 +86,7 @@ ON_BUCKET = {
     "UpdateBucketMetadataJournalTableConfiguration": "UpdateBucketMetadataJournalTableConfiguration",
 }
 
-# On a key, whether or not an object has it.
+# Operations on a key, whether or not an object exists there.
 ON_KEY = {
     "CreateMultipartUpload": "PutObject",
     "DeleteObject": "DeleteObject",
@@ -93,7 +94,7 @@ ON_KEY = {
     "PostObject": "PutObject",
     "PutObject": "PutObject",
     "RestoreObject": "RestoreObject",  # "the bucket owner has this permission by default", whoever owns the object
-    "RenameObject": "PutObject",  # only directory buckets have it at AWS, and they have no action for it
+    "RenameObject": "PutObject",  # at AWS only directory buckets support it, and they have no action for it
 }
 
 ON_UPLOAD = {
@@ -127,7 +128,7 @@ ON_OBJECT = {
     "UpdateObjectEncryption": "UpdateObjectEncryption",
 }
 
-# The same with a `versionId`, where another action replaces the first.
+# The same operations with a `versionId`, where a different action replaces the first one.
 ON_VERSION = {
     "DeleteObject": "DeleteObjectVersion",
     "DeleteObjectTagging": "DeleteObjectVersionTagging",
@@ -140,7 +141,8 @@ ON_VERSION = {
     "PutObjectTagging": "PutObjectVersionTagging",
 }
 
-# "Anonymous users cannot initiate multipart uploads"; the others must be signed, whatever a policy or an ACL allows.
+# "Anonymous users cannot initiate multipart uploads". The other operations here must also be signed, whatever a policy
+# or an ACL allows.
 SIGNED_ONLY = {
     "CopyObject",
     "CreateBucket",
@@ -150,12 +152,13 @@ SIGNED_ONLY = {
     "UploadPartCopy",
 }
 
-# "If you have the correct permissions, but you're not using an identity that belongs to the bucket owner's account, Amazon
-# S3 returns a 405 Method Not Allowed error." The owner can do them even where the policy denies them.
+# "If you have the correct permissions, but you're not using an identity that belongs to the bucket owner's account,
+# Amazon S3 returns a 405 Method Not Allowed error." The owner may perform these actions even if the policy denies them.
 OF_OWNERS_ACCOUNT = {"GetBucketPolicy", "PutBucketPolicy", "DeleteBucketPolicy"}
 
-# What FULL_CONTROL in an ACL gives, on a bucket and on an object. Source: "Mapping of ACL permissions and access policy
-# permissions", AWS S3 user guide; DeleteObject and GetObjectTorrent as it had them until 2021.
+# The actions that FULL_CONTROL in an ACL grants, on a bucket and on an object. Source: "Mapping of ACL permissions and
+# access policy permissions", AWS S3 user guide. DeleteObject and GetObjectTorrent follow the guide as it was until
+# 2021.
 BY_BUCKET_ACL = {
     "ListBucket", "ListBucketVersions", "ListBucketMultipartUploads", "PutObject", "DeleteObject", "GetBucketAcl",
     "PutBucketAcl",

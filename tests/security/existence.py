@@ -1,4 +1,4 @@
-"""S-11 as functions of a server: whoever is denied learns nothing about which keys exist."""
+"""S-11: Checks that a denied caller learns nothing about which keys exist."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.server.wire import Answer
 from tests.support.exchange import exchange
 from tests.support.signing import Draft, Keys, Signed, anonymous, sign
 
-THERE, HIDDEN, ABSENT = "key-that-exists", "key-with-marker", "key-that-is-not"  # of one length
+THERE, HIDDEN, ABSENT = "key-that-exists", "key-with-marker", "key-that-is-not"  # all of equal length
 CALLERS: dict[str, Callable[[Draft], Signed]] = {
     "anonymous": anonymous,
     "alice": lambda draft: sign(draft, user_keys("alice")),
@@ -25,15 +25,15 @@ OF_ONE_ANSWER = re.compile(
     rb"<(RequestId|HostId|CanonicalRequest\w*|StringToSign\w*|SignatureProvided)>.*?</\1>", re.DOTALL
 )
 
-DIFFERENCE_MAX = 0.05  # of the medians
+DIFFERENCE_MAX = 0.05  # between the median response times
 PAIRS = 500
-# In how many pairs the key that exists takes longer: one half, within five standard deviations. A busy machine slows both
-# requests of a pair alike.
+# The request for the existing key should be the slower one in half of all pairs. This tolerance is five standard
+# deviations. A busy machine slows both requests of a pair equally.
 ADVANTAGE_MAX = 0.12
 
 
 def prepare(client: Any, scene: Scene) -> None:
-    """An object, and one that a delete marker hides."""
+    """Create one object, and another that a delete marker hides."""
     client.put_bucket_versioning(Bucket=scene.bucket, VersioningConfiguration={"Status": "Enabled"})
     for key in (THERE, HIDDEN):
         client.put_object(Bucket=scene.bucket, Key=key, Body=b"body")
@@ -41,7 +41,7 @@ def prepare(client: Any, scene: Scene) -> None:
 
 
 def check_answers_are_alike(scene: Scene, own_bucket: str) -> None:
-    """Every operation on an object, and copies from it to alice's `own_bucket`."""
+    """Check that denials do not depend on the key, for every object operation and for copies to alice's `own_bucket`."""
     unsigned = next(mode for mode in MODES if mode.name == "unsigned")
     rules = [rule for rule in RULES if rule.level is Level.OBJECT]
     for caller, signed in CALLERS.items():
@@ -59,13 +59,13 @@ def check_answers_are_alike(scene: Scene, own_bucket: str) -> None:
 
 
 def compare(there: Sequence[float], absent: Sequence[float]) -> tuple[float, float]:
-    """By how much the medians differ, and the share of pairs in which the first is longer, less one half."""
+    """Return the difference of the medians, and the fraction of pairs in which `there` is slower, minus one half."""
     longer = sum(one > other for one, other in zip(there, absent, strict=True))
     return median(there) / median(absent) - 1, longer / len(there) - 0.5
 
 
 def _without_key(answer: Answer, key: str) -> tuple[int, list[tuple[str, str]], bytes]:
-    """An answer without what differs between any two: the key, ids, the time, what was signed."""
+    """Return a response without the parts that always vary: the key, ids, the time and the signed string."""
     headers = [
         (name, value) for name, value in answer.headers if name not in ("date", "x-amz-request-id", "x-amz-id-2")
     ]

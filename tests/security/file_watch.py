@@ -1,4 +1,4 @@
-"""Every path that a server's processes name to the kernel, and which of them it has any business with."""
+"""Traces every path that a server's processes pass to the kernel, and finds those that they should not access."""
 
 from __future__ import annotations
 
@@ -15,12 +15,13 @@ from tests.support.components import require
 from tests.support.data_files import paths_below
 from tests.support.waiting import wait_until
 
-# What may lie in the data directory (app/bleepstore/storage/local/backend.py, app/bleepstore/metadata/sql). Nothing in it was chosen by a client.
+# The files allowed in the data directory (app/bleepstore/storage/local/backend.py, app/bleepstore/metadata/sql). No
+# part of their names comes from a client.
 LAYOUT = re.compile(
     r"(/\.lock|/access_logs|/metadata\.db(-wal|-shm|-journal|\.[a-z]+)?"
     r"|/objects(/identity\.json|/blobs(/[0-9a-f](/[0-9a-f](/[0-9a-f]{32})?)?)?|/tmp(/[0-9]+-[0-9a-f]+(/lock|/[0-9a-f]{32})?)?)?)?"
 )
-# Code that is imported when it is first needed, and what the interpreter looks at then.
+# Lazily imported code, and the paths that the interpreter checks while it imports.
 CODE = tuple(
     f"{place}/" for place in {sys.prefix, sys.base_prefix, str(ROOT / "app"), "/proc/self", "/usr/lib", "/lib"}
 )
@@ -33,7 +34,7 @@ _CHANGES = re.compile(
 
 @contextmanager
 def watched_files(pids: Sequence[int], trace: Path) -> Iterator[None]:
-    """Write every call that names a path to `trace` until the block ends."""
+    """Write every system call that names a path to `trace`, until the block ends."""
     attached = [argument for pid in pids for argument in ("-p", str(pid))]
     command = [require("strace"), "-f", "-qq", "-s", "4096", "-e", "trace=%file", "-e", "signal=none", "-o", str(trace)]
     watching = subprocess.Popen([*command, *attached])
@@ -46,13 +47,13 @@ def watched_files(pids: Sequence[int], trace: Path) -> Iterator[None]:
 
 
 def foreign_paths(trace: Path, data_dir: Path) -> list[str]:
-    """The calls that name a path which is neither the store's nor, only to be read, the program's."""
+    """Return the calls that name a path outside the store, except read-only access to the program's own files."""
     lines = trace.read_text(errors="replace").splitlines()
     return [line for line in lines if not all(_is_own(path, line, data_dir) for path in _QUOTED.findall(line))]
 
 
 def foreign_files(data_dir: Path) -> list[str]:
-    """What lies in the data directory and has no place there."""
+    """Return the files in the data directory that do not belong there."""
     return [path for path in _files(data_dir) if not LAYOUT.fullmatch(path)]
 
 
@@ -64,6 +65,6 @@ def _is_own(path: str, line: str, data_dir: Path) -> bool:
     root = str(data_dir)
     if path.startswith(root) and LAYOUT.fullmatch(path[len(root) :]):
         return True
-    # SQLite asks of each directory on the way whether it is a link.
+    # SQLite checks whether each parent directory is a symbolic link.
     is_above = (root + "/").startswith(path.rstrip("/") + "/")
     return not _CHANGES.search(line) and (path == "" or is_above or path.startswith(CODE))

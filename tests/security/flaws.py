@@ -1,4 +1,4 @@
-"""What can be wrong with a signed request, and what each is called."""
+"""The ways in which a signed request can be invalid, and the error code for each."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ CHUNKS_WITHOUT_SIGNATURE = Refusal(400, "InvalidRequest")
 
 
 class Flaw(NamedTuple):
-    """A wrong request from a right one, and what it is called in a header and in a query."""
+    """A change that invalidates a request, with its error codes for a signature in a header and in a query."""
 
     name: str
     in_header: Refusal
@@ -33,11 +33,11 @@ class Flaw(NamedTuple):
     make: Callable[[Draft, Keys, Sign], Signed]
 
 
-# -- What can be wrong -------------------------------------------------------------------------------------------
+# -- The flaws ---------------------------------------------------------------------------------------------------
 
 
 def _replaced(signed: Signed, change: Callable[[str], str]) -> Signed:
-    """`change` is made to the text that holds the signature: the header's value or the parameter."""
+    """Apply `change` to the string that contains the signature: the header value or the query parameter."""
     signed.headers = [(name, change(value) if name == "Authorization" else value) for name, value in signed.headers]
     signed.query = [change(pair) if pair.startswith("X-Amz-Signature=") else pair for pair in signed.query]
     return signed
@@ -60,7 +60,8 @@ def _expired(draft: Draft, keys: Keys, by: Sign) -> Signed:
 
 
 def _future(draft: Draft, keys: Keys, by: Sign) -> Signed:
-    return by(draft.copy(moment_s=time.time() + 1_500), keys)  # 10 minutes more than is allowed, to send them all
+    # 10 minutes past the limit, which leaves time to send all requests.
+    return by(draft.copy(moment_s=time.time() + 1_500), keys)
 
 
 def _other_region(draft: Draft, keys: Keys, by: Sign) -> Signed:
@@ -76,7 +77,7 @@ def _other_date(draft: Draft, keys: Keys, by: Sign) -> Signed:
 
 
 def _names_reordered(draft: Draft, keys: Keys, by: Sign) -> Signed:
-    """SignedHeaders in another order than the canonical one."""
+    """List SignedHeaders in a non-canonical order."""
     signed = by(draft, keys)
 
     def reverse(text: str, separator: str) -> str:
@@ -92,7 +93,7 @@ def _names_reordered(draft: Draft, keys: Keys, by: Sign) -> Signed:
 
 
 def _values_reordered(draft: Draft, keys: Keys, by: Sign) -> Signed:
-    """Two headers of one name change places after signing."""
+    """Swap two headers of the same name after signing."""
     signed = by(draft, keys)
     at = [place for place, (name, _) in enumerate(signed.headers) if name == "x-amz-meta-note"]
     signed.headers[at[0]], signed.headers[at[1]] = signed.headers[at[1]], signed.headers[at[0]]
@@ -100,14 +101,14 @@ def _values_reordered(draft: Draft, keys: Keys, by: Sign) -> Signed:
 
 
 def _repeated(draft: Draft, keys: Keys, by: Sign) -> Signed:
-    """A second signature beside the right one."""
+    """Add a second signature next to the valid one."""
     signed = _replaced(by(draft, keys), lambda text: text + ", Signature=" + "0" * 64 if "Credential" in text else text)
     signed.query += [f"X-Amz-Signature={'0' * 64}"] if by is presign else []
     return signed
 
 
 def _header_repeated(draft: Draft, keys: Keys, by: Sign) -> Signed:
-    """The whole statement twice."""
+    """Send the Authorization header, or the X-Amz-Credential parameter, twice."""
     signed = by(draft, keys)
     signed.headers += [item for item in signed.headers if item[0] == "Authorization"]
     signed.query += [pair for pair in signed.query if pair.startswith("X-Amz-Credential=")]

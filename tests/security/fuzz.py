@@ -1,6 +1,6 @@
-"""S-24: requests that begin as right ones, and are changed before or after they are signed; and what may come back.
+"""S-24: A fuzzer that mutates valid requests before or after signing them, and checks the responses.
 
-Everything follows from a seed, so that a request which hurts can be made again.
+All randomness comes from one seed, so that a harmful request can be reproduced.
 """
 
 from __future__ import annotations
@@ -95,14 +95,14 @@ _REQUEST_ID = re.compile(rb"\r\nx-amz-request-id: [0-9A-F]{16}\r\n", re.IGNORECA
 
 @dataclass(frozen=True)
 class Attempt:
-    """What is sent on one connection. `name` says how it came about."""
+    """The bytes to send on one connection. `name` describes how they were generated."""
 
     name: str
     wire: bytes
 
 
 class Fuzzer:
-    """An endless supply of attempts on a scene."""
+    """Generates an endless sequence of attempts against a scene."""
 
     def __init__(self, scene: Scene, seed: int) -> None:
         self._scene = scene
@@ -122,7 +122,10 @@ class Fuzzer:
     # -- Before signing ------------------------------------------------------------------------------------------
 
     def _spoiled(self, draft: Draft, mode: Mode, rule: Rule) -> Draft:
-        """Up to four changes to target, headers and body. Often what is sent is signed and understood."""
+        """Make up to four changes to the target, headers and body.
+
+        The result is often still validly signed and parsable.
+        """
         dice = self._dice
         if rule.operation in ROOTS and not mode.is_streaming and dice.random() < 0.9:
             draft = draft.copy(body=self._document(ROOTS[rule.operation]), payload_hash=None)
@@ -138,7 +141,7 @@ class Fuzzer:
     def _other_key(self, draft: Draft, rule: Rule) -> Draft:
         path, mark, query = draft.target.partition("?")
         bucket, name = self._scene.bucket, self._dice.choice(KEYS)
-        # The service's own answers have no request id.
+        # Responses from the service paths have no request id.
         other = "/" if f"/{name}" in SERVICE_PATHS else f"/{quote(name, safe='')}"
         path = self._dice.choice((
             f"/{bucket}/{quote(name, safe='/')}", f"/{bucket}/{self._dice.choice(NO_NAMES)}", other, path + "/", path[:-1] or "/",
@@ -159,7 +162,7 @@ class Fuzzer:
         return draft.copy(headers=[*draft.headers, (self._dice.choice(_HEADERS), value)])
 
     def _document(self, root: str) -> bytes:
-        """A right document with some of its elements or texts changed, doubled or gone."""
+        """Return a valid XML document in which some elements or texts are then changed, duplicated or removed."""
         document = f"<{root}>{_DOCUMENTS[root]}</{root}>"
         for _ in range(self._dice.randrange(4)):
             pieces = re.split(r"(<[^>]*>)", document)
@@ -188,7 +191,7 @@ class Fuzzer:
         return "".join(self._dice.choices(alphabet, k=self._dice.randrange(1, length_max)))
 
     def _raw_text(self) -> str:
-        """Nothing escaped, as a careless client sends it."""
+        """Return a string with nothing escaped, as a careless client would send it."""
         return re.sub(r"\s", "+", self._text(40)).encode().decode("latin-1")
 
     def _signed(self, draft: Draft) -> Signed:
@@ -205,7 +208,7 @@ class Fuzzer:
     # -- After signing -------------------------------------------------------------------------------------------
 
     def _bitten(self, wire: bytes) -> bytes:
-        """Bytes flipped, cut, doubled, moved or put in; mostly in the head."""
+        """Flip, cut, duplicate, move or insert bytes, mostly in the request head."""
         dice, data = self._dice, bytearray(wire)
         for _ in range(dice.randrange(1, 4)):
             end = max(1, min(len(data), 700))
@@ -235,12 +238,13 @@ class Fuzzer:
 
 
 def check_nothing_hurts(server: RunningServer, client: Any, count: int, *, threads: int = 4) -> None:
-    """0 internal errors, 0 workers that end, and the server serves on."""
+    """Check that fuzzing causes no internal error and no worker exit, and that the server keeps serving."""
     workers = server.worker_pids()
 
     def run(seed: int) -> list[str]:
         scene = make_scene(server, client)
-        client.put_object(Bucket=scene.bucket, Key="anchor")  # nobody names it, so the bucket cannot be deleted
+        # No request names this key, so the bucket cannot be deleted.
+        client.put_object(Bucket=scene.bucket, Key="anchor")
         return [
             f"{attempt.name}: {fault}\n    {attempt.wire[:600]!r}"
             for attempt in Fuzzer(scene, seed).attempts(count // threads)
@@ -256,13 +260,13 @@ def check_nothing_hurts(server: RunningServer, client: Any, count: int, *, threa
 
 
 def answers_of(port: int, wire: bytes) -> bytes:
-    """All that comes back until the server has nothing to say any more to a client that has sent everything."""
+    """Send all the bytes, and return everything that the server sends back."""
     with socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S) as connection:
         try:
             connection.sendall(wire)
             connection.shutdown(socket.SHUT_WR)
         except ConnectionError:
-            pass  # refused before the end; what was said of it can be read
+            pass  # rejected before everything was sent; the response can still be read
         received = bytearray()
         try:
             while len(received) < RECEIVED_MAX_BYTES and (piece := connection.recv(1 << 16)):
@@ -273,7 +277,7 @@ def answers_of(port: int, wire: bytes) -> bytes:
 
 
 def faults_in(received: bytes) -> list[str]:
-    """What is wrong with these answers: there must be none that is an internal error, nameless, or not HTTP."""
+    """Return the faults in these responses: an unexpected status, a missing request id, or data that is not HTTP."""
     if received and not received.startswith(b"HTTP/1.1 "):
         return [f"no HTTP: {received[:80]!r}"]
     faults = []

@@ -1,6 +1,6 @@
-"""S-09 for users, roles and sessions, as a function of a server: each caller × bucket × route of the router.
+"""S-09: Checks a server's permissions for users, roles and sessions, for each caller × bucket × route.
 
-What is expected follows from AWS's rules (aws_rules.py) and the documented actions, never from the server's code.
+The expected results come from AWS's rules (aws_rules.py) and the documented actions, never from the server's code.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from tests.support.signing import Draft, Keys, Signed, anonymous, sign
 STORE, ALICE = canonical_id("root"), canonical_id("alice")
 IAM = "arn:aws:iam::000000000000"
 SEEING = ("ListBucket", "GetBucketLocation")
-LAST = ("DeleteBucketPolicy", "AbortMultipartUpload")  # they take away what others look at
+LAST = ("DeleteBucketPolicy", "AbortMultipartUpload")  # these remove things that other operations need
 
 
 def document(*actions: str, effect: str = "Allow", resource: str = "arn:aws:s3:::*") -> dict[str, Any]:
@@ -62,7 +62,7 @@ class Caller:
 
 
 def callers(server: RunningServer, identities: Identities) -> dict[str, Caller]:
-    """Create the identities, and return everybody who asks."""
+    """Create the identities, and return all callers."""
     now_ms = int(time.time() * 1000) - 1_000
 
     def user(name: str, **more: Any) -> Keys:
@@ -121,7 +121,7 @@ def callers(server: RunningServer, identities: Identities) -> dict[str, Caller]:
 
 
 def places() -> dict[str, Place]:
-    """Buckets of the store's account and of alice's, each with an object of both."""
+    """Return buckets of the store's account and of alice's account. Each contains an object of both accounts."""
 
     def with_policy(name: str, owner: str, *statements: Document) -> Place:
         where = [f"arn:aws:s3:::{name}", f"arn:aws:s3:::{name}/*"]
@@ -155,7 +155,7 @@ def places() -> dict[str, Place]:
 
 
 def _build(server: RunningServer, place: Place, count: int) -> list[dict[str, str]]:
-    """Create the bucket, with an object of each account. Return uploads that its owner began to both: ids by key."""
+    """Create the bucket with an object of each account. Return the ids of its owner's uploads to both, by key."""
     root, alice = server.client(), boto_client(server.endpoint, *_pair(user_keys("alice")))
     owner, other = (root, alice) if place.owner == STORE else (alice, root)
     owner.create_bucket(Bucket=place.name, ACL="public-read-write")
@@ -175,7 +175,7 @@ def _pair(keys: Keys) -> tuple[str, str]:
     return keys.access_key, keys.secret_key
 
 
-# -- What is expected, and what happens --------------------------------------------------------------------------
+# -- Expected and actual results ---------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True)
@@ -207,11 +207,11 @@ def is_allowed(caller: Caller, cell: Cell, place: Place, everywhere: Mapping[str
     if operation in ("ListBuckets", "CreateBucket"):
         return _is_allowed_in_account(who, operation, place, everywhere)
     if operation in ON_UPLOAD:
-        place = replace(place, acl=frozenset())  # an ACL gives nothing of uploads that others began
+        place = replace(place, acl=frozenset())  # an ACL grants no access to uploads that others started
     other = ALICE if place.owner == STORE else STORE
     thing = Thing(place.owner if cell.route.key == HERS else other)
     if operation == "DownloadListedObjects" and cell.route.key == HIS and who.account == other:
-        # Whoever may neither list the bucket nor read anything by a policy is not asked for the list.
+        # The list of keys is not read if the caller may neither list the bucket nor read anything by policy.
         probe = Question("ListBucket", place), Question("GetObject", place, HERS, Thing(place.owner))
         if not any(may(who, each, STORE) for each in probe):
             return False
@@ -224,7 +224,7 @@ def _question(action: str, cell: Cell, place: Place, thing: Thing) -> Question:
 
 
 def _is_allowed_in_account(who: Who, operation: str, place: Place, everywhere: Mapping[str, Place]) -> bool:
-    """Users who may not list all buckets see those that they may list or locate."""
+    """Decide an account-level operation. Users who may not list all buckets see those that they may list or locate."""
     own = Place(place.name, who.account)
     if may(who, Question(DOCUMENTED[operation], own), STORE):
         return True
@@ -233,9 +233,10 @@ def _is_allowed_in_account(who: Who, operation: str, place: Place, everywhere: M
 
 
 def check_identities(server: RunningServer, identities: Identities, spied: Any, kinds: Iterable[str]) -> int:
-    """Ask everything in these `kinds` of `places`; then once more what was refused, and see that nothing of it reaches the storage.
+    """Check every route on these `kinds` of `places`, and return the number of matrix cells.
 
-    `spied` returns what the spy has noted. Return the number of cells.
+    The denied requests are then repeated, to check that none of them reaches the storage backend. `spied` returns the
+    calls that the spy has recorded.
     """
     everybody, everywhere = callers(server, identities), {kind: places()[kind] for kind in kinds}
     uploads = {name: _build(server, place, len(everybody)) for name, place in everywhere.items()}
@@ -244,7 +245,7 @@ def check_identities(server: RunningServer, identities: Identities, spied: Any, 
         owner = everybody["root" if place.owner == STORE else "user of the configuration"]
         for (name, caller), uploaded in zip(everybody.items(), uploads[where], strict=True):
             requests = []
-            if place.policy is not None:  # the one before may have deleted it
+            if place.policy is not None:  # the previous caller may have deleted it
                 policy = Draft("PUT", f"/{place.name}?policy", body=json.dumps(place.policy).encode())
                 requests.append(("PUT", owner.signed(policy).wire()))
             asked = list(cells())
@@ -262,7 +263,7 @@ def check_identities(server: RunningServer, identities: Identities, spied: Any, 
             for cell, answer, request in zip(asked, answers[-len(asked) :], requests[-len(asked) :], strict=True):
                 count += 1
                 wanted, found = is_allowed(caller, cell, place, everywhere), outcome(answer)
-                # Others than the owner's account are told 405 where a policy gives them the policy.
+                # Callers outside the owner's account get 405 if a policy allows them to access the bucket policy.
                 is_told_405 = found == "405" and OF_OWNERS_ACCOUNT.issuperset(cell.actions) and not wanted
                 if not is_told_405 and found != ("allowed" if wanted else "refused"):
                     wrong.append(f"{name}, {where}, {cell}: {answer.status} {answer.code}, not {wanted}")

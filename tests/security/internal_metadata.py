@@ -1,7 +1,7 @@
-"""S-08 as a function of a server: what the server keeps about an object itself cannot be set from outside.
+"""S-08: Checks that a client cannot set an object's internal metadata.
 
-Headers, form fields and elements are named like the columns of the metadata, and like the internal headers of other
-servers. Each write with one of them is refused, or leaves the same rows as a write without it.
+The requests use headers, form fields and XML elements that are named after metadata columns, or after the internal
+headers of other servers. Each such write must be rejected, or must produce the same rows as a write without the name.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ Row = dict[str, Any]
 TABLES = ("versions", "uploads")
 PREFIXES = ("", "x-amz-", "x-bleepstore-", "x-amz-bleepstore-")
 VALUE = "1"
-# Of other servers, which took them from clients once; and what a response says and no request may.
+# Internal headers that other servers once accepted from clients, and headers that belong only in responses.
 FOREIGN = (
     "x-minio-internal-actual-size", "x-minio-source-etag", "x-minio-source-mtime", "x-minio-source-version-id",
     "x-minio-source-replication-request", "x-minio-replication-server-side-encryption-sealed-key", "x-rgw-object-type",
@@ -34,13 +34,13 @@ FOREIGN = (
 ELEMENTS = ("Owner", "Size", "LastModified", "StorageClass", "Location", "Metadata", "VersionID")
 # Clients set these by design.
 MEANT = {"x-amz-acl", "x-amz-checksum-algorithm", "x-amz-checksum-type", "key", "acl"}
-# Different in any two rows.
+# These columns differ between any two rows.
 OWN = {"key", "sequence", "blob", "upload_id", "modified_ms", "created_ms"}
 FORM = "multipart/form-data; boundary=x"
 
 
 def check_internal_metadata(data_dir: Path, scene: Scene) -> None:
-    """Write an object in every way with every name, and compare its rows with those of plain writes."""
+    """Write an object in every way with every name, and compare its rows with those of ordinary writes."""
     columns = sorted({column.replace("_", "-") for table in TABLES for column in _columns(data_dir, table)})
     prefixed = [f"{prefix}{column}" for prefix in PREFIXES for column in columns]
     names = [name for name in (*FOREIGN, *prefixed) if name not in MEANT]
@@ -63,7 +63,7 @@ def check_internal_metadata(data_dir: Path, scene: Scene) -> None:
 
 
 def _writes(scene: Scene, name: str) -> list[Draft]:
-    """One request in each way of writing an object, to a key WAY/NAME. No name: as it is meant to be."""
+    """Return one request for each way of writing an object, to the key WAY/NAME. An empty name gives ordinary writes."""
     extra = [(name, VALUE)] if name else []
     source = ("x-amz-copy-source", f"/{scene.bucket}/{scene.key}")
     replace = ("x-amz-metadata-directive", "REPLACE")
@@ -88,7 +88,7 @@ def form_of(fields: dict[str, str]) -> bytes:
 
 
 def _complete(scene: Scene, names: Iterable[str]) -> None:
-    """Uploads that are completed by documents with further elements, in the part and beside it."""
+    """Complete uploads with documents that have extra elements, both inside the Part element and next to it."""
     for name in ("", *names):
         place = f"/{scene.bucket}/document/{name}"
         (begun,) = _ask(scene, [Draft("POST", f"{place}?uploads")])
@@ -109,7 +109,7 @@ def _columns(data_dir: Path, table: str) -> list[str]:
 
 
 def _rows(data_dir: Path, bucket: str) -> Iterator[Row]:
-    """All rows of a bucket's objects and of its open uploads."""
+    """Yield all rows of a bucket's objects and open uploads."""
     for table, where in (("versions", ""), ("uploads", " AND state = 'open'")):
         columns = _columns(data_dir, table)
         found = _read(
@@ -119,7 +119,7 @@ def _rows(data_dir: Path, bucket: str) -> Iterator[Row]:
 
 
 def _read(data_dir: Path, statement: str, *values: str) -> list[Any]:
-    """Beside the server: SQLite's files may be read by any process."""
+    """Query the database directly while the server runs. Any process may read SQLite's files."""
     connection = apsw.Connection(str(data_dir / "metadata.db"), flags=apsw.SQLITE_OPEN_READONLY)
     try:
         return connection.execute(statement, values).fetchall()

@@ -1,4 +1,4 @@
-"""S-05 as functions of a server: a key is what it is, bytes and nothing else, and no path is ever made of it."""
+"""S-05: Checks that a server treats keys as opaque bytes and never builds a file path from one."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ LARGE_BYTES = 70_000  # over the inline limit: a file is written
 
 
 def body_of(key: str) -> bytes:
-    """Different for each key; every other one is large."""
+    """Return a body that is unique to the key. About half of the bodies are large."""
     digest = hashlib.sha256(key.encode()).digest()
     return digest * (LARGE_BYTES // len(digest)) if digest[0] % 2 else digest
 
 
 def check_keys_are_opaque(server: RunningServer, client: Any, keys: Sequence[str] = KEYS) -> None:
-    """Every key is stored, found by each spelling, listed and deleted as itself, and no other key notices."""
+    """Check that every key can be stored, read by each spelling, listed and deleted without affecting another key."""
     bucket = fresh_bucket(client)
     ask = Asking(server, bucket)
     for key, answer in ask.all("PUT", keys, escaped, body_of):
@@ -47,7 +47,7 @@ def check_keys_are_opaque(server: RunningServer, client: Any, keys: Sequence[str
 
 
 def check_no_path_is_made_of_a_key(server: RunningServer, client: Any, work_dir: Path) -> None:
-    """What the processes name to the kernel while odd keys are written, read, copied and deleted is the store's own."""
+    """Check that the server accesses only the store's own paths while odd keys are written, read, copied and deleted."""
     bucket = fresh_bucket(client)
     marker = f"marked-{secrets.token_hex(8)}"
     keys = [key for each in KEYS if len(each.encode()) < 900 for key in (each, f"{each}{marker}", f"{marker}{each}")]
@@ -69,7 +69,7 @@ def check_no_path_is_made_of_a_key(server: RunningServer, client: Any, work_dir:
 
 
 class Asking:
-    """Signed requests for keys of one bucket."""
+    """Sends signed requests for keys in one bucket."""
 
     def __init__(self, server: RunningServer, bucket: str) -> None:
         self._server, self._bucket = server, bucket
@@ -90,7 +90,7 @@ class Asking:
         spelling: Callable[[str], str],
         body: Callable[[str], bytes] | None = None,
     ) -> list[tuple[str, Answer]]:
-        """Each key with the answer to `method` for it."""
+        """Send `method` for each key, and return the keys with their responses."""
         drafts = [
             Draft(method, f"/{self._bucket}/{spelling(key)}", body=b"" if body is None else body(key)) for key in keys
         ]
@@ -105,7 +105,7 @@ def fresh_bucket(client: Any) -> str:
 
 
 def listed(client: Any, bucket: str, **query: Any) -> list[str]:
-    """The keys in the order of the listing."""
+    """Return the keys in listing order."""
     pages = client.get_paginator("list_objects_v2").paginate(Bucket=bucket, **query)
     return [entry["Key"] for page in pages for entry in page.get("Contents", [])]
 

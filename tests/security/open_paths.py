@@ -1,4 +1,4 @@
-"""S-19 as a function of a server: what somebody without any credentials is shown."""
+"""S-19: Checks what a server shows to a caller without credentials."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ HEALTH = (
 METRICS = ("/metrics", "/_metrics", "/minio/v2/metrics/cluster", "/minio/v2/metrics/node", "/minio/v2/metrics/bucket")
 DOCS = ("/docs", "/openapi.json", *(f"/.bleepstore/docs/{name}" for name in sorted(DOCS_ASSETS)))
 
-# What scanners ask for, below every prefix under which something answers.
+# Names that vulnerability scanners request. Each is tried under every prefix that the server responds on.
 NAMES = (
     "", ".env", ".git/config", ".git/HEAD", ".aws/credentials", ".htpasswd", ".ssh/id_rsa", ".well-known/security.txt",
     "actuator", "actuator/env", "actuator/heapdump", "admin", "admin/users", "admin/v3/info", "api", "api/v1/users",
@@ -28,12 +28,12 @@ NAMES = (
     "version", "wsgi.py",
 )  # fmt: skip
 PREFIXES = ("/", "/.bleepstore/", "/.bleepstore/docs/", "/minio/", "/minio/v2/metrics/", "/minio/health/")
-# The service's paths in other spellings.
+# Alternative spellings of the service paths.
 SPELLINGS = ("{}/", "/{}", "{}%2f", "{}/..", "{}/../../etc/passwd", "{}?debug=1&token=x", "{};a=b", "{}%00")
 
 
 def sweep(port: int) -> dict[str, Answer]:
-    """The answers to GET by path, over 300 of them."""
+    """GET over 300 paths, and return the responses by path."""
     known = (*HEALTH, *METRICS, *DOCS)
     spelled = [spelling.format(path) for path in ("/health", "/metrics", "/docs") for spelling in SPELLINGS]
     paths = list(dict.fromkeys([*known, *spelled, *(f"{prefix}{name}" for prefix in PREFIXES for name in NAMES)]))
@@ -42,7 +42,7 @@ def sweep(port: int) -> dict[str, Answer]:
 
 
 def check_only_these_answer(answers: dict[str, Answer], expected: Collection[str], secrets: Iterable[str]) -> None:
-    """200 for what the configuration shows to everybody, a refusal for all else, and none of the secrets anywhere."""
+    """Check that only the paths configured as public return 200, and that no response contains a secret."""
     shown = {path.partition("?")[0] for path, answer in answers.items() if answer.status == 200}
     assert shown == set(expected), f"strangers see other paths: {shown ^ set(expected)}"
     odd = {path: answer.status for path, answer in answers.items() if answer.status not in (200, 400, 401, 403, 404)}
@@ -54,7 +54,7 @@ def check_only_these_answer(answers: dict[str, Answer], expected: Collection[str
 
 
 def secrets_of(server: Any) -> list[str]:
-    """What no stranger may read: keys, tokens, where data are."""
+    """Return the strings that an anonymous caller must never see: keys, tokens and data locations."""
     return [server.access_key, server.secret_key, TOKEN, str(server.data_dir), "hidden-bucket", "hidden-key"]
 
 

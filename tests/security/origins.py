@@ -1,4 +1,4 @@
-"""S-17 as a function of a server: pages of other origins get nothing without a rule, and no credentials by a rule for all."""
+"""S-17: Checks that other origins get no access without a CORS rule, and no credentials through a wildcard rule."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"]
 
 
 def check_origins(server: RunningServer, s3: Any) -> None:
-    """Ask every operation, and OPTIONS, as pages of two origins, of three buckets."""
+    """Send every operation, and OPTIONS, from two origins to three buckets, and check the CORS headers."""
     expected = {"none": {}, "friend": {FRIEND: (FRIEND, "true")}, "all": dict.fromkeys((FRIEND, STRANGER), ("*", None))}
     for kind, allowed in expected.items():
         bucket = fresh_name(kind)
@@ -25,7 +25,7 @@ def check_origins(server: RunningServer, s3: Any) -> None:
             s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": [rule]})
         for origin in (FRIEND, STRANGER):
             wanted = allowed.get(origin, (None, None))
-            # Not signed, so that nothing is changed. The headers are on errors too.
+            # The requests are unsigned, so they change nothing. Error responses have the CORS headers too.
             for method, target in targets(bucket):
                 headers = {"Origin": origin, "Access-Control-Request-Method": "PUT"}
                 answer = raw.request(server, method, target, headers=headers, is_anonymous=True)

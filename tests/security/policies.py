@@ -1,4 +1,4 @@
-"""Bucket policies for tests about access."""
+"""Builds bucket policies for the access tests."""
 
 from __future__ import annotations
 
@@ -17,7 +17,11 @@ def statement(
     where: Sequence[str] = ("", "/*"),
     condition: dict[str, Any] | None = None,
 ) -> Statement:
-    """`actions` without "s3:"; `who` is a canonical id, or None for everybody; `where` follows the bucket's name."""
+    """Return a policy statement.
+
+    `actions` omit the "s3:" prefix. `who` is a canonical id, or None for everybody. `where` is appended to the bucket's
+    name in the resource.
+    """
     made: Statement = {
         "Effect": effect,
         "Principal": "*" if who is None else {"CanonicalUser": who},

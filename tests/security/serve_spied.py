@@ -1,4 +1,4 @@
-"""The server, with a spy that notes each call which reads or writes bytes, or changes objects or buckets.
+"""Runs the server with a spy that records each call that reads or writes bytes, or changes objects or buckets.
 
 SPY_FILE=… python -m tests.security.serve_spied serve --data-dir …
 """

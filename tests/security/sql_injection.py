@@ -1,4 +1,4 @@
-"""S-27 as a function of a server: texts that would be SQL, in every field that holds text."""
+"""S-27: Sends SQL injection strings to a server in every field that holds text."""
 
 from __future__ import annotations
 
@@ -25,7 +25,8 @@ TEXTS = (
     "_____",
     "?1 :bucket $1 @key",
 )
-# Query parameters of reads. None of the texts names anything there, and each finds only what compares so.
+# Query parameters of read requests. None of the strings names anything that exists, so each must match only by ordinary
+# comparison.
 PARAMETERS = (
     "?marker=", "?prefix=", "?delimiter=", "?list-type=2&start-after=", "?list-type=2&continuation-token=",
     "?versions&prefix=", "?versions&key-marker=there&version-id-marker=", "?uploads&prefix=",
@@ -39,7 +40,7 @@ CONDITIONS = ("If-Match", "x-amz-copy-source-if-match", "x-amz-expected-bucket-o
 
 
 def check_text_is_no_sql(client: Any, scene: Scene) -> None:
-    """Every text is kept and compared as it is; what no text names stays as it was."""
+    """Check that every string is stored and compared literally, and that unrelated data is unchanged."""
     before = inventory(client, scene.bucket)
     for text in TEXTS:
         _check_names_nothing(scene, text)
@@ -58,7 +59,7 @@ def check_text_is_no_sql(client: Any, scene: Scene) -> None:
 
 
 def _check_names_nothing(scene: Scene, text: str) -> None:
-    """A text that stands where a name of what is there belongs finds nothing, and is no failure of the server."""
+    """Check that a string used in place of an existing name finds nothing and causes no server error."""
     value = quote(text, safe="")
     place = f"/{scene.bucket}/{scene.key}"
     reads = [Draft("GET", f"/{scene.bucket}{parameter}{value}") for parameter in PARAMETERS]
@@ -80,8 +81,9 @@ def _check_names_nothing(scene: Scene, text: str) -> None:
 
 
 def _check_kept(client: Any, bucket: str, text: str) -> None:
-    """What is stored with an object and a bucket comes back as it was sent."""
-    tag = "".join(char for char in text if char.isalnum() or char in " _=:@") or "none"  # what a tag may hold
+    """Check that strings stored with an object or a bucket are returned as they were sent."""
+    # Only the characters allowed in a tag.
+    tag = "".join(char for char in text if char.isalnum() or char in " _=:@") or "none"
     tags = [{"Key": tag, "Value": tag}]
     client.put_object(
         Bucket=bucket, Key=text, Body=text.encode(), ContentType=text, CacheControl=text, ContentLanguage=text,

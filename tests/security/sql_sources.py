@@ -1,4 +1,4 @@
-"""Where the program puts SQL together, as its syntax trees say."""
+"""Finds the places where the source code builds SQL strings, by inspecting its syntax trees."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 APP = Path(__file__).parents[2] / "app"
 FUNCTION = (ast.FunctionDef, ast.AsyncFunctionDef)
-# Not PRAGMA, which takes no parameters: the numbers of the program's own that it sets have to be written into it.
+# PRAGMA is excluded because it takes no parameters. The program has to format its own numbers into those statements.
 IS_SQL = re.compile(
     r"\s*(SELECT|INSERT\s+(OR|INTO)|UPDATE\s+\w+\s+SET|DELETE\s+FROM|WITH\s+\w+.*\sAS|CREATE|DROP|ATTACH)\s"
 )
@@ -18,12 +18,12 @@ WORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "CREATE", "DROP", "ATTA
 
 
 def sources() -> dict[str, str]:
-    """The text of every module by its path below `app`."""
+    """Return the source of every module, keyed by its path under `app`."""
     return {str(path.relative_to(APP)): path.read_text() for path in sorted(APP.rglob("*.py"))}
 
 
 def composed_at_run_time(modules: Mapping[str, str]) -> list[str]:
-    """Name the functions that put something into SQL and are called when requests are served, not only at the import."""
+    """Return the functions that build SQL strings and can be called while serving requests, not only at import time."""
     trees = {path: ast.parse(text) for path, text in modules.items()}
     functions = [(path, node) for path, tree in trees.items() for node in ast.walk(tree) if isinstance(node, FUNCTION)]
     calls: dict[str, set[str]] = {}
@@ -35,13 +35,13 @@ def composed_at_run_time(modules: Mapping[str, str]) -> list[str]:
         f"{path}: {function.name}"
         for path, function in functions
         if _name(path, function.name) not in loading
-        and any(word in modules[path] for word in WORDS)  # most modules hold no SQL
+        and any(word in modules[path] for word in WORDS)  # most modules contain no SQL
         and any(map(_is_composed_sql, ast.walk(function)))
     ]
 
 
 def _only_called_at_import(names: set[str], calls: Mapping[str, set[str]]) -> set[str]:
-    """Of functions that modules call when they are loaded, and of what these call, those that nobody else calls."""
+    """Return the functions that are called at import time, directly or indirectly, and from nowhere else."""
     found, waiting = set[str](), list(names)
     while waiting:
         name = waiting.pop()
@@ -56,7 +56,7 @@ def _only_called_at_import(names: set[str], calls: Mapping[str, set[str]]) -> se
 
 
 def _called_at_import(path: str, node: ast.AST) -> set[str]:
-    """Names of what a statement calls when its module is loaded; a class is looked into."""
+    """Return the functions that a statement calls when its module is imported. Class bodies are included."""
     if isinstance(node, FUNCTION):
         return set()
     if isinstance(node, ast.ClassDef):
@@ -65,14 +65,14 @@ def _called_at_import(path: str, node: ast.AST) -> set[str]:
 
 
 def _called(path: str, node: ast.AST) -> set[str]:
-    """Names of all functions that a piece of code calls, without methods of its own object."""
+    """Return the names of all functions that the code calls, except methods of its own object."""
     calls = [each.func for each in ast.walk(node) if isinstance(each, ast.Call)]
     by_module = {call.attr for call in calls if isinstance(call, ast.Attribute) and not _is_self(call.value)}
     return by_module | {_name(path, call.id) for call in calls if isinstance(call, ast.Name)}
 
 
 def _name(path: str, name: str) -> str:
-    """A private function is its module's own; others are known by their name alone."""
+    """Qualify a private function's name with its module. Other functions are identified by name alone."""
     return f"{path}: {name}" if name.startswith("_") else name
 
 
@@ -81,7 +81,7 @@ def _is_self(node: ast.AST) -> bool:
 
 
 def _is_composed_sql(node: ast.AST) -> bool:
-    """An f-string, a sum, a remainder or a call of `format` or `join` that begins like a statement."""
+    """Return whether the node is an f-string, `+`, `%`, `format` or `join` expression that starts like SQL."""
     if isinstance(node, ast.JoinedStr):
         return any(isinstance(part, ast.FormattedValue) for part in node.values) and _is_sql(node.values[0])
     if isinstance(node, ast.BinOp) and isinstance(node.op, ast.Add | ast.Mod):

@@ -1,6 +1,6 @@
-"""S-09 over HTTP: everybody may do what AWS's documentation says, and nothing else.
+"""S-09: Tests over HTTP that each caller may do exactly what AWS's documentation allows.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+tests/mutants/test_security_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from tests.support.servers import RunningServer
 
 
 def test_each_route_has_its_documented_action() -> None:
-    """S-09: a new route fails here until its action is written down."""
+    """S-09: A new route fails this test until its action is added to documented_actions.py."""
     assert {rule.operation for rule in RULES} == set(DOCUMENTED)
 
 
 @pytest.mark.parametrize("means", Means, ids=lambda means: means.name.lower())
 def test_everybody_may_do_what_is_documented(guarded: RunningServer, means: Means) -> None:
-    """S-09: with nothing, by an ACL, by a policy, and against a policy that denies it."""
+    """S-09: Access is tested with no grant, with an ACL, with a policy that allows it, and with one that denies it."""
     assert check_access(World(guarded), means) == len(list(routes())) * len(CALLERS)

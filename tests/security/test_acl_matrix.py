@@ -1,6 +1,6 @@
-"""S-09 over HTTP: everybody may do what the table says and nothing else, and a refusal changes nothing.
+"""S-09: Tests over HTTP that callers may do exactly what the ACL table allows, and that denials change nothing.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+tests/mutants/test_security_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from tests.support.servers import RunningServer
 @pytest.mark.parametrize("kind", BUCKETS)
 @pytest.mark.parametrize("caller", CALLERS)
 def test_everybody_may_do_what_the_table_says(guarded: RunningServer, caller: str, kind: str) -> None:
-    """S-09: every rule of the router, with each kind of object where it speaks of one."""
+    """S-09: Every route is tested. Routes that address an object are tested with each kind of object."""
     check_table(World(guarded), caller, kind)
 
 
 @pytest.mark.parametrize("kind", BUCKETS)
 @pytest.mark.parametrize("caller", [BOB, ROOT, ANYBODY])
 def test_what_is_refused_changes_nothing(guarded: RunningServer, caller: str, kind: str) -> None:
-    """S-09: the same requests, those alone that are refused; also for a version named by its id."""
+    """S-09: Only the requests that the table denies are sent, including those that name a version by its id."""
     check_refusals_change_nothing(World(guarded), caller, kind)

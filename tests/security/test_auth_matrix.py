@@ -1,6 +1,6 @@
-"""S-01 over HTTP: no route does anything for a request whose signature is wrong, whatever is wrong about it.
+"""S-01: Tests over HTTP that no route acts on a request whose signature is invalid in any way.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+tests/mutants/test_security_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations
@@ -38,5 +38,5 @@ def test_every_wrong_signature_is_denied_on_every_route_and_nothing_is_stored(
 
 
 def test_the_same_requests_without_a_flaw_are_let_in(scene: Scene) -> None:
-    """S-01: so it was the flaw that was refused."""
+    """S-01: This control shows that the flawed requests are rejected because of their flaws."""
     check_right_is_let_in(scene)

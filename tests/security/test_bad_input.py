@@ -1,7 +1,7 @@
-"""Requests that make no sense get the error that AWS gives, with a request id, and do nothing.
+"""Tests that invalid requests get the same error as at AWS, include a request id, and have no effect.
 
-What is wrong with names, bodies, documents, sizes and signatures has files of its own; here is what is left, and that every
-refusal has the same form.
+Invalid names, bodies, documents, sizes and signatures have their own test files. This file covers the remaining cases,
+and checks that all errors have the same format.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ def _ask(scene: Scene, drafts: Iterable[Draft]) -> list[Answer]:
     return exchange(scene.port, [(draft.method, sign(draft, scene.keys).wire()) for draft in drafts])
 
 
-# -- The form of a refusal ---------------------------------------------------------------------------------------
+# -- The error format --------------------------------------------------------------------------------------------
 
 
 def check_form(answer: Answer, method: str) -> None:
-    """One id, in the header and in the document, and what every answer carries."""
+    """Check that the header and the body have the same request id, and that the standard headers are present."""
     request_id = answer.header("x-amz-request-id") or ""
     assert REQUEST_ID.fullmatch(request_id)
     assert answer.header("x-amz-id-2")
@@ -81,7 +81,7 @@ def test_every_refusal_has_the_same_form(scene: Scene, request_line: str, code: 
 
 
 def test_every_operation_refuses_in_that_form(scene: Scene) -> None:
-    """A stranger's request for each rule of the router."""
+    """The test sends an anonymous request to each route."""
     paths = {Level.SERVICE: "/", Level.BUCKET: f"/{scene.bucket}", Level.OBJECT: f"/{scene.bucket}/there"}
     drafts = [Draft(rule.method, f"{paths[rule.level]}?{rule.subresource}") for rule in RULES]
     answers = exchange(scene.port, [(draft.method, anonymous(draft).wire()) for draft in drafts])
@@ -94,7 +94,7 @@ def test_every_operation_refuses_in_that_form(scene: Scene) -> None:
 
 
 def test_a_subresource_without_an_operation_never_runs_the_base_operation(scene: Scene, client: Any) -> None:
-    """Every name that AWS knows, on buckets and objects, with every method."""
+    """The test tries every AWS sub-resource on buckets and objects, with every method."""
     known = {(rule.method, rule.level, rule.subresource) for rule in RULES}
     places = [
         (Level.BUCKET, f"/{scene.bucket}", BUCKET_SUBRESOURCES),

@@ -1,4 +1,4 @@
-"""A denied request is answered before its body is asked for: no 100 Continue, no byte read, nothing stored."""
+"""Tests that a request is denied before its body is read: no 100 Continue is sent, and nothing is read or stored."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_who_may_not_write_is_refused_before_the_body_is_asked_for(
     with leaves_no_files(guarded.data_dir):
         for rule in WRITING:
             if caller == "another user" and rule.operation == "CreateBucket":
-                continue  # everybody who signs may; that this name is taken is learned later
+                continue  # any signed request may create a bucket, and the name conflict is found only later
             answer = _first_answer(scene, rule, CALLERS[caller])
             assert answer.status == 403, f"{caller}, {rule.operation}: {answer.status} {answer.code}"
         assert inventory(client, scene.bucket) == before
@@ -49,7 +49,7 @@ def test_who_may_write_is_asked_for_the_body(scene: Scene) -> None:
 
 
 def _first_answer(scene: Scene, rule: Rule, caller: Caller) -> Answer:
-    """What comes back when the head has been sent and nothing else; 100 Continue is an answer here."""
+    """Send only the request head and return the first response, which may be 100 Continue."""
     signed = caller(draft_of(rule, scene, UNSIGNED_PAYLOAD), scene.keys)
     signed.headers.append(("Expect", "100-continue"))
     with Wire(scene.port) as wire:

@@ -1,4 +1,4 @@
-"""S-09: an upload in parts passes each policy that PutObject passes with the same encryption, and no other."""
+"""S-09: Tests that a policy allows a multipart upload exactly when it allows PutObject with the same encryption."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def check_uploads(account, condition, good, bad):
     upload = {**where, "UploadId": s3.create_multipart_upload(**where, **good)["UploadId"]}
     s3.upload_part(**upload, PartNumber=1, Body=b"sent", **customer)
     copied = s3.upload_part_copy(**upload, PartNumber=2, CopySource=f"{bucket}/source", **customer)["CopyPartResult"]
-    for _ in range(2):  # a client repeats it if the answer was lost
+    for _ in range(2):  # a client retries if the response was lost
         s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [{"PartNumber": 2, "ETag": copied["ETag"]}]})
     found = s3.get_object(**where, **customer)
     assert found["Body"].read() == b"copied"
@@ -70,7 +70,7 @@ def test_parts_have_the_encryption_of_their_upload(shared_server, name):
 
 @pytest.mark.full
 def test_parts_name_the_master_key_as_their_upload_did(start_server):
-    """The key management service answers with the key's ARN, whatever it was called."""
+    """The key management service returns the key's ARN, whichever name the request used for the key."""
     with moto() as endpoint:
         kms = boto3.client(
             "kms", endpoint_url=endpoint, region_name="eu-west-1", aws_access_key_id="kms", aws_secret_access_key="kms"

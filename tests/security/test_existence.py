@@ -1,6 +1,7 @@
-"""S-11: whoever is denied learns nothing about which keys exist.
+"""S-11: Tests that a denied caller learns nothing about which keys exist.
 
-The time of a denial: tests/limits/test_timing_leaks.py. Seen to fail: tests/mutants/test_security_mutants.py.
+tests/limits/test_timing_leaks.py tests the timing of denials. tests/mutants/test_security_mutants.py shows that these
+tests can fail.
 """
 
 from __future__ import annotations
@@ -26,20 +27,20 @@ from tests.support.servers import RunningServer, boto_client
 
 @pytest.fixture
 def own_bucket(guarded: RunningServer) -> str:
-    """A bucket of alice's."""
+    """A bucket that alice owns."""
     keys, name = user_keys("alice"), f"alice-{secrets.token_hex(8)}"
     boto_client(guarded.endpoint, keys.access_key, keys.secret_key).create_bucket(Bucket=name)
     return name
 
 
 def test_a_denial_is_the_same_whether_the_key_exists_or_not(client: Any, scene: Scene, own_bucket: str) -> None:
-    """S-11: status, headers and body."""
+    """S-11: The status, the headers and the body must all be the same."""
     prepare(client, scene)
     check_answers_are_alike(scene, own_bucket)
 
 
 def test_the_comparison_of_times_passes_over_noise_and_sees_a_tenth() -> None:
-    """S-11: each time has a long tail, as on a busy machine."""
+    """S-11: The simulated response times have a long tail, as on a busy machine."""
     rng = random.Random(1)
     times = [[1 + rng.paretovariate(1.5) / 10 for _ in range(PAIRS)] for _ in range(2)]
     assert abs(compare(*times)[1]) < ADVANTAGE_MAX

@@ -1,6 +1,6 @@
-"""S-24: whatever is sent, no worker ends and nothing is an internal error.
+"""S-24: Tests that no request makes a worker exit or causes an internal error.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+tests/mutants/test_security_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations
@@ -20,6 +20,6 @@ from tests.security.fuzz import check_nothing_hurts
     ],
 )
 def test_no_request_hurts_the_server(start_server: StartServer, count: int) -> None:
-    """S-24: 0 worker exits, 0 HTTP 500, over requests changed before and after they were signed."""
+    """S-24: Requests that are mutated before or after signing cause no worker exit and no HTTP 500."""
     server = start_server(workers=2)
     check_nothing_hurts(server, server.client(), count)

@@ -1,7 +1,7 @@
-"""S-22: who guesses keys is slowed down. The time of an answer: tests/limits/test_timing_leaks.py.
+"""S-22: Tests that clients that guess keys are throttled. tests/limits/test_timing_leaks.py tests response times.
 
-Workers count failures without a lock, so tests that expect an exact number send one request at a time.
-Seen to fail: without `FailureLimit.judge`.
+Workers count failures without a lock, so tests that expect an exact number send one request at a time. These tests are
+known to fail without `FailureLimit.judge`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def strict(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
     environ = {"BLEEPSTORE_SERVER_LIMITS_ADDRESS_FAILURES_PER_MIN": str(PER_MIN)}
     place = tmp_path_factory.mktemp("strict")
     args = ("--server.trusted_proxies", "127.0.0.1", "--observability.audit_file", str(place / "audit.log"))
-    # The clock of its limits stands still, so an allowance that is used up never comes back.
+    # The rate limiter's clock is frozen, so an exhausted allowance is never refilled.
     server = RunningServer(place / "data", args=args, workers=2, **Clock(place).with_environ(environ))
     try:
         yield server.start()
@@ -43,7 +43,7 @@ def strict(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 
 @pytest.fixture(scope="module")
 def stored(strict: RunningServer) -> Keys:
-    """The key of a user whom the store keeps."""
+    """The access key of a user that is kept in the store."""
     iam = boto3.client(
         "iam", endpoint_url=strict.endpoint, region_name="us-east-1", aws_access_key_id=strict.access_key,
         aws_secret_access_key=strict.secret_key,
@@ -68,7 +68,7 @@ def root(server: RunningServer) -> Keys:
 
 @pytest.mark.parametrize("signing", [sign, presign])
 def test_an_address_that_guesses_is_told_to_slow_down(strict: RunningServer, signing: Any) -> None:
-    """S-22: however many workers answer it."""
+    """S-22: The limit applies however many workers serve the address."""
     address = f"203.0.113.{1 if signing is sign else 2}"
     answers = []
     with wire_of_each_worker(strict) as wires:
@@ -84,7 +84,7 @@ def test_an_address_that_guesses_is_told_to_slow_down(strict: RunningServer, sig
 
 
 def test_valid_requests_from_the_same_address_go_on(strict: RunningServer, stored: Keys) -> None:
-    """S-22: a company may share an address, and a pod with an old key may stand beside good ones."""
+    """S-22: A whole company may share one address, and a pod with an old key may run next to pods with valid keys."""
     address = "203.0.113.3"
     stale = requests_of(Keys("an-old-key", WRONG), address, 100) + requests_of(
         Keys(stored.access_key, WRONG), address, 50

@@ -1,6 +1,6 @@
-"""S-09 over HTTP for the users, roles and sessions that the store keeps.
+"""S-09: Tests over HTTP the permissions of the users, roles and sessions that are kept in the store.
 
-Seen to fail: where users who may read and not list were refused DownloadListedObjects.
+The test is known to fail if DownloadListedObjects is denied to users who may read but not list.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ TYPICAL = ["the account's, with a policy", "another account's, for some"]
     "kinds", [pytest.param(TYPICAL, id="two buckets"), pytest.param(list(places()), id="all", marks=pytest.mark.full)]
 )
 def test_users_and_roles_may_do_what_aws_allows(tmp_path: Path, kinds: list[str]) -> None:
-    """S-09: every route, for each kind of caller and bucket. What is refused never reaches the storage."""
+    """S-09: Every route is tested for each kind of caller and bucket. Denied requests never reach the backend."""
     notes = tmp_path / "spy"
     environ = {
         "SPY_FILE": str(notes),
         "BLEEPSTORE_AUTH_USERS": users_setting(),
-        **NO_BACKGROUND,  # the spy would take its calls for those of a request
-        "BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "0",  # all bytes are in the storage
+        **NO_BACKGROUND,  # the spy would mistake background calls for those of a request
+        "BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "0",  # nothing is inline, so all bytes go to the backend
     }
     server = RunningServer(tmp_path / "data", environ=environ, module="tests.security.serve_spied")
     try:

@@ -1,6 +1,6 @@
-"""S-08: what the server keeps about an object itself cannot be set from outside.
+"""S-08: Tests that a client cannot set an object's internal metadata.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+tests/mutants/test_security_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from tests.support.servers import RunningServer
 
 
 def test_internal_metadata_cannot_be_set_from_outside(guarded: RunningServer, scene: Scene) -> None:
-    """S-08: by headers, copies, forms and documents."""
+    """S-08: The test tries headers, copies, forms and XML documents."""
     check_internal_metadata(guarded.data_dir, scene)
 
 
 def test_user_metadata_stays_what_it_is(client: Any, scene: Scene) -> None:
-    """S-08: a name that means something elsewhere means nothing behind x-amz-meta-, in a copy neither."""
+    """S-08: A name that is special elsewhere has no special meaning after x-amz-meta-, even in a copy."""
     client.put_object(Bucket=scene.bucket, Key="plain", Body=b"body")
     metadata = {"x-amz-acl": "public-read", "content-type": "text/html", "owner-id": "1", "x-amz-version-id": "1"}
     client.put_object(Bucket=scene.bucket, Key="named", Body=b"body", Metadata=metadata)

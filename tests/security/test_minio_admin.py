@@ -1,4 +1,4 @@
-"""MinIO's admin API is for administrators, and its requests are bounded (S-26)."""
+"""Tests that only administrators can use MinIO's admin API, and that its requests are bounded (S-26)."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Key(NamedTuple):
 
 
 def ask(server: RunningServer, key: Key, method: str, path: str, body: bytes = b"") -> tuple[int, dict[str, Any]]:
-    """Ask as `mc` does: signed for no region."""
+    """Send a request as `mc` does, signed with an empty region."""
     url = f"{server.endpoint}/minio/admin/v3/{path}"
     headers = {"x-amz-content-sha256": hashlib.sha256(body).hexdigest()}
     request = AWSRequest(method, url, data=body, headers=headers)
@@ -123,7 +123,7 @@ def test_a_missing_parameter_and_another_method_are_refused(server: RunningServe
 
 
 def test_who_may_disable_may_not_enable(server: RunningServer, root: Key) -> None:
-    """Where a request can ask for either of two actions, it needs the one that it asks for."""
+    """If a route can perform either of two actions, the caller needs permission for the one that is requested."""
     secret = new_secret()
     policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": ["admin:DisableUser"]}]}
     assert ask(server, root, "PUT", "add-canned-policy?name=disables", json.dumps(policy).encode())[0] == 200

@@ -1,6 +1,6 @@
-"""S-05 over HTTP: keys are opaque, and none of them touches a path.
+"""S-05: Tests over HTTP that keys are opaque and never become part of a file path.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+tests/mutants/test_security_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ def test_no_two_keys_are_taken_for_each_other(guarded: RunningServer, client: An
 
 @pytest.mark.full
 def test_no_path_is_made_of_a_key(guarded: RunningServer, client: Any, tmp_path: Path) -> None:
-    """S-05: by strace, and by the files that lie there before and after."""
+    """S-05: The test uses strace, and also compares the files that exist before and after."""
     check_no_path_is_made_of_a_key(guarded, client, tmp_path)
 
 
 def test_what_is_no_utf8_names_nothing(scene: Scene, client: Any) -> None:
-    """S-05: as a key, as a bucket, and in the query. It is 400 and not the nearest thing that could be meant."""
+    """S-05: Invalid UTF-8 in a key, a bucket name or the query gets 400. The server does not guess what was meant."""
     before = inventory(client, scene.bucket)
     targets = [target for name in NO_NAMES for target in (f"/{scene.bucket}/{name}", f"/{name}/there", f"/{name}")]
     targets += [f"/{scene.bucket}?prefix={name}" for name in NO_NAMES]
@@ -46,7 +46,7 @@ def test_what_is_no_utf8_names_nothing(scene: Scene, client: Any) -> None:
 
 
 def test_bytes_that_no_target_may_hold_are_refused(scene: Scene, client: Any) -> None:
-    """S-05: raw control characters, blanks, a fragment and bytes above 127, none of them escaped."""
+    """S-05: The test sends unescaped control characters, spaces, a fragment and bytes above 127."""
     before = inventory(client, scene.bucket)
     for raw in ("a b", "a\tb", "a\x01b", "a#b", "a\x7fb", "a\xe9b", "a\xc3\xa9b"):
         wire = f"PUT /{scene.bucket}/{raw} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n".encode("latin-1")
@@ -56,7 +56,7 @@ def test_bytes_that_no_target_may_hold_are_refused(scene: Scene, client: Any) ->
 
 
 def test_odd_names_are_no_buckets(scene: Scene, client: Any) -> None:
-    """S-05: none can be created; asked for, it is not there. Nothing behind an escaped slash becomes a key."""
+    """S-05: Such buckets can be neither created nor found. Text after an escaped slash never becomes a key."""
     before = inventory(client, scene.bucket)
     names = [key for key in KEYS if key.strip("/") and not BUCKET_NAME.fullmatch(key)]
     for method in ("PUT", "GET", "DELETE"):

@@ -1,6 +1,7 @@
-"""S-06: odd names outside the path mean the same key there, or nothing: copy sources, documents, parameters, forms.
+"""S-06: Tests odd names in copy sources, XML documents, query parameters and forms.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+Each name must mean the same key as it does in the path, or no key at all. tests/mutants/test_security_mutants.py shows
+that these tests can fail.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from tests.support.inventory import inventory
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, sign
 
-# Characters that no XML 1.0 document holds, however they are written.
+# Characters that an XML 1.0 document cannot contain, even when they are escaped.
 NOT_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 
 
@@ -33,7 +34,7 @@ def stored(guarded: RunningServer, client: Any) -> str:
 
 
 def store_odd_keys(server: RunningServer, client: Any) -> str:
-    """A bucket that holds every odd key, each with bytes of its own."""
+    """Create a bucket that contains every odd key, each with unique content."""
     bucket = fresh_bucket(client)
     answers = Asking(server, bucket).all("PUT", KEYS, escaped, body_of)
     assert all(answer.status == 200 for _, answer in answers)
@@ -41,7 +42,7 @@ def store_odd_keys(server: RunningServer, client: Any) -> str:
 
 
 def check_copy_sources(client: Any, scene: Scene, stored: str, spelling: Callable[[str], str]) -> None:
-    """A copy of each key has that key's bytes."""
+    """Check that a copy of each key has that key's content."""
     slash = "/" if spelling is escaped else "%2f"
     headers = [[("x-amz-copy-source", f"/{stored}{slash}{spelling(key)}")] for key in KEYS]
     drafts = [Draft("PUT", f"/{scene.bucket}/{at}", header) for at, header in enumerate(headers)]
@@ -55,7 +56,7 @@ def check_copy_sources(client: Any, scene: Scene, stored: str, spelling: Callabl
 def test_a_copy_source_names_exactly_one_key(
     client: Any, scene: Scene, stored: str, spelling: Callable[[str], str]
 ) -> None:
-    """S-06, S-07: the slash behind the bucket escaped too."""
+    """S-06, S-07: The slash after the bucket name may be escaped too."""
     check_copy_sources(client, scene, stored, spelling)
 
 
@@ -82,7 +83,7 @@ def test_a_copy_source_that_names_nothing_copies_nothing(client: Any, scene: Sce
 def test_a_document_deletes_exactly_the_key_it_holds(
     guarded: RunningServer, client: Any, scene: Scene, stored: str
 ) -> None:
-    """S-06: each key by a request of its own; what XML cannot say deletes nothing."""
+    """S-06: Each key is deleted by a separate request. A key that XML cannot represent deletes nothing."""
     left = set(KEYS)
     for key, answer in zip(KEYS, _ask(scene, [_deletion(stored, [key]) for key in KEYS]), strict=True):
         if NOT_XML.search(key):
@@ -129,7 +130,7 @@ def test_odd_upload_ids_part_numbers_and_version_ids_name_nothing(client: Any, s
         ]
         assert {answer.code for answer in _ask(scene, by_number)} == {"InvalidArgument"}, repr(name)
         if name == "null":
-            continue  # the version of a bucket without versions
+            continue  # "null" is a valid version id in an unversioned bucket
         by_version = [Draft(method, f"{place}?versionId={value}") for method in ("GET", "DELETE")]
         assert {answer.code for answer in _ask(scene, by_version)} == {"InvalidArgument"}, repr(name)
     assert inventory(client, scene.bucket) == before
@@ -141,14 +142,14 @@ def test_odd_upload_ids_part_numbers_and_version_ids_name_nothing(client: Any, s
      "?uploads&upload-id-marker=", "?list-type=2&delimiter=", "?list-type=2&encoding-type=", "?list-type=2&max-keys="],
 )  # fmt: skip
 def test_odd_parameters_are_an_answer_or_a_refusal(scene: Scene, parameter: str) -> None:
-    """S-06: bounded, well-formed, and never a failure of the server."""
+    """S-06: The response is always bounded and well-formed, and is never a server error."""
     drafts = [Draft("GET", f"/{scene.bucket}{parameter}{quote(name, safe='')}") for name in KEYS]
     for name, answer in zip(KEYS, _ask(scene, drafts), strict=True):
         assert answer.status in (200, 400), f"{name!r}: {answer.status} {answer.code}"
 
 
 def test_a_forms_key_is_a_name_like_any_other(client: Any, scene: Scene) -> None:
-    """S-06: kept as it is, or refused; never a path."""
+    """S-06: The key is stored unchanged or rejected. It is never treated as a path."""
     before = inventory(client, scene.bucket)
     for key, code in (("../x", ""), ("${filename}", ""), ("", "InvalidArgument"), ("k" * 1_025, "KeyTooLongError")):
         body = (
@@ -177,5 +178,5 @@ def _deletion(bucket: str, keys: Iterable[str]) -> Draft:
 
 
 def _in_xml(key: str) -> str:
-    """By reference whatever a parser would change, or take for its own."""
+    """Escape a key for XML, with character references for anything that a parser would normalise or treat as markup."""
     return "".join(f"&#{ord(char)};" if char in "<>&\"'\r\n\t" or NOT_XML.match(char) else char for char in key)

@@ -1,6 +1,7 @@
-"""S-19: without credentials there are the health and what the configuration opens, and no secret anywhere.
+"""S-19: Tests that anonymous callers see only health checks and paths configured as public, and never a secret.
 
-Seen to fail: for a server without authentication, below, and in tests/mutants/test_security_mutants.py.
+The test of a server without authentication below, and tests/mutants/test_security_mutants.py, show that these tests can
+fail.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ def test_strangers_see_what_the_configuration_opens(
 
 
 def test_by_default_strangers_see_metrics_too(start_server: StartServer) -> None:
-    """S-19: with the names of buckets, which is why there are a token and a port of their own for them."""
+    """S-19: Metrics include bucket names, which is why they can be protected by a token or moved to a separate port."""
     server = filled(start_server())
     secrets = [secret for secret in secrets_of(server) if secret != "hidden-bucket"]
     check_only_these_answer(sweep(server.port), {*HEALTH, *DOCS, *METRICS}, secrets)
@@ -52,14 +53,14 @@ def test_metrics_on_a_port_of_their_own_are_not_on_that_of_s3(start_server: Star
     port = free_port()
     server = filled(start_server("--observability.metrics_bind", f"127.0.0.1:{port}"))
     check_only_these_answer(sweep(server.port), {*HEALTH, *DOCS}, secrets_of(server))
-    # Buckets are named there: the operator chose who reaches that port.
+    # Bucket names may appear on the metrics port, because the operator controls who can reach it.
     secrets = [secret for secret in secrets_of(server) if secret != "hidden-bucket"]
     check_only_these_answer(sweep(port), {*HEALTH, *METRICS}, secrets)
 
 
 @pytest.mark.full
 def test_a_server_without_authentication_is_found(start_server: StartServer) -> None:
-    """S-19: the knob turned the wrong way."""
+    """S-19: This control shows that the check fails if authentication is disabled."""
     server = filled(start_server("--auth.enabled", "false", "--observability.metrics", "false"))
     with pytest.raises(AssertionError, match="^strangers see other paths"):
         check_only_these_answer(sweep(server.port), {*HEALTH, *DOCS}, secrets_of(server))

@@ -1,4 +1,7 @@
-"""S-17: what pages of other origins may read. Seen to fail: tests/mutants/test_security_mutants.py."""
+"""S-17: Tests what pages from other origins may read.
+
+tests/mutants/test_security_mutants.py shows that these tests can fail.
+"""
 
 from __future__ import annotations
 

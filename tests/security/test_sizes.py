@@ -1,6 +1,7 @@
-"""S-04: what is too long, too many, or not as long as it says is refused without being taken in.
+"""S-04: Tests that input which is too long, has too many items or misstates its length is rejected, not ingested.
 
-Memory: tests/limits/test_hostile_requests.py. Seen to fail: tests/mutants/test_security_mutants.py.
+tests/limits/test_hostile_requests.py measures memory use. tests/mutants/test_security_mutants.py shows that these tests
+can fail.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ GIB = 1 << 30
 
 @dataclass(frozen=True)
 class Oversized:
-    """A request as bytes, and the codes it may be refused with."""
+    """A raw request, and the error codes with which the server may reject it."""
 
     name: str
     method: str
@@ -47,7 +48,7 @@ Make = Callable[[Scene], Iterator[Oversized]]
 
 
 def long_documents(scene: Scene, operations: Collection[str] = ROOTS) -> Iterator[Oversized]:
-    """10 MiB of well-formed XML, with a length and in chunks without one."""
+    """Yield requests with 10 MiB of well-formed XML, both with Content-Length and chunked without it."""
     for rule in RULES:
         if rule.operation not in operations:
             continue
@@ -63,7 +64,7 @@ def long_documents(scene: Scene, operations: Collection[str] = ROOTS) -> Iterato
 
 
 def some_long_documents(scene: Scene) -> Iterator[Oversized]:
-    """One operation for each of the three bounds on a document's length."""
+    """Yield long documents for three operations, one for each limit on the length of a document."""
     return long_documents(scene, ("PutBucketTagging", "DeleteObjects", "CompleteMultipartUpload"))
 
 
@@ -83,7 +84,7 @@ def long_lists(scene: Scene) -> Iterator[Oversized]:
 
 
 def chunk_sizes(scene: Scene) -> Iterator[Oversized]:
-    """Sizes in the framing that lie, overflow or are no sizes: of aws-chunked and of HTTP's own chunks."""
+    """Yield requests whose chunk sizes are wrong, overflow or are not numbers, in aws-chunked and in HTTP chunking."""
     declared = [("x-amz-decoded-content-length", "4")]
     for size in ("FFFFFFFFFFFFFFFF", "10000000000000000", "-1", "0x4", "4 ", " 4", "+4", "4g", "", "5"):
         for payload_hash in (STREAMING, STREAMING_UNSIGNED_TRAILER):
@@ -108,7 +109,7 @@ def decoded_lengths(scene: Scene) -> Iterator[Oversized]:
 
 
 def declared_lengths(scene: Scene) -> Iterator[Oversized]:
-    """Bodies that are only announced: the answer must come without one byte of them."""
+    """Yield requests that announce a body but send none of it. The server must respond anyway."""
     for target in (f"/{scene.bucket}/there", f"/{scene.bucket}/there?partNumber=1&uploadId={scene.upload_id}"):
         for length in (5 * GIB + 1, 50 << 40, 10**18 - 1):
             signed = sign(Draft("PUT", target, payload_hash=UNSIGNED), scene.keys)
@@ -156,7 +157,7 @@ OVERSIZED = (long_documents, long_lists, chunk_sizes, decoded_lengths, declared_
 def test_what_passes_a_bound_is_refused_and_nothing_is_done(
     guarded: RunningServer, client: Any, scene: Scene, make: Make
 ) -> None:
-    """S-04: 400 or 413, and nothing executed."""
+    """S-04: The response is 400 or 413, and the request has no effect."""
     before = inventory(client, scene.bucket)
     with leaves_no_files(guarded.data_dir):
         check_bounds(scene, list(make(scene)))
@@ -164,7 +165,7 @@ def test_what_passes_a_bound_is_refused_and_nothing_is_done(
 
 
 def check_bounds(scene: Scene, cases: Sequence[Oversized]) -> None:
-    """Each is refused by its own name."""
+    """Check that each case is rejected with its expected error code."""
     assert cases
     for case in cases:
         answer = _ask(scene, case)
@@ -177,7 +178,7 @@ def _ask(scene: Scene, case: Oversized) -> Answer:
         try:
             wire.send(case.wire)
         except ConnectionError:
-            pass  # refused before all of it was sent; the answer is there
+            pass  # rejected before everything was sent; the response can still be read
         return wire.answer(case.method)
 
 

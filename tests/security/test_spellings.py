@@ -1,6 +1,6 @@
-"""S-07: a target has one meaning. Signature, access and storage read the same bytes, however they are spelled.
+"""S-07: Tests that signing, authorisation and storage interpret a request target identically, however it is encoded.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+tests/mutants/test_security_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from tests.support.inventory import inventory
 from tests.support.servers import RunningServer
 from tests.support.signing import Draft, Keys, Sign, presign, sign
 
-# As they stand in a request target. Some mean the same key, most do not.
+# Keys as they appear in a request target. Some decode to the same key, but most do not.
 SPELLINGS = (
     "a/b", "a%2Fb", "a%2fb", "%61/b", "%61%2F%62", "a%252Fb", "a%252fb", "a%25252Fb", "a//b", "a%2F/b", "a/./b", "a/%2E/b",
     "a/../b", "a/%2e%2e/b", "a%2F..%2Fb", "b", "./b", "../b", "a\\b", "a%5Cb", "a;b", "a%3Bb", "a%3bb", "a;b/c", "a+b", "a%2Bb",
@@ -44,14 +44,14 @@ def stored(guarded: RunningServer, client: Any) -> str:
 
 
 def store_spelled(server: RunningServer, client: Any) -> str:
-    """A bucket with an object, of bytes of its own, for every key that a spelling means."""
+    """Create a bucket that has an object with unique content for every key that a spelling decodes to."""
     bucket = fresh_bucket(client)
     Asking(server, bucket).all("PUT", sorted({key_of(spelling) for spelling in SPELLINGS}), escaped, body_of)
     return bucket
 
 
 def check_spellings(scene: Scene, stored: str, by: Sign) -> None:
-    """Each spelling, sent with the signature of each, gives the bytes of the key that both mean, or is refused."""
+    """Send each spelling with the signature of each other one. It must be rejected, or return the key that both mean."""
     pairs = list(itertools.product(SPELLINGS, repeat=2))
     requests = []
     for signed_for, sent_as in pairs:
@@ -70,12 +70,12 @@ def check_spellings(scene: Scene, stored: str, by: Sign) -> None:
 def test_a_signature_is_good_for_the_other_spellings_of_its_key_and_for_no_other_key(
     scene: Scene, stored: str, by: Sign
 ) -> None:
-    """S-07: each spelling sent with the signature of each."""
+    """S-07: Each spelling is sent with the signature of every spelling."""
     check_spellings(scene, stored, by)
 
 
 def test_a_subresource_is_one_however_it_is_spelled(scene: Scene, client: Any) -> None:
-    """S-07: what signs as a sub-resource never runs the operation on the object itself."""
+    """S-07: A request that is signed for a sub-resource never runs the operation on the object itself."""
     client.put_object(Bucket=scene.bucket, Key="kept", Body=b"kept", Tagging="a=b")
     before = inventory(client, scene.bucket)
     spellings = [each for name in sorted(OBJECT_SUBRESOURCES - {"uploads", "tagging"}) for each in _spelled(name)]
@@ -96,7 +96,7 @@ def test_a_subresource_is_one_however_it_is_spelled(scene: Scene, client: Any) -
 
 
 def test_what_only_looks_like_a_subresource_changes_nothing(scene: Scene, client: Any) -> None:
-    """S-07: another case, a semicolon, a second escape, a repetition with something else."""
+    """S-07: The variants use a different case, a semicolon, double escaping, or repetition with a different value."""
     before = inventory(client, scene.bucket)
     queries = (
         "ACL",
@@ -136,7 +136,7 @@ def test_a_plus_is_itself_in_a_path_and_a_blank_in_a_query(scene: Scene, client:
 
 
 def test_of_an_absolute_target_only_path_and_query_count(scene: Scene) -> None:
-    """S-07: whatever authority stands in it."""
+    """S-07: The authority in an absolute request target is ignored."""
     for authority in (
         "localhost",
         "localhost:1",
@@ -158,7 +158,7 @@ def test_of_an_absolute_target_only_path_and_query_count(scene: Scene) -> None:
 
 
 def test_the_bucket_of_a_virtual_host_comes_from_the_signed_host_alone(start_server: StartServer) -> None:
-    """S-07: path and an absolute target's authority cannot name another."""
+    """S-07: Neither the path nor the authority of an absolute target can select a different bucket."""
     server = start_server("--server.domain", "s3.example", workers=1)
     client = server.client()
     for bucket in ("alpha", "beta"):
@@ -190,7 +190,7 @@ def test_the_bucket_of_a_virtual_host_comes_from_the_signed_host_alone(start_ser
 
 
 def test_no_spelling_reaches_into_another_bucket(scene: Scene, client: Any) -> None:
-    """S-07: alice has a bucket of her own, and reads and copies nothing of root's."""
+    """S-07: alice has her own bucket, and can neither read nor copy anything from root's bucket."""
     alice = Scene(scene.port, user_keys("alice"), fresh_bucket(client).replace("names", "alice"), "", "")
     (created,) = _ask(alice, [Draft("PUT", f"/{alice.bucket}")])
     assert created.status == 200

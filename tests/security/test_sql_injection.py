@@ -1,6 +1,6 @@
-"""S-27: what clients send is never a part of a statement.
+"""S-27: Tests that client input never becomes part of an SQL statement.
 
-Seen to fail: tests/mutants/test_security_mutants.py, and the sources below.
+tests/mutants/test_security_mutants.py and the sample sources below show that these tests can fail.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ def test_no_text_of_a_client_is_taken_for_sql(start_server: StartServer, engine:
 
 @pytest.mark.full
 def test_statements_are_put_together_when_modules_are_loaded() -> None:
-    """S-27: before there is a request. What a request brings is bound to parameters."""
+    """S-27: Statements are built before any request arrives. Values from a request are bound as parameters."""
     assert composed_at_run_time(sources()) == []
 
 

@@ -1,4 +1,4 @@
-"""What is installed is what was chosen, and can be listed and audited."""
+"""Tests that exactly the locked dependencies are installed, and that they can be listed and audited."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ ACCEPTED: dict[str, str] = {}
 
 @pytest.mark.parametrize("name", locks.NAMES)
 def test_every_locked_package_is_pinned_with_hashes(name: str) -> None:
-    """S-30. Seen to fail: for a range, and for a pin without hashes."""
+    """S-30: This test is known to fail for a version range, and for a pin without hashes."""
     text = (ROOT / name).read_text()
     assert _weak(text) == []
     assert "://" not in text, "a lock file names no host"
@@ -36,7 +36,7 @@ def test_every_locked_package_is_pinned_with_hashes(name: str) -> None:
 
 
 def test_installations_check_the_hashes() -> None:
-    """S-30. Each place that installs a lock file."""
+    """S-30: The test covers every place that installs from a lock file."""
     for name in ("Makefile", "Dockerfile"):
         commands = re.findall(r"pip\S* .*install .*-r .*", (ROOT / name).read_text())
         assert commands
@@ -44,7 +44,7 @@ def test_installations_check_the_hashes() -> None:
 
 
 def test_the_image_names_a_user_to_whom_root_gives_way() -> None:
-    """S-30. tests/image/test_rights.py asks the running processes."""
+    """S-30: tests/image/test_rights.py checks the running processes."""
     final = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2]
     users = re.findall(r"^ENV BLEEPSTORE_RUN_AS=(\S+)", final, re.MULTILINE)
     assert users
@@ -63,16 +63,16 @@ def test_a_bill_of_materials_lists_every_package_of_the_image() -> None:
 
 @pytest.mark.full
 def test_no_locked_package_has_a_known_vulnerability() -> None:
-    """S-30. Seen to fail: see the next test."""
+    """S-30: The next test shows that this one can fail."""
     source = os.environ.get(ADVISORIES)
     if not source:
-        # Not a component that CI could require: tests ask nobody on the internet unless they are told to.
+        # CI cannot require this as a component, because tests contact the internet only when they are configured to.
         pytest.skip(f"{MISSING}advisories. Get it by: {ADVISORIES}=https://api.osv.dev, or another server of OSV's API")
     assert _advisories(source) == {}
 
 
 def test_a_known_vulnerability_is_found() -> None:
-    """S-30, with a server that knows an advisory for one of the packages."""
+    """S-30: The test uses a server that reports an advisory for one of the packages."""
     with HTTPServer(("127.0.0.1", 0), _OneAdvisory) as server:
         Thread(target=server.handle_request, daemon=True).start()
         assert _advisories(f"http://127.0.0.1:{server.server_port}") == {"flask": ["TEST-1"]}
@@ -91,7 +91,7 @@ class _OneAdvisory(BaseHTTPRequestHandler):
 
 
 def _advisories(source: str) -> dict[str, list[str]]:
-    """Ids of advisories by package, from a server of OSV's API. Source: POST /v1/querybatch, its documentation."""
+    """Return advisory ids by package, from a server with OSV's API. Source: OSV's documentation, POST /v1/querybatch."""
     packages = sorted({(pin.name, pin.version) for name in locks.NAMES for pin in _installed(name)})
     queries = [{"package": {"ecosystem": "PyPI", "name": name}, "version": version} for name, version in packages]
     headers = {"Content-Type": "application/json"}

@@ -1,4 +1,4 @@
-"""S-11 under a policy that gives a little: what is not allowed cannot be found out with what is."""
+"""S-11: Tests that a caller with limited permissions cannot use them to infer information that the policy withholds."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Shop:
         self.alice.put_bucket_policy(Bucket=self.bucket, Policy=policy(*statements))
 
     def ask(self, *drafts: Draft) -> list[Answer]:
-        """In bob's name."""
+        """Send requests as bob."""
         requests = [(draft.method, self.world.signed(draft, BOB).wire()) for draft in drafts]
         return exchange(self.world.server.port, requests, lanes=1)
 
@@ -44,7 +44,7 @@ def shop(guarded: RunningServer) -> Shop:
 
 @dataclass(frozen=True)
 class State:
-    """What a conditional request says of the object `k`."""
+    """The properties that a conditional request claims the object `k` has."""
 
     etag: str
     size_bytes: int
@@ -79,7 +79,7 @@ CONDITIONAL: dict[str, Callable[[str, State], Draft]] = {
 
 @pytest.mark.parametrize("way", CONDITIONAL)
 def test_a_conditional_write_tells_nothing_of_an_object_that_the_caller_cannot_read(shop: Shop, way: str) -> None:
-    """S-11: s3:GetObject is needed besides. Source: "How to perform conditional deletes", AWS S3 user guide."""
+    """S-11: s3:GetObject is also required. Source: "How to perform conditional deletes", AWS S3 user guide."""
     for key in ("k", "open"):
         shop.alice.put_object(Bucket=shop.bucket, Key=key, Body=b"what bob cannot read")
     headers = shop.alice.head_object(Bucket=shop.bucket, Key="k")["ResponseMetadata"]["HTTPHeaders"]
@@ -93,7 +93,7 @@ def test_a_conditional_write_tells_nothing_of_an_object_that_the_caller_cannot_r
 
 
 def test_whether_there_is_an_object_every_writer_may_ask(shop: Shop) -> None:
-    """S-11: "*" needs no s3:GetObject, so that nobody overwrites by mistake."""
+    """S-11: The condition "*" does not require s3:GetObject, so that every writer can avoid accidental overwrites."""
     shop.allow(statement(shop.bucket, "PutObject", "DeleteObject", who=canonical_id(BOB)))
     create = Draft("PUT", f"/{shop.bucket}/k", [("If-None-Match", "*")], b"new")
     delete = Draft("DELETE", f"/{shop.bucket}/k", [("If-Match", "*")])
@@ -101,7 +101,7 @@ def test_whether_there_is_an_object_every_writer_may_ask(shop: Shop) -> None:
 
 
 def test_a_prefix_that_may_be_listed_tells_nothing_of_other_keys(shop: Shop) -> None:
-    """S-11: a read has no `prefix` parameter, so it cannot stand for the prefix of a listing."""
+    """S-11: A read has no `prefix` parameter, so it cannot satisfy a policy's condition on the prefix of a listing."""
     shop.alice.put_object(Bucket=shop.bucket, Key="secret/there", Body=b"x")
     lists_home = {"StringLike": {"s3:prefix": "home/*"}}
     shop.allow(statement(shop.bucket, "ListBucket", who=canonical_id(BOB), condition=lists_home))

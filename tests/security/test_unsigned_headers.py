@@ -1,6 +1,6 @@
-"""S-02: a header that changes what a request does counts only where whoever signed the request signed it too.
+"""S-02: Tests that a header which changes the effect of a request is accepted only if the signature covers it.
 
-Seen to fail: tests/mutants/test_security_mutants.py.
+tests/mutants/test_security_mutants.py shows that these tests can fail.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ REQUESTS = (
 
 
 def check_unsigned_headers(scene: Scene, by: Sign) -> None:
-    """Each request with each header is denied, and told which header it was."""
+    """Check that each request is denied with each unsigned header, and that the error names the header."""
     cases = [(method, target, header) for method, target in REQUESTS for header in HEADERS]
     drafts = [_draft(scene, *case) for case in cases]
     requests = [(each.method, by(each, scene.keys, unsigned=[each.headers[0][0]]).wire()) for each in drafts]
@@ -65,7 +65,7 @@ def check_unsigned_headers(scene: Scene, by: Sign) -> None:
 
 @pytest.mark.parametrize("by", [sign, presign])
 def test_a_header_that_nobody_signed_denies_the_request(scene: Scene, client: Any, by: Sign) -> None:
-    """S-02. Unsigned, x-amz-copy-source on a presigned PUT would read any object of the signer's."""
+    """S-02: An unsigned x-amz-copy-source on a presigned PUT could otherwise read any of the signer's objects."""
     before = inventory(client, scene.bucket)
     check_unsigned_headers(scene, by)
     assert inventory(client, scene.bucket) == before
@@ -73,7 +73,7 @@ def test_a_header_that_nobody_signed_denies_the_request(scene: Scene, client: An
 
 @pytest.mark.parametrize("by", [sign, presign])
 def test_the_same_headers_are_heard_when_signed(scene: Scene, by: Sign) -> None:
-    """S-02: so it was the missing signature that was refused. What the operation makes of them is another matter."""
+    """S-02: This control shows that the missing signature causes the denial. The headers' effects are not checked."""
     drafts = [_draft(scene, "PUT", "/{bucket}/new", header) for header in HEADERS]
     answers = exchange(scene.port, [(each.method, by(each, scene.keys).wire()) for each in drafts])
     for draft, answer in zip(drafts, answers, strict=True):

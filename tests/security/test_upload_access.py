@@ -1,4 +1,4 @@
-"""S-09 for multipart uploads: who may begin one, and who may go on with one that another began.
+"""S-09: Tests who may start a multipart upload, and who may continue an upload that another user started.
 
 Source: "Multipart upload API and permissions", AWS S3 user guide.
 """
@@ -23,13 +23,13 @@ DENIED = (403, "AccessDenied")
 
 @dataclass(frozen=True)
 class Uploads:
-    """Uploads in a private bucket of alice's, where bob has nothing but PutObject."""
+    """Uploads in a private bucket of alice's, where bob has only the PutObject permission."""
 
     world: World
     bucket: str
 
     def begin(self, caller: str) -> dict[str, str]:
-        """Return the parameters that name a new upload, which has one part."""
+        """Start an upload with one part, and return the parameters that identify it."""
         client = self.world.client(caller)
         upload_id = client.create_multipart_upload(Bucket=self.bucket, Key=KEY)["UploadId"]
         named = {"Bucket": self.bucket, "Key": KEY, "UploadId": upload_id}
@@ -50,7 +50,7 @@ def uploads(guarded: RunningServer) -> Uploads:
 
 
 def test_anonymous_callers_cannot_begin_an_upload(uploads: Uploads) -> None:
-    """S-09: neither where the policy lets them write, nor where the bucket's ACL does."""
+    """S-09: This applies even if the bucket's policy or ACL lets anonymous callers write."""
     alice = uploads.world.client(ALICE)
     uploads.allow(statement(uploads.bucket, "*"))
     alice.put_bucket_acl(Bucket=uploads.bucket, ACL="public-read-write")
@@ -81,7 +81,7 @@ def test_whoever_began_an_upload_obeys_a_policy_that_denies(uploads: Uploads) ->
 
 
 def test_others_list_and_abort_an_upload_by_policy_only(uploads: Uploads) -> None:
-    """S-09: to write to the same key is not enough."""
+    """S-09: Permission to write to the same key is not enough."""
     named = uploads.begin(ALICE)
     for caller in (BOB, ROOT):
         assert refusal(uploads.world.client(caller).list_parts, **named) == DENIED

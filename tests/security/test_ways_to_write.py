@@ -1,7 +1,7 @@
-"""S-09: every way to create an object or to change tags obeys the same conditions.
+"""S-09: Tests that every way to create an object or to change tags obeys the same policy conditions.
 
-The ways are compared with the server's routes, so a new operation fails here until it has one. Seen to fail on version
-0.2.0, where renames, appends, TagResource and access logs evaded these rules.
+The list of ways is compared with the server's routes, so a new operation fails here until it is added. These tests fail
+on version 0.2.0, where renames, appends, TagResource and access logs evaded these rules.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Scene:
         return {way.__name__: (place, way(place, has, claims)) for way, place in places.items() if way not in without}
 
     def outcomes(self, prepared: dict) -> dict[str, tuple[str, bool]]:
-        """Write in each way, and return the error's code and whether the key has the new bytes."""
+        """Write in each way. Return each error code, and whether the key now has the new content."""
         return {name: (write(self.user.keys).code, place.is_written()) for name, (place, write) in prepared.items()}
 
 
@@ -83,7 +83,7 @@ def test_every_route_that_writes_has_a_way():
 
 # -- objects ---------------------------------------------------------------------------------------------------------
 
-# The condition of a denial of PutObject, an object that it refuses, and one that it does not.
+# The condition of a Deny on PutObject, an object that it denies, and an object that it allows.
 CONDITIONS = {
     "encryption": ({"StringNotEquals": {f"s3:{SSE}": "AES256"}}, {}, {SSE: "AES256"}),
     "master key": (
@@ -127,7 +127,7 @@ def test_a_condition_on_the_object_holds(scene, name):
     ],
 )
 def test_a_property_needs_its_own_permission(scene, action, bad):
-    """An append keeps what the key has already, so it needs none."""
+    """An append keeps the object's existing properties, so it needs no extra permission."""
     refused, accepted = scene.prepare("bad", bad, {}), scene.prepare("good", {}, {})
     accepted["append with the property"] = refused.pop("append")
     scene.deny(action, "/ruled/*")
@@ -164,9 +164,10 @@ def test_no_way_passes_a_block_of_public_acls(scene, ignores):
 
 
 def test_no_way_passes_an_enforced_if_none_match(scene):
-    """With an ETag, If-None-Match replaces any other object.
+    """If-None-Match with an ETag must not satisfy the policy, because it can still replace any other object.
 
-    An archive cannot have an ETag there, a form cannot have the header, and an append contradicts it.
+    Three ways are partly excluded. An archive cannot have an ETag in that header, a form cannot have the header at all,
+    and an append contradicts it.
     """
     refused = [
         scene.prepare("none", {}, {}),
@@ -203,13 +204,13 @@ def test_a_copy_or_a_rename_shows_nothing_that_the_source_hides(scene, action):
 
 
 def test_a_rename_is_judged_by_its_object_without_headers(scene):
-    """SDKs cannot send these headers with a rename. The bucket's default encryption counts as named, too."""
+    """SDKs cannot send the encryption headers with a rename. The bucket's default encryption also meets the condition."""
     s3 = scene.server.client()
     default = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "AES256"}}
     s3.put_bucket_encryption(Bucket=scene.bucket, ServerSideEncryptionConfiguration={"Rules": [default]})
     s3.put_object(Bucket=scene.bucket, Key="old", Body=b"x")
     scene.deny("s3:PutObject", "/ruled/*", CONDITIONS["encryption"][0])
-    for _ in range(2):  # the second time the source is gone, and the token answers
+    for _ in range(2):  # on the retry the source is gone, and the client token makes the request succeed
         scene.user.s3.rename_object(Bucket=scene.bucket, Key="ruled/new", RenameSource="old", ClientToken="t")
 
 
@@ -256,7 +257,7 @@ def tagging(scene, method, body=b""):
     return raw.request(scene.server, method, f"/{scene.bucket}?tagging", body, keys=scene.user.keys)
 
 
-# Each takes the bucket's tags and a key. It sets that tag to "new", or removes it; the action says which.
+# Each function takes the bucket's tags and a tag key. It sets that tag to "new" or removes it, depending on the action.
 BUCKET_TAGGERS = {
     "TagResource": [("s3:TagResource", lambda scene, _, key: control(scene, "POST", "", tag_set("TagResourceRequest", "Tags", **{key: "new"})))],
     "UntagResource": [("s3:UntagResource", lambda scene, _, key: control(scene, "DELETE", f"?tagKeys={key}"))],
@@ -307,7 +308,7 @@ def send_logs(account, keys, source, target, prefix="logs/", is_public=False):
 
 @pytest.fixture
 def logger(account):
-    """A user who may only configure the logs of the bucket with his name. NAME-logs is another bucket."""
+    """A user who may only configure logging for the bucket that has the user's name. NAME-logs is another bucket."""
     user = account.user()
     user.allow(account, "s3:PutBucketLogging", resource=f"arn:aws:s3:::{user.name}")
     for name in (user.name, f"{user.name}-logs"):

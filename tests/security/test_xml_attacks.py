@@ -1,6 +1,7 @@
-"""S-03 over HTTP: what is made to hurt a parser is refused, opens nothing and changes nothing.
+"""S-03: Tests over HTTP that malicious XML is rejected, opens no external resource and changes nothing.
 
-Time and memory: tests/limits/test_hostile_requests.py. Seen to fail: tests/mutants/test_security_mutants.py.
+tests/limits/test_hostile_requests.py measures time and memory. tests/mutants/test_security_mutants.py shows that these
+tests can fail.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from tests.security.document_check import bait, check_hostile_documents
 from tests.security.xml_attacks import READ_NO_DOCUMENT, ROOTS
 from tests.support.inventory import inventory
 
-# All operations share one parser. These stand for the others in the quick suite.
+# All operations share one parser. The quick suite tests only these.
 TYPICAL = ("CreateBucket", "PutObjectTagging", "DeleteObjects", "CompleteMultipartUpload")
 
 
@@ -32,7 +33,7 @@ def test_every_operation_with_a_body_is_known_to_read_a_document_or_not() -> Non
 def test_a_hostile_document_is_refused_and_changes_nothing(
     client: Any, scene: Scene, tmp_path: Path, operation: str
 ) -> None:
-    """S-03: 400, and no file and no address opened."""
+    """S-03: The response is 400, and the server opens no file and no network address."""
     before = inventory(client, scene.bucket)
     with bait(tmp_path) as laid:
         check_hostile_documents(scene, laid, operation)

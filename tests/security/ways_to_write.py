@@ -1,7 +1,8 @@
-"""Every way in which a request can put bytes under a key, for `test_ways_to_write.py`.
+"""Every way in which a request can write an object, for `test_ways_to_write.py`.
 
-A way prepares what it needs as the root user, and returns the write as a function of the caller's keys. `has` are the
-headers that describe the object that would result. Where the request's own headers have no effect, it sends `claims`.
+Each way is a function that does its setup as the root user, and returns a function that performs the write with the
+caller's keys. `has` contains the headers that describe the resulting object. If a request's own headers have no effect
+on the object, the request sends `claims` instead.
 """
 
 from __future__ import annotations
@@ -92,7 +93,7 @@ def form(place: Place, has: Headers, claims: Headers) -> Write:
 
 
 def copy(place: Place, has: Headers, claims: Headers) -> Write:
-    """The tags are those of the source."""
+    """Write by copying an object. The copy gets the source's tags."""
     place.prepare(place.source, has)
     tags = {"x-amz-tagging": claims["x-amz-tagging"]} if "x-amz-tagging" in claims else {}
     headers = {**has, **tags, "x-amz-copy-source": f"{place.bucket}/{place.source}"}
@@ -106,7 +107,7 @@ def rename(place: Place, has: Headers, claims: Headers) -> Write:
 
 
 def upload(place: Place, has: Headers, claims: Headers) -> Write:
-    """As SDKs do it, only the first request describes the object."""
+    """Write with a multipart upload. As with the SDKs, only the first request describes the object."""
     return lambda keys: _upload(place, keys, has, BODY, {})
 
 

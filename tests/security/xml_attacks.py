@@ -1,10 +1,10 @@
-"""S-03: documents made to hurt a parser, and the operations that read a document at all."""
+"""S-03: Malicious XML documents, and the operations that parse XML."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-# Operation -> the root of the document it reads.
+# Operation -> the root element of its request body.
 ROOTS = {
     "CreateBucket": "CreateBucketConfiguration",
     "PutBucketAcl": "AccessControlPolicy",
@@ -29,7 +29,7 @@ ROOTS = {
     "DeleteObjects": "Delete",
     "CompleteMultipartUpload": "CompleteMultipartUpload",
 }
-# What takes a body or none, and never a document of XML. A new operation has to be put in one of the two.
+# Operations that never parse an XML body. Every new operation must be added either here or to ROOTS.
 READ_NO_DOCUMENT = frozenset(
     {
         "PutObject",
@@ -53,7 +53,7 @@ Attack = Callable[[str, str, str], bytes]
 
 
 def _text(template: str) -> Attack:
-    """`{root}` is the document's root, `{file}` and `{url}` are watched: whoever opens them is caught."""
+    """Build an attack from a template. `{root}` is the root element, and any access to `{file}` or `{url}` is detected."""
 
     def attack(root: str, file: str, url: str) -> bytes:
         return template.format(root=root, file=file, url=url).encode()
