@@ -1,4 +1,4 @@
-"""The part of values.schema.json that describes `config`, made from the definitions of the server's settings."""
+"""Generates the `config` part of values.schema.json from the definitions of the server's settings."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _NUMBER_IN_TEXT = {"type": ["integer", "string"]}
 def config_schema() -> dict[str, Any]:
     """Return the schema of `config`, with the sections in the order of the server's configuration file.
 
-    It refuses unknown names, and those in DECIDED.
+    The schema rejects unknown names, and the names in DECIDED.
     """
     root = _section()
     for setting in all_settings().values():

@@ -1,7 +1,7 @@
-"""The Grafana dashboard, made from the rows of panels in dashboard_rows.py.
+"""Generates the Grafana dashboard from the rows of panels in dashboard_rows.py.
 
-The queries of panels contain two placeholders. `SELECT` becomes the selection of jobs and instances by the dashboard's
-variables, and `RATE` the range of a rate, which Grafana adapts to the scrape interval.
+Panel queries contain two placeholders. `SELECT` becomes the selector for the jobs and instances chosen in the
+dashboard's variables. `RATE` becomes the range of a rate, which Grafana adapts to the scrape interval.
 """
 
 from __future__ import annotations

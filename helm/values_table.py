@@ -1,4 +1,7 @@
-"""The table of values in the chart's README, made from values.yaml. Comments after or above a value describe it."""
+"""Generates the table of values in the chart's README from values.yaml.
+
+The comment after or above a value is its description.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Programs and libraries that people use, against the real server."""
+"""Tests real client programs and libraries against a real server."""
 
-# What the service calls itself; the resolver that the tests bring (resolver/sitecustomize.py) knows it.
+# The server's domain name. The tests' own resolver (resolver/sitecustomize.py) resolves it.
 DOMAIN = "s3.bleepstore.test"

@@ -1,4 +1,4 @@
-"""One server for all clients. It also answers to buckets in the host name, as several clients want it by default."""
+"""One server for all client tests. It also accepts virtual-hosted requests, which several clients send by default."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.support.servers import RunningServer
 
 @pytest.fixture(scope="session")
 def service(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    """Two workers that the session's client tests share: use bucket names of your own, and leave it running."""
+    """A server with two workers that all client tests share. Tests must use unique bucket names and not stop it."""
     shared = RunningServer(tmp_path_factory.mktemp("service") / "data", args=("--server.domain", DOMAIN), workers=2)
     try:
         yield shared.start()
@@ -27,13 +27,13 @@ def service(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]
 
 @pytest.fixture(scope="session")
 def admin(service: RunningServer) -> Any:
-    """A boto3 client of the service, to prepare and to look behind a client's back."""
+    """A boto3 client for setting up tests, and for checking results independently of the client under test."""
     return service.client()
 
 
 @pytest.fixture
 def bucket(admin: Any) -> str:
-    """A fresh bucket on the service."""
+    """A new bucket on the shared server."""
     name = f"test-{secrets.token_hex(8)}"
     admin.create_bucket(Bucket=name)
     return name
@@ -41,7 +41,7 @@ def bucket(admin: Any) -> str:
 
 @pytest.fixture(scope="session")
 def certificate(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """certificate.pem, self-signed for 127.0.0.1, with key.pem beside it."""
+    """The path of certificate.pem, which is self-signed for 127.0.0.1. key.pem is in the same directory."""
     directory = tmp_path_factory.mktemp("certificate")
     subprocess.run(
         [require("openssl"), "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
@@ -53,5 +53,5 @@ def certificate(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def tls_flags(certificate: Path) -> list[str]:
-    """What makes a server speak TLS with it."""
+    """Return the flags that make a server use TLS with this certificate."""
     return ["--server.tls.cert_file", str(certificate), "--server.tls.key_file", str(certificate.with_name("key.pem"))]

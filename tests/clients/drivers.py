@@ -1,4 +1,4 @@
-"""The clients that play the scenarios, each behind the same `call`."""
+"""The clients that run the scenarios. Each implements the same `call` interface."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ TIMEOUT_S = 120
 
 
 def environment(server: RunningServer, home: Path) -> dict[str, str]:
-    """What the AWS tools read, and nothing of the user's own settings."""
+    """Return the environment variables for the AWS tools, isolated from the user's own settings."""
     return {
         "PATH": os.environ["PATH"],
         "HOME": str(home),
@@ -45,7 +45,7 @@ def environment(server: RunningServer, home: Path) -> dict[str, str]:
 
 
 def resolving() -> dict[str, str]:
-    """With these a Python program finds every host below DOMAIN on this machine."""
+    """Return the environment variables that make a Python program resolve every host under DOMAIN to localhost."""
     return {"PYTHONPATH": str(Path(__file__).parent / "resolver"), "BLEEPSTORE_TEST_DOMAIN": DOMAIN}
 
 
@@ -73,12 +73,12 @@ class Boto3Call:
 
 @dataclass
 class AwsCli:
-    """The `aws` program; see `components.require_aws_cli` for which."""
+    """The `aws` program. `components.require_aws_cli` chooses the installation."""
 
     server: RunningServer
     home: Path
     ca_file: str | None = None
-    endpoint: str | None = None  # another name of the server
+    endpoint: str | None = None  # an alternative name for the server
     command: str = field(default_factory=require_aws_cli)
 
     def run(
@@ -88,7 +88,7 @@ class AwsCli:
         cwd: Path | None = None,
         environ: Mapping[str, str] | None = None,
     ) -> bytes:
-        """Standard output. Raises: Refused for an error of the server, AssertionError for any other."""
+        """Run a command and return its output. Raises: Refused for a server error, AssertionError for any other."""
         environ = environment(self.server, self.home) | dict(environ or {})
         if self.ca_file is not None:
             environ["AWS_CA_BUNDLE"] = self.ca_file
@@ -112,7 +112,7 @@ class AwsCli:
         raise Refused(refusal[1], int(refusal[1]) if refusal[1].isdigit() else None)
 
     def __call__(self, operation: str, /, **parameters: Any) -> Mapping[str, Any]:
-        """`aws s3api`. A body goes by a file, the other parameters by a JSON document."""
+        """Call `aws s3api`. The body is passed in a file, and the other parameters as a JSON document."""
         from botocore import xform_name
 
         with tempfile.TemporaryDirectory(dir=self.home) as scratch:
@@ -124,7 +124,7 @@ class AwsCli:
                 arguments += ["--body", str(sent)]
             if isinstance(parameters.get("CopySource"), dict):
                 parameters["CopySource"] = _copy_source(parameters["CopySource"], quote=False)
-            if operation == "GetObject":  # it takes an operand, and with that no document
+            if operation == "GetObject":  # it needs a positional argument, which rules out JSON input
                 for name, value in parameters.items():
                     text = value.isoformat() if isinstance(value, dt.datetime) else str(value)
                     arguments += [f"--{xform_name(name, '-')}", text]
@@ -149,7 +149,7 @@ class ForkedAws:
         self._process = subprocess.Popen(
             [python, str(program)], env=environ, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
-        atexit.register(self._process.communicate)  # which ends it
+        atexit.register(self._process.communicate)  # this ends the process
 
     def run(
         self, line: Sequence[str], stdin: bytes, cwd: Path, environ: Mapping[str, str]
@@ -171,7 +171,7 @@ class ForkedAws:
 
 @cache
 def forked_aws(command: str) -> ForkedAws | None:
-    """None for a CLI that is no Python script, as version 2 is where AWS packs it."""
+    """Return a `ForkedAws`, or None if the CLI is not a Python script, such as AWS's own package of version 2."""
     with open(command, "rb") as program:
         first = program.readline(256)
     python = first.removeprefix(b"#!").decode(errors="replace").strip()
@@ -179,7 +179,7 @@ def forked_aws(command: str) -> ForkedAws | None:
 
 
 class NodeSdk:
-    """The AWS SDK for JavaScript in a node process of its own (`driver.mjs`): one JSON line a request, one an answer."""
+    """The AWS SDK for JavaScript in a separate Node process (`driver.mjs`). Each request and reply is one JSON line."""
 
     def __init__(self, server: RunningServer, home: Path) -> None:
         directory = require_node_module("@aws-sdk/client-s3")
@@ -195,7 +195,7 @@ class NodeSdk:
         return self.request({"operation": operation, "parameters": parameters})
 
     def request(self, request: Mapping[str, Any]) -> dict[str, Any]:
-        """Also the SDK's libraries: see driver.mjs."""
+        """Send a request to the driver. Requests can also call the SDK's helper libraries: see driver.mjs."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         self._process.stdin.write(json.dumps(request, default=_tagged) + "\n")
@@ -221,7 +221,7 @@ def run(
     command: Sequence[str], *, environ: Mapping[str, str] | None = None, cwd: Path | None = None, stdin: bytes = b"",
     expect: int = 0, timeout_s: float = TIMEOUT_S,
 ) -> str:  # fmt: skip
-    """Standard output of a program that must end with this code; the message of a failure holds what it said."""
+    """Run a program, check its exit code and return its standard output. A failure message includes its output."""
     done = subprocess.run(
         list(command), env=None if environ is None else dict(environ), cwd=cwd, input=stdin, capture_output=True,
         timeout=timeout_s,
@@ -233,7 +233,7 @@ def run(
 
 
 def _copy_source(source: Mapping[str, str], *, quote: bool) -> str:
-    """As text. The JavaScript SDK wants it escaped by the caller, the CLI does that itself."""
+    """Return a copy source as a string. The JavaScript SDK expects the caller to escape it, but the CLI does not."""
     key = urllib.parse.quote(source["Key"]) if quote else source["Key"]
     version = f"?versionId={source['VersionId']}" if "VersionId" in source else ""
     return f"{source['Bucket']}/{key}{version}"

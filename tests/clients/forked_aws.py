@@ -1,7 +1,7 @@
-"""The AWS CLI's own Python runs this: it imports the CLI once, and forks a process for each command.
+"""Imports the AWS CLI once and forks a process for each command. It runs under the CLI's own Python.
 
-So a command takes a third of the time. It is read from standard input, one JSON line each: the arguments, the environment,
-the folder, and the files for the standard streams. The answer is a line with the exit code.
+This cuts the time for a command to a third. Each command is one JSON line on standard input, with the arguments, the
+environment, the working directory and the files for the standard streams. The reply is a line with the exit code.
 """
 
 import json
@@ -13,11 +13,11 @@ from typing import Any
 import awscli.clidriver
 import awscli.customizations.s3.s3
 
-IMPORTED = {"AWS_DATA_PATH"}  # what importing the CLI sets
+IMPORTED = {"AWS_DATA_PATH"}  # variables that importing the CLI sets
 
 
 def run(command: dict[str, Any]) -> None:
-    """In the child: become the command. Does not return."""
+    """Run the command in the child process. This function does not return."""
     code = 255
     try:
         for name in os.environ.keys() - IMPORTED:

@@ -1,4 +1,4 @@
-"""Large objects go up in parts and come back by ranges, several at a time, through one worker."""
+"""Helpers that upload large objects in parts and download them by ranges, concurrently and through one worker."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ SIZES = [
 ]
 TRANSFER = TransferConfig(multipart_chunksize=64 * MIB, max_concurrency=4)
 
-# Repeats at no multiple of a part's or piece's size: bytes that land in the wrong place are wrong bytes.
+# The pattern's period is not a multiple of any part or chunk size, so misplaced bytes are detected.
 _PERIOD = MIB + 7
 
 
@@ -40,7 +40,7 @@ def _expected(at: int, length: int) -> memoryview:
 
 
 class Source(io.RawIOBase):
-    """So many bytes that exist nowhere."""
+    """A readable stream of a given size, whose bytes are generated on demand."""
 
     def __init__(self, size: int) -> None:
         super().__init__()
@@ -56,7 +56,7 @@ class Source(io.RawIOBase):
 
 
 class Sink(io.RawIOBase):
-    """Compares what is written into it, wherever the writer goes, and keeps nothing."""
+    """A writable stream that compares the data with the pattern at any offset, and stores nothing."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -85,7 +85,7 @@ class Sink(io.RawIOBase):
 
 
 def transfer(client: Any, size: int) -> None:
-    """Upload an object in parts, then download and compare it twice: by ranges, and in one piece."""
+    """Upload an object in parts, then download and verify it twice: by ranges, and in a single request."""
     client.create_bucket(Bucket="large")
     client.upload_fileobj(Source(size), "large", "k", Config=TRANSFER)
     assert client.head_object(Bucket="large", Key="k")["ContentLength"] == size
@@ -100,7 +100,7 @@ def transfer(client: Any, size: int) -> None:
 
 @contextmanager
 def one_worker(start_server: StartServer, scheme: str, certificate: Path) -> Iterator[tuple[RunningServer, Any]]:
-    """Start a server and give it with a client. Its data are deleted even after a failure, because they are so large."""
+    """Start a server and yield it with a client. Its data is so large that it is deleted even after a failure."""
     server = start_server(*(tls_flags(certificate) if scheme == "https" else ()), workers=1, scheme=scheme)
     try:
         yield server, server.client(verify=str(certificate), max_pool_connections=10)

@@ -1,6 +1,6 @@
 """A second locustfile, which ends a run after a number of requests instead of after a time.
 
-The run goes on until it has also made each request that REQUESTS_WANTED names, unless a request has failed.
+Unless a request fails, the run also continues until it has made each request named in REQUESTS_WANTED.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from locust import events, runners
 REQUESTS_MIN = int(os.environ["REQUESTS_MIN"])
 WANTED = set(json.loads(os.environ["REQUESTS_WANTED"]))
 
-random.seed(0)  # Locust chooses tasks with it
+random.seed(0)  # Locust uses this generator to choose tasks
 runners.HEARTBEAT_LIVENESS = 3_600  # otherwise the master gives up on a worker that is silent for three seconds
 
 

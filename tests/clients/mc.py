@@ -1,4 +1,4 @@
-"""MinIO's client, with a server of its own."""
+"""Runs MinIO's client `mc` against a dedicated server."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Mc:
     environ: Mapping[str, str] = field(default_factory=dict)
 
     def __call__(self, *arguments: str, expect: int = 0) -> str:
-        # Where it goes itself is all that counts: no update checks, no terminal.
+        # Disable update checks and terminal output, so that mc contacts only the server under test.
         environ = {**os.environ, "HOME": str(self.home), "MC_UPDATE": "off", "TERM": "dumb", **self.environ}
         return run([*self.command, *arguments], environ=environ, cwd=self.home, expect=expect)
 
@@ -42,14 +42,14 @@ class Mc:
             return error.code, error.read()
 
     def by(self, access_key: str, secret_key: str) -> Mc:
-        """The same client with the alias "b" for somebody else."""
+        """Return a client whose alias "b" uses another user's keys."""
         alias = self.server.endpoint.replace("//", f"//{access_key}:{secret_key}@")
         return replace(self, environ={"MC_HOST_b": alias})
 
 
 @contextmanager
 def mc_and_server(home: Path, *args: str) -> Iterator[Mc]:
-    """The client with the alias "b" for the root user of a server that is started with these flags."""
+    """Start a server with these flags, and yield a client whose alias "b" is its root user."""
     program = require_mc()
     server = RunningServer(home / "data", args=args)
     server.start()

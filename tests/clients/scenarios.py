@@ -1,8 +1,8 @@
-"""What every SDK must be able to do, written once and played through each of them.
+"""Scenarios that every SDK must pass. Each is written once and run through all the SDKs.
 
-A scenario gets `call`, which sends one operation by AWS's name with AWS's parameters, and the name of a fresh bucket.
-boto3, the AWS CLI and the JavaScript SDK each bring their `call`; so an operation is proven by three signers, three
-serialisers and three parsers.
+A scenario receives the name of a new bucket and a function `call`, which sends one operation with AWS's name and
+parameters. boto3, the AWS CLI and the JavaScript SDK each provide a `call`, so every operation is tested with three
+signers, three serialisers and three parsers.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-PART_BYTES = 5 * 1024 * 1024  # the least that a part may have
+PART_BYTES = 5 * 1024 * 1024  # the minimum size of a part
 ODD_KEY = "a b/ü+%2F&=?#'(1)*~/日本 ☃.txt"
 
-# Everything that the server promises to its clients; a test holds the scenarios to it.
+# Every operation that the server promises to its clients. A test checks that the scenarios cover them all.
 OPERATIONS = frozenset(
     {
         "AbortMultipartUpload", "CompleteMultipartUpload", "CopyObject", "CreateBucket", "CreateMultipartUpload",
@@ -32,15 +32,15 @@ OPERATIONS = frozenset(
 
 @dataclass
 class Refused(Exception):
-    """The server's error as the client understood it. HEAD has no body, so its code is the status."""
+    """A server error as the client reported it. A HEAD response has no body, so its code is the HTTP status."""
 
     code: str
-    status: int | None  # None where a client does not say
+    status: int | None  # None if the client does not report it
 
 
 class Call(Protocol):
     def __call__(self, operation: str, /, **parameters: Any) -> Mapping[str, Any]:
-        """The parsed answer; `Body` is bytes in both directions. Raises: Refused."""
+        """Send an operation and return the parsed response. `Body` is bytes in both directions. Raises: Refused."""
         ...
 
 
@@ -48,7 +48,7 @@ Scenario = Callable[[Call, str], None]
 
 
 def refused(call: Call, expected: str | int, operation: str, **parameters: Any) -> None:
-    """The operation fails with this code, or, where the code is not in the answer, this status."""
+    """Check that the operation fails with this error code, or with this status if the response has no code."""
     refusal: Refused | None = None
     try:
         call(operation, **parameters)
@@ -64,7 +64,7 @@ def keys(listing: Mapping[str, Any], field: str = "Contents") -> list[str]:
 
 
 def pages(call: Call, operation: str, tokens: Mapping[str, str], **parameters: Any) -> Iterator[Mapping[str, Any]]:
-    """Every page; `tokens` leads from a field of the answer to the parameter that asks for the next one."""
+    """Yield every page. `tokens` maps each response field to the parameter that requests the next page."""
     while True:
         page = call(operation, **parameters)
         yield page
@@ -140,7 +140,7 @@ def tags(call: Call, bucket: str) -> None:
 
 
 def same_tags(answer: Mapping[str, Any], expected: list[dict[str, str]]) -> bool:
-    """A tag set has no order."""
+    """Return whether the response has the expected tags, in any order."""
     return sorted(answer["TagSet"], key=lambda tag: tag["Key"]) == sorted(expected, key=lambda tag: tag["Key"])
 
 
@@ -240,7 +240,7 @@ _SHA256_OF_DIGITS = "FeKw08M4keuw8e9gnsQZQgwg4yDOlMZfvIwzEkSOsiU="
 
 
 def _checksum(call: Call, bucket: str, algorithm: str, expected: str) -> None:
-    """`expected` is the checksum of the digits 1 to 9. The client computes it, the server compares and keeps it."""
+    """Check that the server verifies and stores the client's checksum. `expected` is that of the digits 1 to 9."""
     where, field = {"Bucket": bucket, "Key": algorithm}, f"Checksum{algorithm}"
     assert call("PutObject", **where, Body=b"123456789", ChecksumAlgorithm=algorithm)[field] == expected
     found = call("GetObject", **where, ChecksumMode="ENABLED")
@@ -377,7 +377,7 @@ def versions(call: Call, bucket: str) -> None:
     call("DeleteBucket", Bucket=bucket)
 
 
-# In their oldest form these operations are known to every release in use.
+# Every client release in use supports these operations in their oldest form.
 SCENARIOS: tuple[Scenario, ...] = (
     buckets, acls_and_ownership, tags, objects, conditional_reads, copies, listings, deletion_of_many, multipart,
     multipart_given_up, versions, checksums,

@@ -1,4 +1,4 @@
-"""The examples of docs/archives.md, run one after the other as their reader would."""
+"""Runs the examples in docs/archives.md in order, as a reader would."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ PAGE = (ROOT / "docs" / "archives.md").read_text()
 
 @pytest.fixture
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    """A server with the page's keys and its bucket."""
+    """A server with the keys and the bucket that the page uses."""
     data = tmp_path_factory.mktemp("archives") / "data"
     server = RunningServer(data, access_key="bleepstore", secret_key="bleepstore-secret")
     try:
@@ -35,7 +35,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
 
 
 def run(server: RunningServer, heading: str) -> str:
-    """What the example below a heading prints."""
+    """Run the example under a heading and return its output."""
     section = PAGE[PAGE.index(f"\n## {heading}\n") :]
     (example, *_) = re.findall(r"```python\n(.*?)```", section, re.DOTALL)
     code = example.replace("127.0.0.1:9000", f"127.0.0.1:{server.port}")

@@ -1,4 +1,4 @@
-"""The AWS CLI: `aws s3api` for every operation, and `aws s3` with its transfers."""
+"""Tests the AWS CLI: `aws s3api` for every operation, and `aws s3` for transfers."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_scenario(scenario: Scenario, aws: AwsCli, bucket: str) -> None:
 
 
 def listed(aws: AwsCli, *arguments: str) -> list[str]:
-    """The last column of `aws s3 ls`."""
+    """Return the last column of the output of `aws s3 ls`."""
     return [line.split(maxsplit=3)[-1] for line in aws.run("s3", "ls", *arguments).decode().splitlines()]
 
 
@@ -56,7 +56,7 @@ def test_buckets_are_made_listed_and_removed(aws: AwsCli, bucket: str) -> None:
 
 @pytest.mark.ci
 def test_files_are_copied_both_ways_and_on_the_server(aws: AwsCli, bucket: str, tmp_path: Path) -> None:
-    body = secrets.token_bytes(20 * 1024 * 1024 + 1)  # the CLI sends 8 MiB a part
+    body = secrets.token_bytes(20 * 1024 * 1024 + 1)  # the CLI sends parts of 8 MiB
     (tmp_path / "large").write_bytes(body)
     aws.run("s3", "cp", "large", f"s3://{bucket}/{ODD_KEY}", "--metadata", "a=1", "--content-type", "text/x")
     head = aws("HeadObject", Bucket=bucket, Key=ODD_KEY)
@@ -85,7 +85,8 @@ def test_trees_are_synchronised(aws: AwsCli, bucket: str, tmp_path: Path) -> Non
         path = tmp_path / "tree" / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(content)
-        os.utime(path, (1_600_000_000, 1_600_000_000))  # S3 tells seconds: what is newer is by a second at least
+        # S3 reports whole seconds, so a newer file must be at least one second newer.
+        os.utime(path, (1_600_000_000, 1_600_000_000))
     there = f"s3://{bucket}/backup"
     assert aws.run("s3", "sync", "tree", there, "--no-progress").count(b"upload:") == 4
     assert aws.run("s3", "sync", "tree", there) == b"", "nothing has changed"
@@ -105,7 +106,7 @@ def test_trees_are_synchronised(aws: AwsCli, bucket: str, tmp_path: Path) -> Non
 
 
 def configured(home: Path, setting: str) -> dict[str, str]:
-    """The environment with this line in the CLI's section for S3."""
+    """Add this line to the S3 section of the CLI's configuration, and return the environment that uses it."""
     (home / "config").write_text(f"[default]\ns3 =\n  {setting}\n")
     return {"AWS_CONFIG_FILE": str(home / "config")}
 
@@ -113,7 +114,8 @@ def configured(home: Path, setting: str) -> dict[str, str]:
 @pytest.mark.ci
 def test_presigned_urls(aws: AwsCli, bucket: str, tmp_path: Path) -> None:
     aws.run("s3", "cp", "-", f"s3://{bucket}/{ODD_KEY}", stdin=b"x")
-    environ = configured(tmp_path, "signature_version = s3v4")  # the CLI's version 1 would choose the oldest
+    # Version 1 of the CLI would choose the oldest signature version.
+    environ = configured(tmp_path, "signature_version = s3v4")
     url = (
         aws.run("s3", "presign", f"s3://{bucket}/{ODD_KEY}", "--expires-in", str(NEVER_S), environ=environ)
         .decode()
@@ -131,7 +133,7 @@ def test_the_bucket_may_be_in_the_host_name(service: RunningServer, bucket: str,
 
 
 def test_a_backup_is_locked_and_expires_when_it_may(aws: AwsCli, bucket: str) -> None:
-    """As backup programs do it: a locked bucket, versions that are retained, and rules for what is older."""
+    """This follows backup programs: a bucket with object lock, retained versions, and lifecycle rules for old ones."""
     name = f"{bucket}-locked"
     aws("CreateBucket", Bucket=name, ObjectLockEnabledForBucket=True)
     rule = {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}

@@ -1,4 +1,4 @@
-"""boto3: every operation, and what its higher layers make of them."""
+"""Tests boto3: every operation, and the higher-level interfaces that are built on them."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_scenario(scenario: Scenario, admin: Any, bucket: str) -> None:
     scenario(Boto3Call(admin), bucket)
 
 
-# -- Settings, strangers
+# -- Settings and unauthorised callers
 
 
 @pytest.mark.parametrize(
@@ -154,7 +154,7 @@ def test_resources(service: RunningServer, bucket: str) -> None:
 def fetch(
     url: str, method: str = "GET", body: bytes | None = None, headers: dict[str, str] | None = None
 ) -> tuple[int, bytes]:
-    """Without boto3, as whoever was sent the URL."""
+    """Request a URL without boto3, as the recipient of a presigned URL would."""
     request = urllib.request.Request(url, data=body, method=method, headers=headers or {})
     try:
         with urllib.request.urlopen(request, timeout=PATIENCE_S) as response:
@@ -172,7 +172,7 @@ def signer(service: RunningServer) -> Any:
 def test_presigned_urls(signer: Any, bucket: str) -> None:
     where = {"Bucket": bucket, "Key": ODD_KEY}
     put = signer.generate_presigned_url("put_object", Params=where, ExpiresIn=NEVER_S)
-    assert fetch(put, "PUT", b"through a URL")[0] == 200  # urllib adds a Content-Type: it is not signed
+    assert fetch(put, "PUT", b"through a URL")[0] == 200  # urllib adds a Content-Type, which is not signed
     get = signer.generate_presigned_url(
         "get_object", Params=where | {"ResponseContentType": "text/x"}, ExpiresIn=NEVER_S
     )
@@ -259,10 +259,10 @@ def test_every_key_survives(key: str, admin: Any, bucket: str) -> None:
     assert [row["Key"] for row in admin.list_objects_v2(Bucket=bucket)["Contents"]] == expected
     admin.copy_object(Bucket=bucket, Key="copy", CopySource={"Bucket": bucket, "Key": key})
     assert admin.get_object(Bucket=bucket, Key="copy")["Body"].read() == key.encode()
-    if key == "\x01":  # XML 1.0 has no way to write it, so no document can name it
+    if key == "\x01":  # XML 1.0 cannot represent this key
         admin.delete_object(Bucket=bucket, Key=key)
     else:
         deleted = admin.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": key}]})
         assert [row["Key"] for row in deleted["Deleted"]] == [key]
-    with pytest.raises(ClientError, match="NoSuchKey|404"):  # and no error document can name that one
+    with pytest.raises(ClientError, match="NoSuchKey|404"):  # an error document cannot name that key either
         admin.get_object(Bucket=bucket, Key=key)

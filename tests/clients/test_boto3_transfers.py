@@ -1,4 +1,4 @@
-"""boto3's transfers in parts: by its threads, by awscrt, and checksums of parts that make an object's."""
+"""Tests boto3's multipart transfers, with threads and with awscrt, and how part checksums combine into an object's."""
 
 from __future__ import annotations
 
@@ -87,17 +87,17 @@ def test_checksums_of_parts_make_the_objects(algorithm: str, kind: str, admin: A
     assert done[field].endswith("-2") == (kind == "COMPOSITE")
     found = admin.get_object(**where, ChecksumMode="ENABLED")
     assert (found[field], found["ChecksumType"]) == (done[field], kind)
-    assert found["Body"].read() == b"".join(bodies)  # boto3 compares a whole object's checksum here
+    assert found["Body"].read() == b"".join(bodies)  # boto3 verifies the checksum of the whole object here
     if kind == "FULL_OBJECT":
         plain = admin.put_object(Bucket=bucket, Key="plain", Body=b"".join(bodies), ChecksumAlgorithm=algorithm)
         assert plain[field] == done[field]
     second = admin.get_object(**where, PartNumber=2, ChecksumMode="ENABLED")
     assert (second["Body"].read(), second[field]) == (bodies[1], parts[1][field])
-    admin.download_fileobj(bucket, "k", io.BytesIO(), Config=IN_PARTS)  # by ranges, which bear no checksum
+    admin.download_fileobj(bucket, "k", io.BytesIO(), Config=IN_PARTS)  # ranged responses have no checksum
 
 
 def test_the_transfer_manager_in_c(service: RunningServer, bucket: str, tmp_path: Path) -> None:
-    """awscrt signs, splits and verifies without botocore. boto3's own switch for it knows no endpoint but AWS's."""
+    """awscrt signs, splits and verifies without botocore. boto3's own option for it supports only AWS's endpoints."""
     require_python("awscrt")
     from botocore.session import Session
     from s3transfer import crt
@@ -115,5 +115,6 @@ def test_the_transfer_manager_in_c(service: RunningServer, bucket: str, tmp_path
             manager.upload(str(tmp_path / name), bucket, f"{name} {ODD_KEY}").result()
             manager.download(bucket, f"{name} {ODD_KEY}", str(tmp_path / f"{name} back")).result()
         manager.delete(bucket, f"small {ODD_KEY}").result()
-    for name in ("sent", "small"):  # a file gets its name in the background; the manager's end waits for that
+    # A downloaded file is renamed in the background, and closing the manager waits for that.
+    for name in ("sent", "small"):
         assert (tmp_path / f"{name} back").read_bytes() == (tmp_path / name).read_bytes()

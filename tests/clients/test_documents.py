@@ -1,4 +1,4 @@
-"""What the README and the pages in docs/ tell people to type, typed."""
+"""Runs the commands and code examples in the README and in docs/."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ NOT_IN_DEBIAN = {"MinIO's mc"}
 
 @pytest.fixture(scope="module")
 def fresh(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunningServer]:
-    """A server with the credentials that everybody knows, the users of docs/users.md, and the examples' bucket."""
+    """A server with the default credentials, the users from docs/users.md, and the bucket that the examples use."""
     data = tmp_path_factory.mktemp("documents") / "data"
     users = json.dumps(yaml.safe_load(_fence(_section(USERS, "Users in the configuration")))["auth"]["users"])
     server = RunningServer(
@@ -62,7 +62,7 @@ def s3(fresh: RunningServer) -> Any:
 
 @pytest.fixture
 def environ(fresh: RunningServer, tmp_path: Path) -> dict[str, str]:
-    """A home with a picture of a cat, the variables that the pages export, and the commands `aws` and `bleepstore`."""
+    """An environment with the variables that the pages export, `aws`, `bleepstore`, and a cat picture in HOME."""
     (tmp_path / "cat.jpg").write_bytes(b"miaow")
     (tmp_path / "README.md").write_text(README)
     command = tmp_path / ".venv" / "bin" / "bleepstore"
@@ -80,7 +80,7 @@ def environ(fresh: RunningServer, tmp_path: Path) -> dict[str, str]:
 
 
 def snippet(server: RunningServer, client: str) -> str:
-    """The first code below a client's name, with the address of this server."""
+    """Return the first code block under a client's name, changed to use this server's address."""
     return _at(server, _fence(CLIENTS[CLIENTS.index(f"\n**{client}**") :]))
 
 
@@ -109,7 +109,7 @@ def test_every_client_that_is_named_is_run() -> None:
 
 @pytest.mark.ci
 def test_quick_start(fresh: RunningServer, environ: dict[str, str], s3: Any) -> None:
-    """The blocks between the two that start a server."""
+    """The test runs the README's code blocks between the two that start a server."""
     _empty(s3)
     listing = shell(_at(fresh, _fence(README, skip=1)), environ)
     assert "README.md" in listing
@@ -143,7 +143,7 @@ def test_a_user_is_added(fresh: RunningServer, environ: dict[str, str], s3: Any)
 
 
 def test_a_role_is_created_and_assumed(start_server: StartServer, environ: dict[str, str]) -> None:
-    """On a server of its own, because another test creates ann too."""
+    """The test uses a separate server, because another test also creates the user ann."""
     server = start_server(access_key=environ["AWS_ACCESS_KEY_ID"], secret_key=environ["AWS_SECRET_ACCESS_KEY"])
     server.client().create_bucket(Bucket="photos")
     said = shell(_at(server, _fence(_section(USERS, "Adding users"))), environ)

@@ -1,4 +1,4 @@
-"""The AWS SDK for JavaScript v3: every operation, uploads in parts, presigned URLs."""
+"""Tests the AWS SDK for JavaScript v3: every operation, multipart uploads and presigned URLs."""
 
 from __future__ import annotations
 

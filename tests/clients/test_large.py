@@ -1,4 +1,4 @@
-"""Large objects come back unchanged. tests/limits/test_large_transfers.py measures the memory that they take."""
+"""Tests that large objects are returned unchanged. tests/limits/test_large_transfers.py measures memory use."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The Locust scenarios of loadtests/: each makes some requests, and what goes wrong is seen in numbers and exit code."""
+"""Tests that each Locust scenario in loadtests/ runs, and that failures show in the statistics and the exit code."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def counting(wanted: Collection[str], requests_min: int = REQUESTS_MIN) -> dict[
 
 @dataclass(frozen=True)
 class Run:
-    """`requests` and `failures` by method and name."""
+    """The result of a Locust run: `requests` and `failures`, keyed by method and name."""
 
     code: int
     output: str
@@ -87,7 +87,7 @@ class Locust:
         return [sys.executable, "-m", "locust", *where, "--keys", str(KEYS), *SIZES, *arguments]
 
     def environ(self, secret_key: str | None = None) -> dict[str, str]:
-        """The keys, as the server takes them too."""
+        """Return an environment with the keys, in the same variables that the server reads."""
         keys = (self.server.access_key, secret_key or self.server.secret_key)
         named = dict(zip(("BLEEPSTORE_AUTH_ACCESS_KEY", "BLEEPSTORE_AUTH_SECRET_KEY"), keys, strict=True))
         return {"PATH": os.environ["PATH"], "HOME": str(self.directory)} | named
@@ -99,13 +99,14 @@ class Locust:
         requests_min: int = REQUESTS_MIN,
         secret_key: str | None = None,
     ) -> Run:
-        """A run without the web UI. It makes `requests_min` requests, and each of `wanted` unless a request fails."""
+        """Run Locust headless until it has made `requests_min` requests and, unless one fails, each of `wanted`."""
         load = ["--headless", "-u", "4", "-r", "4", "--only-summary", "--json"]
         done = subprocess.run(
             self.command(*load, *arguments, files=f"{LOCUSTFILE},{COUNTER}"), cwd=self.directory, capture_output=True,
             text=True, env=self.environ(secret_key) | counting(wanted, requests_min), timeout=TIMEOUT_S,
         )  # fmt: skip
-        documents = done.stdout.replace("]\n[", "]\0[").split("\0")  # one of each process; the master's has the counts
+        # Each process prints one document, and the master's has the counts.
+        documents = done.stdout.replace("]\n[", "]\0[").split("\0")
         rows: list[dict[str, Any]] = json.loads(max(documents, key=len) or "[]")
         counts = [
             {f"{row['method']} {row['name']}": int(row[what]) for row in rows}
@@ -169,7 +170,7 @@ def test_failures_are_counted_with_their_code(locust: Locust) -> None:
 
 
 def test_wrong_content_is_a_failure(locust: Locust) -> None:
-    """One byte of one object, of the same length as before; `--keep` leaves the objects for the second run."""
+    """The test changes one byte of one object, but not its length. `--keep` leaves the objects for the second run."""
     assert locust("MLShuffle", "--keep").code == 0
     s3 = locust.server.client()
     key = s3.list_objects_v2(Bucket=locust.bucket)["Contents"][KEYS // 2]["Key"]
@@ -208,12 +209,12 @@ def test_the_web_page_starts_and_stops_runs(locust: Locust) -> None:
         wait_for(lambda: counted(url).get("GET object 2 KiB", 0) > 10)
         ask(f"{url}/stop", method="POST")
         assert not json.loads(ask(f"{url}/stats/requests"))["fail_ratio"]
-        assert locust.bucket in locust.buckets()  # the next run from the page finds its objects
+        assert locust.bucket in locust.buckets()  # the next run from the web UI can reuse its objects
     assert locust.bucket not in locust.buckets()
 
 
 def test_the_scenarios_need_only_locust_and_the_package() -> None:
-    """So that they run beside an installed server, without this repository's other folders."""
+    """The scenarios must run with an installed server, without the other directories of this repository."""
     allowed = {*sys.stdlib_module_names, "locust", "gevent", "geventhttpclient"}
     ours = ("bleepstore.auth.", "bleepstore.domain.", "loadtests.scenarios.", "loadtests.presigner")
     files = [LOCUSTFILE, ROOT / "loadtests/presigner.py", *ROOT.glob("loadtests/scenarios/*.py")]
@@ -228,9 +229,9 @@ def test_the_scenarios_need_only_locust_and_the_package() -> None:
 
 @contextlib.contextmanager
 def web_page(locust: Locust) -> Iterator[str]:
-    """Its URL, once it answers. The end is what a person does: an interrupt."""
+    """Start Locust's web UI and yield its URL once it responds. Stop it with an interrupt, as a user would."""
     port = str(free_port())
-    # What a shell starts in the background ignores interrupts, and so do its children; here they count, as in a terminal.
+    # A shell's background jobs and their children ignore SIGINT. Restore the default handler, as in a terminal.
     heeding = ["env", "--default-signal=INT"]
     command = [*heeding, *locust.command("--web-host", "127.0.0.1", "--web-port", port, "--class-picker")]
     with open(locust.directory / "page.log", "wb") as log:
@@ -264,7 +265,7 @@ def counted(url: str) -> dict[str, int]:
 
 def wait_for(condition: Any) -> None:
     def holds() -> bool:
-        with contextlib.suppress(OSError):  # the page does not answer yet
+        with contextlib.suppress(OSError):  # the web UI is not responding yet
             return bool(condition())
         return False
 

@@ -1,4 +1,4 @@
-"""MinIO's client: what its users do on a day, on a server started as they start theirs."""
+"""Tests everyday `mc` commands against a server that is started the way MinIO's users start theirs."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def mc(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mc]:
 
 
 def tree(folder: Path) -> dict[str, str]:
-    """Path -> digest of every file."""
+    """Return the digest of every file in a directory tree, keyed by path."""
     return {
         str(path.relative_to(folder)): hashlib.sha256(path.read_bytes()).hexdigest()
         for path in folder.rglob("*")
@@ -37,7 +37,7 @@ def tree(folder: Path) -> dict[str, str]:
 
 @pytest.fixture
 def small_files(tmp_path: Path) -> Path:
-    """A small file, and one in a folder with an odd name."""
+    """A small file, and another in a directory with an odd name."""
     folder = tmp_path / "tree"
     (folder / "süb dir").mkdir(parents=True)
     (folder / "a.txt").write_text("one\ntwo\n")
@@ -91,7 +91,7 @@ def test_copies_up_down_and_within(mc: Mc, files: Path, tmp_path: Path) -> None:
 @pytest.mark.ci
 @pytest.mark.parametrize("algorithm", ["CRC32C", "SHA256"])
 def test_copies_with_a_checksum(mc: Mc, files: Path, algorithm: str) -> None:
-    """Of a file in one piece and of one in parts: the checksum comes behind the body."""
+    """The test covers a single-part and a multipart upload. The checksum is sent after the body."""
     name = mc.bucket()
     for file in ("a.txt", "big.bin"):
         mc("cp", "--checksum", algorithm, f"{files}/{file}", f"b/{name}/{file}")

@@ -1,4 +1,4 @@
-"""`mc admin` and `mc quota`: users, groups, policies, access keys, metrics, and what is refused."""
+"""Tests `mc admin` and `mc quota`: users, groups, policies, access keys, metrics and errors."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def mc(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mc]:
 
 @pytest.fixture
 def policy(mc: Mc) -> Path:
-    """A policy to read and write the bucket `mine`, as an editor on Windows saves it."""
+    """A policy file that allows reading and writing the bucket `mine`, saved as a Windows editor would save it."""
     file = mc.home / "policy.json"
     statement = {
         "Sid": "",
@@ -49,12 +49,12 @@ def lines(mc: Mc, *arguments: str) -> list[dict[str, Any]]:
 
 
 def refused(mc: Mc, *arguments: str) -> str:
-    """What the client says of a command that fails."""
+    """Run a command that must fail, and return the client's error message."""
     return mc("--json", *arguments, expect=1)
 
 
 def refusal(mc: Mc, access_key: str, secret_key: str) -> str:
-    """The code with which a user's list of buckets is refused: AccessDenied for a known one without policies."""
+    """Return the error code of a user's ListBuckets request. A known user without policies gets AccessDenied."""
     try:
         boto_client(mc.server.endpoint, access_key, secret_key).list_buckets()
     except ClientError as error:
@@ -81,7 +81,7 @@ def test_a_user_is_added_disabled_enabled_and_removed(mc: Mc) -> None:
 
 
 def test_a_removed_user_leaves_nothing_behind(mc: Mc, policy: Path) -> None:
-    """Also one with more keys than a single commit can delete."""
+    """This applies even to a user with more keys than a single commit can delete."""
     mc("admin", "user", "add", "b", "rich", "rich-secret-1")
     mc("admin", "policy", "create", "b", "of-rich", str(policy))
     mc("admin", "policy", "attach", "b", "of-rich", "--user", "rich")
@@ -91,8 +91,8 @@ def test_a_removed_user_leaves_nothing_behind(mc: Mc, policy: Path) -> None:
     mc("admin", "user", "remove", "b", "rich")
     for key in made:
         assert refusal(mc, key["AccessKeyId"], key["SecretAccessKey"]) == "InvalidAccessKeyId"
-    mc("admin", "group", "remove", "b", "of-rich")  # it has no members any more
-    mc("admin", "policy", "remove", "b", "of-rich")  # nobody has it any more
+    mc("admin", "group", "remove", "b", "of-rich")  # succeeds because the group is empty
+    mc("admin", "policy", "remove", "b", "of-rich")  # succeeds because it is not attached to anybody
     mc("admin", "user", "add", "b", "rich", "rich-secret-1")
     assert "policyName" not in lines(mc, "admin", "user", "info", "b", "rich")[0]
     mc("admin", "user", "remove", "b", "rich")
@@ -131,7 +131,7 @@ def test_policies_decide_what_users_and_groups_may_do(mc: Mc, policy: Path) -> N
     assert "Insufficient permissions" in refused(bob, "cp", str(policy), "b/others/a")
     assert "mine" in bob("ls", "b")
     assert "others" not in bob("ls", "b")
-    # Again, as by a script that runs at each start.
+    # Attach the policy again, as a script that runs at every start would.
     assert "[]" in mc("admin", "policy", "attach", "b", "of-mine", "--user", "bob")
     assert "Cannot delete a policy attached" in refused(mc, "admin", "policy", "remove", "b", "of-mine")
     mc("admin", "policy", "detach", "b", "of-mine", "--user", "bob")
@@ -169,7 +169,7 @@ def test_policies_are_told_as_they_were_given(mc: Mc, policy: Path) -> None:
 
 
 def test_a_policy_may_name_everybody_as_that_of_a_bucket_does(mc: Mc, policy: Path) -> None:
-    """It still grants only to those to whom it is attached."""
+    """The policy still grants access only to the users to whom it is attached."""
     document = json.loads(policy.read_text())
     document["Statement"][0]["Principal"] = {"AWS": ["*"]}
     policy.write_text(json.dumps(document))
@@ -247,7 +247,7 @@ def test_access_keys_by_their_older_name(mc: Mc, policy: Path) -> None:
 
 
 def test_access_keys_of_the_root_user(mc: Mc, policy: Path) -> None:
-    """They belong to him under his access key, as at MinIO. Another administrator cannot make or change them."""
+    """As in MinIO, these keys are listed under root's access key. Other administrators cannot create or change them."""
     root = mc.server.access_key
     mc("admin", "accesskey", "create", "b", "--access-key", "root-2", "--secret-key", "root-secret-2")
     assert "root-2" in mc("admin", "user", "svcacct", "list", "b", root)
@@ -295,7 +295,7 @@ def test_what_the_server_holds(mc: Mc, policy: Path) -> None:
 
 
 def test_prometheus_scrapes_with_what_the_client_generates(mc: Mc) -> None:
-    """Its token is its own work: it is signed with the caller's secret key, and only an administrator's is accepted."""
+    """mc signs the token itself, with the caller's secret key. The server accepts only an administrator's token."""
     mc("admin", "user", "add", "b", "scraper", "scraper-secret")
     scraper = mc.by("scraper", "scraper-secret")
     assert b"minio_cluster_bucket_total" in scraped(mc("admin", "prometheus", "generate", "b"))
@@ -310,7 +310,7 @@ def test_prometheus_scrapes_with_what_the_client_generates(mc: Mc) -> None:
 
 
 def scraped(configuration: str) -> bytes:
-    """What Prometheus gets with this configuration."""
+    """Return the response that Prometheus would get with this configuration."""
     job = yaml.safe_load(configuration)["scrape_configs"][0]
     url = f"{job['scheme']}://{job['static_configs'][0]['targets'][0]}{job['metrics_path']}"
     request = urllib.request.Request(url, headers={"Authorization": f"Bearer {job['bearer_token']}"})

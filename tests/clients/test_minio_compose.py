@@ -1,6 +1,6 @@
-"""Compose files that were written for MinIO: the scripts in them, with the real client and server but without containers.
+"""Tests the scripts in Compose files written for MinIO, with the real client and server but without containers.
 
-tests/image/test_compose.py starts the same files with an image of this tree.
+tests/image/test_compose.py starts the same files with an image built from this tree.
 """
 
 from __future__ import annotations
@@ -32,14 +32,14 @@ def variables(service: dict[str, Any]) -> dict[str, str]:
 
 
 def arguments(service: dict[str, Any], name: str) -> list[str]:
-    """A command as Compose reads it: a list, or a text that is split like a shell's."""
+    """Return a command's arguments as Compose reads them: from a list, or from a string split by shell rules."""
     given = service.get(name, [])
     found = shlex.split(given) if isinstance(given, str) else given
     return [each.replace("$$", "$") for each in found]
 
 
 def localised(text: str, server: RunningServer, home: Path) -> str:
-    """A text of the Compose file, with the names and places of this machine instead of the container's."""
+    """Replace the container's host names and paths in a string from the Compose file with local ones."""
     here = {"http://minio:9000": server.endpoint, "/usr/bin/mc": "mc", "/tmp/": f"{home}/"}
     for there, replacement in here.items():
         text = text.replace(there, replacement)
@@ -64,7 +64,7 @@ def run_service(service: dict[str, Any], server: RunningServer, home: Path, comm
     ("file", "setup"), [("docker-compose", "createbuckets"), ("users", "setup"), ("access-keys", "setup")]
 )
 def test_a_compose_files_script_prepares_the_server(tmp_path: Path, file: str, setup: str) -> None:
-    """Twice, as at the second `docker compose up`. Then the application works with the keys that it was given."""
+    """The script runs twice, as on a second `docker compose up`. The application then uses the keys that it was given."""
     services = yaml.safe_load((FILES / f"{file}.yaml").read_text())["services"]
     root = variables(services["minio"])
     server = RunningServer(

@@ -1,4 +1,4 @@
-"""minio-py, MinIO's library for Python."""
+"""Tests minio-py, MinIO's library for Python."""
 
 from __future__ import annotations
 
@@ -177,7 +177,7 @@ def root(service: RunningServer) -> Any:
 
 
 def administrator(service: RunningServer) -> Any:
-    """minio-py's client of MinIO's admin API."""
+    """Return minio-py's client for MinIO's admin API."""
     require_python("minio")
     from minio import MinioAdmin
     from minio.credentials import StaticProvider
@@ -189,7 +189,7 @@ def administrator(service: RunningServer) -> Any:
 
 
 def readwrite(service: RunningServer, access_key: str, secret_key: str) -> bool:
-    """Whether somebody may create a bucket."""
+    """Return whether these keys may create a bucket."""
     from botocore.exceptions import ClientError
 
     s3 = boto_client(service.endpoint, access_key, secret_key)
@@ -206,7 +206,7 @@ def test_users_groups_and_policies(root: Any, service: RunningServer) -> None:
     root.user_add("py-ann", "py-ann-secret")
     root.group_add("py-devs", ["py-ann"])
     assert not readwrite(service, "py-ann", "py-ann-secret")
-    root.policy_set("readonly,readwrite", user="py-ann")  # as older clients do: these and no others
+    root.policy_set("readonly,readwrite", user="py-ann")  # as older clients do: replace all attached policies
     assert readwrite(service, "py-ann", "py-ann-secret")
     assert json.loads(root.user_list())["py-ann"]["policyName"] == "readonly,readwrite"
     root.policy_set("readonly", user="py-ann")
@@ -234,7 +234,7 @@ def test_users_groups_and_policies(root: Any, service: RunningServer) -> None:
 
 
 def test_policies_of_ones_own(root: Any, tmp_path: Path) -> None:
-    """Also from a file with a byte order mark, which minio-py sends as it is."""
+    """The policy file may have a byte order mark, which minio-py sends unchanged."""
     policy = {
         "Version": "2012-10-17",
         "Statement": [{"Effect": "Allow", "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::*"]}],
@@ -296,7 +296,7 @@ def test_quotas(root: Any, bucket: str) -> None:
 
 
 def test_a_region_is_refused_in_words(root: Any, service: RunningServer) -> None:
-    """With one, a request could be for a bucket called minio."""
+    """A request that is signed with a region could be an S3 request for a bucket called minio."""
     from minio import MinioAdmin
     from minio.error import MinioAdminException
 
@@ -309,7 +309,7 @@ def test_a_region_is_refused_in_words(root: Any, service: RunningServer) -> None
 
 
 def test_the_holder_of_a_session_administers_too(service: RunningServer) -> None:
-    """What he sends and reads is encrypted with the session's secret key."""
+    """Request and response bodies are encrypted with the session's secret key."""
     import boto3
     from minio import MinioAdmin
     from minio.credentials import StaticProvider

@@ -1,4 +1,4 @@
-"""OpenTofu with the real AWS provider, configured by the blocks in docs/users.md. The resources are in opentofu/."""
+"""Tests OpenTofu with the real AWS provider, configured as in docs/users.md. The resources are in opentofu/."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ RESOURCES = Path(__file__).with_name("opentofu")
 AT_FIRST, CHANGED = "-var=changed=false", "-var=changed=true"
 STATE, LOCK = "main.tfstate", "main.tfstate.tflock"
 
-# All other resources are imported by the id that the state has.
+# All other resources are imported by their id in the state.
 IMPORT_IDS = {
     "aws_iam_group_policy_attachment": "{group}/{policy_arn}",
     "aws_iam_role_policy_attachment": "{role}/{policy_arn}",
@@ -41,7 +41,8 @@ IMPORT_IDS = {
     "aws_s3_bucket_abac": "{bucket}",
     "aws_s3_object": "{bucket}/{key}",
 }
-# The provider has no import for a copy. The others have arguments that no server knows: `force_destroy` or `content`.
+# The provider cannot import an object copy. The others have arguments that no server stores: `force_destroy` or
+# `content`.
 NOT_IMPORTED = {
     "aws_s3_object_copy.page", "aws_s3_bucket.vault", "aws_s3_bucket.logs", "aws_iam_user.ann", "aws_s3_object.page",
     "aws_s3_object.secret",
@@ -72,11 +73,11 @@ def server(start_server: StartServer) -> RunningServer:
 
 @pytest.fixture
 def dead_end() -> Iterator[str]:
-    """The URL of a proxy that forwards nothing. The test fails if it was asked for anything."""
+    """The URL of a proxy that forwards nothing. The test fails if the proxy receives any request."""
     asked = []
 
     class Refusing(BaseHTTPRequestHandler):
-        """It has no method, so every request gets 501 and is logged."""
+        """A handler that implements no method, so every request gets 501 and is logged."""
 
         def log_message(self, *_: object) -> None:
             asked.append(self.requestline)
@@ -90,12 +91,12 @@ def dead_end() -> Iterator[str]:
 
 @pytest.fixture
 def tofu(server: RunningServer, dead_end: str, tmp_path: Path) -> Tofu:
-    """OpenTofu in a folder with the manual's backend. Requests for any other host than 127.0.0.1 go to the dead end."""
+    """OpenTofu in a directory with the manual's state backend. Requests for hosts other than 127.0.0.1 hit `dead_end`."""
     program, mirror = require_opentofu()
     home = tmp_path / "tofu"
     home.mkdir()
     (home / "backend.tf").write_text(at(server, BACKEND))
-    # With a mirror as the only way to install providers, no registry is asked.
+    # A mirror is the only source of providers, so OpenTofu contacts no registry.
     (home / "tofurc").write_text(f'provider_installation {{\n  filesystem_mirror {{\n    path = "{mirror}"\n  }}\n}}\n')
     environ = {
         "PATH": os.environ["PATH"], "HOME": str(home), "TF_CLI_CONFIG_FILE": str(home / "tofurc"),
@@ -144,7 +145,7 @@ def test_resources_are_created_changed_imported_and_destroyed(server: RunningSer
 
 
 def import_ids(state: bytes) -> dict[str, str]:
-    """Return the id by which each resource of a state is imported, by its address."""
+    """Return the import id of each resource in a state, keyed by the resource's address."""
     return {
         address: IMPORT_IDS.get(each["type"], "{id}").format_map(each["instances"][0]["attributes"])
         for each in json.loads(state)["resources"]

@@ -1,4 +1,4 @@
-"""pyarrow's file system: the AWS SDK for C++, which sends aws-chunked bodies without a length of the wire."""
+"""Tests pyarrow's S3 file system. It uses the AWS SDK for C++, which sends aws-chunked without Content-Length."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.support.servers import RunningServer
 
 @pytest.fixture(params=[False, True], ids=["waits", "in-background"])
 def files(request: pytest.FixtureRequest, service: RunningServer) -> Any:
-    """`background_writes` chooses between two ways through the SDK."""
+    """pyarrow's file system, with and without `background_writes`. Each uses a different code path in the SDK."""
     fs = require_python("pyarrow.fs", "pyarrow")
     return fs.S3FileSystem(
         access_key=service.access_key, secret_key=service.secret_key, endpoint_override=f"{service.host}:{service.port}",

@@ -1,4 +1,4 @@
-"""rclone, configured as docs/clients.md says."""
+"""Tests rclone, configured as described in docs/clients.md."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_trees_are_copied_checked_and_synchronised(rclone: Rclone, bucket: str, 
 
 
 def rclone_said(rclone: Rclone, *arguments: str) -> str:
-    """What it says of a difference goes to the log, here to standard output."""
+    """Run a command that must fail and return its log, where rclone reports differences."""
     rclone(*arguments, "--log-file", "log", expect=1)
     return (rclone.home / "log").read_text()
 

@@ -1,4 +1,4 @@
-"""restic keeps a repository of its own in a bucket: what it wrote it checks to the last byte."""
+"""Tests restic with a repository in a bucket. restic verifies every byte that it wrote."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""s3cmd, by path style and by its own default, the bucket in the host name."""
+"""Tests s3cmd with path-style requests and with its default, virtual-hosted requests."""
 
 from __future__ import annotations
 
@@ -129,7 +129,7 @@ def test_what_is_not_configured_is_told_as_none(s3cmd: S3cmd, bucket: str) -> No
 
 
 def test_a_signed_url_works(s3cmd: S3cmd, bucket: str) -> None:
-    """`signurl` knows Signature Version 2 only, which the server takes in URLs."""
+    """`signurl` supports only Signature Version 2, which the server accepts in URLs."""
     (s3cmd.home / "file.txt").write_bytes(b"for everybody")
     s3cmd("put", "file.txt", f"s3://{bucket}/k")
     url = urlsplit(s3cmd("signurl", f"s3://{bucket}/k", f"+{NEVER_S}").strip())

@@ -1,4 +1,4 @@
-"""s3fs mounts a bucket as a file system."""
+"""Tests s3fs, which mounts a bucket as a file system."""
 
 from __future__ import annotations
 

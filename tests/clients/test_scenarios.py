@@ -1,4 +1,4 @@
-"""The scenarios leave nothing out."""
+"""Tests that the scenarios cover every operation."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_the_scenarios_use_every_operation() -> None:
         for argument in node.args
         if isinstance(argument, ast.Constant)
     }
-    listed = {"ListObjects", "ListObjectsV2"}  # in a loop over both
+    listed = {"ListObjects", "ListObjectsV2"}  # these are called in a loop, not by a literal name
     assert scenarios.OPERATIONS - played - listed == set()
 
 

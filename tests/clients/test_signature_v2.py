@@ -1,4 +1,4 @@
-"""Clients that sign by Version 2: boto3's default URLs, boto3 told to, s3cmd."""
+"""Tests clients that use Signature Version 2: boto3's default presigned URLs, boto3 configured for it, and s3cmd."""
 
 from __future__ import annotations
 
@@ -122,7 +122,7 @@ def test_s3cmd(old: RunningServer, tmp_path: Path) -> None:
 
 @pytest.mark.ci
 def test_urls_and_forms_of_a_boto3_without_options_work(server: RunningServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Neither the client nor the server is told anything about signatures."""
+    """Neither the client nor the server has any signature setting."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", server.access_key)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", server.secret_key)
     s3 = boto3.client("s3", endpoint_url=server.endpoint, region_name="us-east-1")

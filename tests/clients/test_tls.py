@@ -1,6 +1,6 @@
-"""boto3 and the AWS CLI over TLS with a certificate that the server's owner has signed.
+"""Tests boto3 and the AWS CLI over TLS with a self-signed certificate.
 
-Over TLS boto3 does not hash a body beforehand: it sends it unsigned, in chunks, with its checksum in a trailer.
+Over TLS, boto3 does not hash a body in advance. It sends the body unsigned, in chunks, with its checksum in a trailer.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ def test_boto3_transfers_in_parts(client: Any, bucket: str) -> None:
 
 @pytest.mark.ci
 def test_files_are_read_side_by_side(client: Any, bucket: str) -> None:
-    """Each reader gets its own file's bytes, over and over on the same connections."""
+    """Each reader must get the bytes of its own file, over many requests on the same connections."""
     bodies = {f"k{number}": secrets.token_bytes(100_000 + number) for number in range(8)}
     for key, body in bodies.items():
         client.put_object(Bucket=bucket, Key=key, Body=body)

@@ -1,4 +1,4 @@
-"""The chart as Helm renders it, and what its objects say of each other."""
+"""Renders the chart with Helm, and gives access to the resulting objects and their references to each other."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Manifest = dict[str, Any]
 
 
 class NoKeyTwice(yaml.CSafeLoader):
-    """PyYAML takes the last of two equal keys; a cluster refuses both."""
+    """A YAML loader that rejects duplicate keys, as a cluster does. PyYAML would keep the last value."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
         keys = [key.value for key, _ in node.value]
@@ -37,7 +37,7 @@ class NoKeyTwice(yaml.CSafeLoader):
 
 
 class Refused(Exception):
-    """Helm would not render; the text is what it said."""
+    """Helm failed to render the chart. The message is Helm's error output."""
 
 
 @dataclass(frozen=True)
@@ -70,7 +70,7 @@ class Rendered:
 
     @property
     def config(self) -> Any:
-        """bleepstore.yaml, as the server would read it."""
+        """The content of bleepstore.yaml, as the server would read it."""
         (volume,) = [each for each in self.pod["volumes"] if each["name"] == "config"]
         return yaml.safe_load(self.one("ConfigMap", volume["configMap"]["name"])["data"]["bleepstore.yaml"])
 
@@ -88,7 +88,7 @@ def helm(major: int, *arguments: str, check: bool = True) -> subprocess.Complete
 def rendered(
     major: int, values: str | None = None, *further: str, kubernetes: str = KUBERNETES, chart: Path = CHART
 ) -> Rendered:
-    """The chart with a set of values by name, and further arguments such as "--set=replicas=2". Raises: Refused."""
+    """Render the chart with a named set of values and extra arguments such as "--set=replicas=2". Raises: Refused."""
     files = () if values is None else ("--values", str(VALUES / f"{values}.yaml"))
     text = helm(
         major, "template", RELEASE, str(chart), "--namespace", NAMESPACE, "--kube-version", kubernetes, *files, *further
@@ -97,13 +97,13 @@ def rendered(
 
 
 def with_values(major: int, values: dict[str, Any], **options: Any) -> Rendered:
-    """As `rendered`, with values of one's own. Raises: Refused."""
+    """Render the chart like `rendered`, but with the given values. Raises: Refused."""
     further = tuple(f"--set-json={name}={json.dumps(value)}" for name, value in values.items())
     return rendered(major, None, *further, **options)
 
 
 def pod_specs(manifests: Iterable[Manifest]) -> Iterator[tuple[str, Manifest]]:
-    """Every pod that the objects make: a name to complain of, and its spec."""
+    """Yield the spec of every pod that the objects create, with a name for failure messages."""
     for each in manifests:
         name = f"{each['kind']} {each['metadata']['name']}"
         if each["kind"] == "Pod":

@@ -1,4 +1,4 @@
-"""The server as a process of this machine, with what the chart gives to its pod."""
+"""Fixtures that run the server as a local process, with the arguments, variables and files of the chart's pod."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.support.servers import GUARD, PASSED_ON, RunningServer
 
 PLUGIN = "example-sql"
 
-# What the sets of values say is there already.
+# The existing Secrets that the sets of values refer to.
 SECRETS = {
     "bobs": {"key": "bobs-secret-text", "tool": "secret-of-bobs-tool"},
     "identity": {"identity-key": "encrypts-the-users-secrets", "former": "encrypted-them-before"},
@@ -47,7 +47,7 @@ def secrets(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, str
 
 @pytest.fixture
 def plugin(tmp_path: Path) -> Path:
-    """A directory for the search path with an installed package that brings an engine, by the name that a set of values has."""
+    """A directory for PYTHONPATH with an installed package that provides the engine named in one set of values."""
     info = tmp_path / "packages" / "example_sql-1.0.dist-info"
     info.mkdir(parents=True)
     (info / "METADATA").write_text("Metadata-Version: 2.1\nName: example-sql\nVersion: 1.0\n")
@@ -59,7 +59,7 @@ def plugin(tmp_path: Path) -> Path:
 
 @dataclass
 class PodServer(RunningServer):
-    """The server's container, with ports of this machine."""
+    """The server's container as a local process, on local ports."""
 
     sandbox: Sandbox | None = None
     metrics_port: int = field(default_factory=free_port)
@@ -89,7 +89,7 @@ class PodServer(RunningServer):
 
     @property
     def probes_at(self) -> str:
-        """Where the kubelet would ask."""
+        """The address that the kubelet would probe."""
         assert self.sandbox is not None
         name = self.sandbox.chart.container["readinessProbe"]["httpGet"]["port"]
         port = self.metrics_port if name == "metrics" else self.port
@@ -98,7 +98,10 @@ class PodServer(RunningServer):
 
 @pytest.fixture
 def start_pod(tmp_path: Path, secrets: dict[str, dict[str, str]], plugin: Path) -> Iterator[Any]:
-    """`start_pod("default")` starts the server as the chart has it with this set of values; all are killed at the end."""
+    """`start_pod("default")` starts the server as the chart configures it for that set of values.
+
+    All servers are killed when the test ends.
+    """
     started: list[PodServer] = []
 
     def start(values: str, *further: str, **fields: Any) -> PodServer:

@@ -1,4 +1,4 @@
-"""A pod's container as a process of this machine: volumes become directories, and what names them is moved along."""
+"""Runs a pod's container as a local process. Volumes become directories, and paths into them are rewritten."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from pathlib import Path
 from tests.helm.charts import ROOT, Manifest, Rendered
 from tests.support.nowhere import NO_IDENTITY
 
-SNAPSHOT = "..2026_01_01"  # the kubelet's directory of one state of a volume; `..data` leads to it
+SNAPSHOT = "..2026_01_01"  # the kubelet's directory for one snapshot of a volume; `..data` links to it
 
 
 def image_environment() -> dict[str, str]:
-    """What the image's own ENV lines give a container, but for the search path and what concerns only root."""
+    """Return the variables from the image's ENV lines, except PATH and those that apply only to root."""
     text = (ROOT / "Dockerfile").read_text().replace("\\\n", " ").rpartition("\nFROM ")[2]
     pairs = [pair for line in re.findall(r"^ENV (.*)$", text, re.MULTILINE) for pair in line.split()]
     return {
@@ -35,9 +35,9 @@ def image_entrypoint() -> list[str]:
 
 @dataclass(frozen=True)
 class Sandbox:
-    """Of one pod. `secrets` are those that the chart does not make: name -> key -> text.
+    """The local directories of one pod. `secrets` has the Secrets that the chart does not create: name -> key -> text.
 
-    With `in_place` nothing is moved: the directories will be mounted where the container has them.
+    With `in_place`, no paths are rewritten, because the directories will be mounted at the container's own paths.
     """
 
     chart: Rendered
@@ -47,7 +47,7 @@ class Sandbox:
     in_place: bool = False
 
     def fill(self) -> Sandbox:
-        """Make the volumes."""
+        """Create the volumes."""
         for name, files in self._volumes():
             directory = self.place / name
             (directory / SNAPSHOT).mkdir(parents=True)
@@ -62,7 +62,7 @@ class Sandbox:
         return self
 
     def command(self, container: Manifest, arguments: list[str] | None = None) -> list[str]:
-        """As the container runtime makes it, with the programs of this machine."""
+        """Return the command line that the container runtime would build, but with local programs."""
         words = container.get("command", image_entrypoint()) + (arguments or container.get("args", []))
         programs = {"bleepstore": [sys.executable, "-m", "bleepstore"], "python": [sys.executable]}
         programs["locust"] = [str(Path(sys.executable).parent / "locust")]
@@ -73,7 +73,7 @@ class Sandbox:
         return {name: self.moved(container, value) for name, value in {**NO_IDENTITY, **image, **given}.items()}
 
     def moved(self, container: Manifest, text: str) -> str:
-        """With the directories of this machine where the text names those of the container."""
+        """Replace the container's mount paths in a string with the local directories."""
         mounts = self.mounts(container)
         if self.in_place or not mounts:
             return text
@@ -81,7 +81,7 @@ class Sandbox:
         return re.sub(rf"(?<![\w/])({pattern})(?![\w-])", lambda match: mounts[match[1]], text)
 
     def mounts(self, container: Manifest) -> dict[str, str]:
-        """Directories by the path that they have in the container."""
+        """Return the local directories, keyed by their path in the container."""
         return {each["mountPath"]: str(self.place / each["name"]) for each in container.get("volumeMounts", [])}
 
     def _value(self, variable: Manifest) -> str:
@@ -91,7 +91,7 @@ class Sandbox:
         return self._secret(key["name"])[key["key"]].decode()
 
     def _volumes(self) -> Iterator[tuple[str, dict[str, bytes]]]:
-        """Names, and the files in each. Claims of a StatefulSet are empty directories."""
+        """Yield the name and files of each volume. A StatefulSet's claims are empty directories."""
         for each in self.spec["volumes"]:
             files: dict[str, bytes] = {}
             for source in [each, *each.get("projected", {}).get("sources", [])]:
@@ -111,7 +111,7 @@ class Sandbox:
         return {key: base64.b64decode(text) for key, text in self.chart.one("Secret", name)["data"].items()}
 
     def _config_map(self, name: str) -> dict[str, bytes]:
-        """The paths in the server's configuration move with its mounts."""
+        """Return a ConfigMap's files, with the paths in the server's configuration rewritten like its mounts."""
         data: dict[str, str] = self.chart.one("ConfigMap", name)["data"]
         moving = {"bleepstore.yaml"}
         return {
@@ -121,6 +121,6 @@ class Sandbox:
 
 
 def _chosen(source: Manifest, data: Mapping[str, bytes]) -> dict[str, bytes]:
-    """What a volume shows of a Secret or ConfigMap, by path."""
+    """Return the files that a volume projects from a Secret or ConfigMap, keyed by path."""
     items = source.get("items")
     return dict(data) if items is None else {item["path"]: data[item["key"]] for item in items}

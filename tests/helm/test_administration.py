@@ -1,4 +1,4 @@
-"""Administration in a cluster: users with policies, whom a Job gives to the server, and the API for other pods."""
+"""Tests administration in a cluster: the Job that creates users with policies, and the admin API for other pods."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ TIMEOUT_S = 120
 
 
 def apply(chart: Rendered, pod: PodServer, place: Path, secrets: dict[str, Any]) -> subprocess.CompletedProcess[str]:
-    """Run the Job's container as it stands, with the release's service leading to `pod`."""
+    """Run the Job's container unchanged, with the release's Service pointing to `pod`."""
     spec = chart.one("Job")["spec"]["template"]["spec"]
     (container,) = spec["containers"]
     sandbox = Sandbox(chart, spec, place, secrets).fill()
@@ -104,7 +104,7 @@ def test_other_pods_administer_with_the_token(start_pod: Any) -> None:
 
 
 def test_in_the_pod_commands_need_no_settings(start_pod: Any) -> None:
-    """`kubectl exec s3-bleepstore-0 -- bleepstore admin status`, without any of these values."""
+    """`kubectl exec s3-bleepstore-0 -- bleepstore admin status` must work with the default values."""
     pod = start_pod("default")
     command = pod.sandbox.command(pod.sandbox.chart.container, ["admin", "status"])
     done = subprocess.run(command, env=pod.environment(), capture_output=True, text=True, timeout=TIMEOUT_S)

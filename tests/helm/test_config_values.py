@@ -1,4 +1,4 @@
-"""The schema of values and the server agree about names, keys and settings."""
+"""Tests that the values schema and the server agree on names, keys and settings."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def test_an_access_key_is_one_that_the_server_takes(key: str, schema: Any) -> No
 
 @pytest.mark.parametrize("major", MAJORS)
 def test_every_setting_of_the_example_reaches_the_server_through_config(major: int, tmp_path: Any) -> None:
-    """With its default, as the example has it; numbers stay numbers, however large."""
+    """Each setting has the default from the example file. Numbers must stay numbers, however large they are."""
     text = (ROOT / "bleepstore.example.yaml").read_text()
     given = without_decided(yaml.safe_load(text), "")
     chart = with_values(major, {"config": given})

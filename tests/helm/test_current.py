@@ -1,4 +1,4 @@
-"""What the chart has from elsewhere is current, and what it says of itself is so."""
+"""Tests that the chart's generated files are up to date, and that its statements about itself are true."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_the_schema_has_every_value_and_no_others() -> None:
 
 
 def differences(schema: Any, values: Any, path: str) -> Any:
-    """Paths where a closed section of the schema and of the values have other names."""
+    """Yield a message for each value that the schema does not define."""
     for name, value in values.items():
         inner = schema["properties"].get(name)
         if inner is None:
@@ -79,7 +79,7 @@ def test_the_load_test_has_the_locust_that_the_tests_run_with() -> None:
 
 
 def test_the_pod_says_all_that_the_image_says() -> None:
-    """So that what the image's variables are by default does not matter."""
+    """The pod sets all of the image's BLEEPSTORE_ variables itself, so the image's defaults do not matter."""
     given = {each["name"] for each in rendered(4, "default").container["env"]}
     ours = {name for name in image_environment() if name.startswith("BLEEPSTORE_")}
     assert ours <= given

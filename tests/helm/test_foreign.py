@@ -1,6 +1,7 @@
-"""Objects of operators, for which Kubernetes has no schema: written out by hand from their documentation.
+"""Tests custom resources. Kubernetes has no schema for them, so the expected objects follow their documentation.
 
-cert-manager.io/v1 Certificate; gateway.networking.k8s.io/v1 HTTPRoute; monitoring.coreos.com/v1 ServiceMonitor, PodMonitor.
+The resources are Certificate (cert-manager.io/v1), HTTPRoute (gateway.networking.k8s.io/v1), and ServiceMonitor and
+PodMonitor (monitoring.coreos.com/v1).
 """
 
 from __future__ import annotations

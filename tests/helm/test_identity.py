@@ -1,4 +1,4 @@
-"""The identity by which a pod asks Azure's storage."""
+"""Tests the identity with which a pod accesses Azure Storage."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def label(chart: Rendered) -> str | None:
 
 @pytest.mark.parametrize("major", MAJORS)
 def test_a_pod_with_a_managed_identity_is_labelled_for_workload_identity(major: int) -> None:
-    """Azure gives a pod no token without the label."""
+    """Azure gives a token only to pods that have this label."""
     assert label(rendered(major, "gateway-azure")) == "true"
     assert label(rendered(major, "gateway-azure", f'--set-json=podLabels={{"{LABEL}": "false"}}')) == "false"
     assert label(rendered(major, "gateway-aws")) is None

@@ -1,4 +1,4 @@
-"""The pods beside the server: `helm test` and the load test, run as they stand against a server as the chart has it."""
+"""Runs the `helm test` and load test pods unchanged, against a server configured by the chart."""
 
 from __future__ import annotations
 
@@ -31,12 +31,12 @@ def chart() -> Rendered:
 
 @pytest.fixture
 def server(start_server: Callable[..., RunningServer]) -> RunningServer:
-    """What the release's service leads to."""
+    """The server behind the release's Service."""
     return start_server(access_key=KEYS[0], secret_key=KEYS[1])
 
 
 def run(sandbox: Sandbox, container: Manifest, endpoint: str, *arguments: str, **more: str) -> Process:
-    """A container of the pod, with its service at `endpoint`. `arguments` are added to its own."""
+    """Run a container of the pod with the Service at `endpoint`. `arguments` are appended to the container's own."""
     environ = sandbox.environment(container, {})
     environ |= {name: endpoint for name in ("S3_ENDPOINT", "LOCUST_HOST") if name in environ}
     environ |= {"PATH": os.environ["PATH"]} | more
@@ -45,7 +45,7 @@ def run(sandbox: Sandbox, container: Manifest, endpoint: str, *arguments: str, *
 
 
 def require_locust() -> None:
-    """It is not imported here: it would patch this process."""
+    """Require Locust without importing it, because the import would monkey-patch this process."""
     if importlib.util.find_spec("locust") is None:
         require_python("locust")
 
@@ -97,7 +97,7 @@ def test_helm_test_does_not_ask_an_open_server_for_refusals(
 
 
 def test_the_load_test_runs_as_its_job_has_it(chart: Rendered, server: RunningServer, tmp_path: Path) -> None:
-    """All three containers, in order, over the same volumes. Locust finds the server's code in what the first one copied."""
+    """The three containers run in order and share volumes. Locust imports the server's code that the first one copied."""
     require_locust()
     spec = chart.one("Job")["spec"]["template"]["spec"]
     sandbox = Sandbox(chart, spec, tmp_path / "pod", {}).fill()
@@ -112,7 +112,8 @@ def test_the_load_test_runs_as_its_job_has_it(chart: Rendered, server: RunningSe
     assert "Aggregated" in done.stdout + done.stderr
     assert boto_client(server.endpoint, *KEYS).list_buckets()["Buckets"] == [], "what the load test made is left"
 
-    # How far the Job gets in its run time depends on the machine. This run goes on until both scenarios have made requests.
+    # How far the Job gets in its run time depends on the machine. This run continues until both scenarios have made
+    # requests.
     wanted = ("GET page of folders", "HEAD object", "GET object 1 KiB")
     files = f"{sandbox.place / 'loadtests/locustfile.py'},{COUNTER}"
     more = counting(wanted) | {"PYTHONPATH": search_path(sandbox, locust)}
@@ -122,7 +123,7 @@ def test_the_load_test_runs_as_its_job_has_it(chart: Rendered, server: RunningSe
 
 
 def search_path(sandbox: Sandbox, container: Manifest) -> str:
-    """The container's, whose second entry holds a mount and is none itself."""
+    """Return the container's PYTHONPATH with local paths. Its second entry is the parent of a mount, not a mount."""
     (variable,) = [each["value"] for each in container["env"] if each["name"] == "PYTHONPATH"]
     mounts = {each["mountPath"]: sandbox.place / each["name"] for each in container["volumeMounts"]}
     code, load = variable.split(":")

@@ -1,4 +1,4 @@
-"""Every set of values gives objects that every supported Kubernetes takes, with either Helm."""
+"""Tests that every set of values renders valid objects for every supported Kubernetes version, with Helm 3 and 4."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.components import require_python
 OLDEST = (1, 28)
 SETS_MIN = 8
 
-# Of operators: Kubernetes itself has no schema for these.
+# Custom resources, for which Kubernetes itself has no schema.
 FOREIGN = {
     "Certificate": "cert-manager.io/v1",
     "HTTPRoute": "gateway.networking.k8s.io/v1",
@@ -27,7 +27,7 @@ FOREIGN = {
 
 @pytest.fixture(scope="module")
 def validator() -> Any:
-    """kubernetes-validate, which reads megabytes of schemas for every object unless they are kept."""
+    """kubernetes-validate with a schema cache. Without it, megabytes of schemas would be read for every object."""
     package = require_python("kubernetes_validate", "kubernetes-validate")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(package.utils, "schema_contents", lru_cache(maxsize=64)(package.utils.schema_contents))
@@ -36,7 +36,7 @@ def validator() -> Any:
 
 
 def versions(package: Any) -> list[str]:
-    """Those that the package has, from OLDEST on. It names each twice, for it has a strict schema and another."""
+    """Return the package's Kubernetes versions from OLDEST on. Each has two schemas, a strict and a lenient one."""
     names = dict.fromkeys(package.utils.all_versions())
     return [each for each in names if tuple(map(int, each.split(".")[:2])) >= OLDEST]
 
@@ -59,7 +59,7 @@ def test_helm_finds_nothing_to_complain_of(major: int, values: str) -> None:
 
 @pytest.mark.parametrize("values", VALUE_SETS)
 def test_every_kubernetes_takes_what_either_helm_renders(values: str, validator: Any) -> None:
-    """Each version gets what is rendered for it. What is equal to what was looked at before is not looked at again."""
+    """Each version validates the objects rendered for it. An object that was already validated is skipped."""
     looked_at = 0
     for version in versions(validator):
         seen: set[str] = set()
@@ -76,7 +76,7 @@ def test_every_kubernetes_takes_what_either_helm_renders(values: str, validator:
 @pytest.mark.ci
 @pytest.mark.parametrize("values", VALUE_SETS)
 def test_one_kubernetes_takes_what_helm_4_renders(values: str, validator: Any) -> None:
-    """The quick form of the test above."""
+    """This is a quick version of the previous test."""
     manifests = rendered(4, values).manifests
     assert len(manifests) >= 5
     for manifest in manifests:
@@ -104,7 +104,7 @@ def check(manifest: Manifest, version: str, validator: Any) -> None:
 
 @pytest.mark.ci
 def test_a_field_that_does_not_exist_is_found(validator: Any) -> None:
-    """The validator can fail: it is not there to nod."""
+    """This control shows that the validator can fail."""
     manifest = json.loads(json.dumps(rendered(4, "default").workload))
     manifest["spec"]["template"]["spec"]["containers"][0]["imagePullPolicies"] = "Always"
     with pytest.raises(validator.ValidationError):
@@ -119,7 +119,7 @@ def test_both_helms_render_the_same(values: str) -> None:
 
 
 def without_random(manifest: Manifest) -> Manifest:
-    """A generated key is another one each time."""
+    """Return the manifest without generated keys, which differ on every rendering."""
     if manifest["kind"] == "Secret":
         return {**manifest, "data": sorted(manifest["data"])}
     return manifest
@@ -127,7 +127,7 @@ def without_random(manifest: Manifest) -> Manifest:
 
 @pytest.mark.ci
 def test_the_wait_before_the_end_is_what_the_cluster_can_do() -> None:
-    """`sleep` is there since 1.30; before that the image's Python waits."""
+    """The `sleep` action exists since Kubernetes 1.30. On older versions, the hook waits with the image's Python."""
     old, new = (rendered(4, "default", kubernetes=version).container for version in ("1.29.0", "1.30.0"))
     assert old["lifecycle"]["preStop"]["exec"]["command"][0] == "python"
     assert new["lifecycle"]["preStop"] == {"sleep": {"seconds": 5}}

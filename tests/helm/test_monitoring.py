@@ -1,4 +1,4 @@
-"""Alert rules and dashboard reach the cluster as the chart's files have them."""
+"""Tests that the alert rules and the dashboard reach the cluster exactly as they are in the chart's files."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_the_rules_are_the_files_with_those_of_the_values_behind(major: int) -> 
 
 
 def test_promtool_takes_the_rules(tmp_path: Path) -> None:
-    """The object's spec is what the operator gives to Prometheus as a file."""
+    """The Prometheus operator passes the object's spec to Prometheus as a rules file."""
     file = tmp_path / "rules.yaml"
     file.write_text(yaml.safe_dump(rendered(4, "monitored").one("PrometheusRule")["spec"]))
     done = subprocess.run([require_promtool(), "check", "rules", str(file)], capture_output=True, text=True)

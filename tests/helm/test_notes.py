@@ -1,4 +1,4 @@
-"""What Helm prints after an install can be typed as it stands."""
+"""Tests that the commands which Helm prints after an install work unchanged."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.helm.charts import MAJORS, NAMESPACE, VALUE_SETS, rendered
 
 pytestmark = pytest.mark.ci
 
-# The notes as an object among the others: `helm template` does not print them.
+# `helm template` does not print the notes, so this template renders them as an ordinary object.
 _AS_OBJECT = (
     "{apiVersion: v1, kind: ConfigMap, metadata: {name: notes}, "
     'data: {text: {{ include (print $.Template.BasePath "/NOTES.txt") . | toJson }}}}'

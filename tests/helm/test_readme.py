@@ -1,4 +1,4 @@
-"""The lines of the documents are taken by Helm as they stand."""
+"""Tests that Helm accepts the commands in the documentation unchanged."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PAGES = (ROOT / "docs" / "kubernetes.md", CHART / "README.md")
 
 
 def installs(readme: Path) -> list[list[str]]:
-    """The arguments of every `helm install` in a block of shell."""
+    """Return the arguments of every `helm install` in the document's shell blocks."""
     blocks = re.findall(r"```sh\n(.*?)```", readme.read_text(), re.DOTALL)
     lines = "\n".join(blocks).replace("\\\n", " ").splitlines()
     return [shlex.split(line)[2:] for line in lines if line.startswith("helm install ")]
@@ -39,7 +39,7 @@ def test_install_lines_render(readme: Path, major: int) -> None:
         assert image == f"registry.example.com/bleepstore:{__version__}"
 
 
-# What an example of docs/kubernetes.md is for -> objects that it adds to the chart's usual ones.
+# The subject of an example in docs/kubernetes.md -> the objects that it adds to the chart's defaults.
 EXAMPLES = {
     "Reached from outside the cluster, with TLS": {"Ingress", "Certificate"},
     "Objects in a storage service": set(),

@@ -1,4 +1,4 @@
-"""What cannot work is refused before anything is installed, and the reason is said."""
+"""Tests that values which cannot work are rejected, with a reason, before anything is installed."""
 
 from __future__ import annotations
 
@@ -121,7 +121,7 @@ REASONED: list[tuple[dict[str, Any], str]] = [
     (AWS | PLUGIN | {"autoscaling": {"enabled": True, "targetCPUUtilizationPercentage": 0}}, "nothing says by what"),
 ]
 
-# The schema refuses these: the complaint names the value.
+# The schema rejects these values, and the error names the value.
 UNKNOWN: list[tuple[dict[str, Any], str]] = [
     ({"replica": 1}, "replica"),
     ({"image.repo": "x"}, "repo"),
@@ -173,13 +173,13 @@ def test_what_does_not_exist_is_refused_by_the_schema(major: int, values: dict[s
 
 
 def test_the_schema_is_not_all_that_refuses_two_pods() -> None:
-    """Who passes over the schema still hears why."""
+    """A user who skips schema validation still gets the reason."""
     with pytest.raises(Refused, match="cannot be, for SQLite"):
         rendered(4, None, "--set=replicas=2", "--skip-schema-validation")
 
 
 def test_the_chart_knows_the_engines_that_the_server_has() -> None:
-    """What the server gets later is one entry more in a list; until then the chart refuses it."""
+    """A new engine in the server needs a new entry in the chart's list. Until then, the chart rejects it."""
     text = (CHART / "templates/_engines.tpl").read_text()
     lists = {
         name: re.findall(r'"(\w+)"', items) for name, items in re.findall(r'"bleepstore\.(\w+)" .*\(list(.*?)\)', text)

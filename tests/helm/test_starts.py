@@ -1,4 +1,4 @@
-"""The server starts with exactly what the chart gives its pod: arguments, variables, files; and does what the values say."""
+"""Tests that the server starts with the pod's exact arguments, variables and files, and behaves as the values say."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def get(url: str, token: str | None = None, host: str | None = None) -> tuple[in
 def test_the_server_accepts_the_configuration(
     values: str, tmp_path: Path, secrets: dict[str, dict[str, str]], plugin: Path
 ) -> None:
-    """Every set: the same variables, files and arguments, asked by `bleepstore config check`. Unknown names are refused."""
+    """`bleepstore config check`, which rejects unknown names, runs with the pod's setup for every set of values."""
     sandbox = boxed(rendered(4, values), tmp_path / "pod", secrets)
     container = sandbox.chart.container
     assert image_entrypoint() == ["bleepstore"]
@@ -55,7 +55,7 @@ def test_the_server_accepts_the_configuration(
 
 
 def test_a_name_that_the_server_does_not_know_is_found(tmp_path: Path, secrets: dict[str, dict[str, str]]) -> None:
-    """The check above can fail."""
+    """This control shows that the previous test can fail."""
     sandbox = boxed(
         rendered(4, "default", "--set=extraEnv[0].name=BLEEPSTORE_SERVER_PROT,extraEnv[0].value=1"), tmp_path, secrets
     )
@@ -85,7 +85,7 @@ def test_as_it_is_installed_it_takes_objects_and_its_probes_answer(start_pod: An
 
 
 def keys_of(pod: PodServer) -> tuple[str, str]:
-    """The root user's, as the pod finds them."""
+    """Return the root user's keys, as the pod receives them."""
     assert pod.sandbox is not None
     place = pod.sandbox.place / "auth"
     return (place / "access-key").read_text(), (place / "secret-key").read_text()
@@ -163,7 +163,7 @@ def test_a_gateway_keeps_bytes_in_the_service_and_metadata_on_its_volume(start_p
 
 
 def test_an_engine_of_a_plug_in_is_used_and_nothing_is_kept_in_the_pod(start_pod: Any, moto: str) -> None:
-    """The engine here is one that forgets: what counts is that the chart's words reach a package's entry point."""
+    """The plug-in's engine persists nothing. The point is that the chart's values select a package's entry point."""
     variables = {
         "AWS_ENDPOINT_URL_S3": moto,
         "AWS_ACCESS_KEY_ID": "a",

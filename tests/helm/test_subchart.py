@@ -1,4 +1,4 @@
-"""Inside another chart, under other names, and twice in one release."""
+"""Tests the chart as a subchart, under other names, and twice in one release."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ DIGEST = "sha256:" + "0" * 64
 
 @pytest.fixture
 def parent(tmp_path: Path) -> Path:
-    """A chart that has ours twice, once by another name, and gives global values."""
+    """A parent chart that includes this chart twice, once under an alias, and sets global values."""
     chart = tmp_path / "parent"
     (chart / "templates").mkdir(parents=True)
     repository = f"file://{CHART}"
@@ -105,7 +105,7 @@ def test_a_parent_can_leave_it_out(parent: Path) -> None:
     [
         ("fullnameOverride=objects", "objects"),
         ("nameOverride=files", "demo-files"),
-        ("nameOverride=demo", "demo"),  # a release that has the chart's name in its own is not doubled
+        ("nameOverride=demo", "demo"),  # the chart's name is not repeated if the release name contains it
     ],
 )
 def test_names_are_those_that_were_asked_for(settings: str, name: str) -> None:
@@ -116,7 +116,7 @@ def test_names_are_those_that_were_asked_for(settings: str, name: str) -> None:
 
 @pytest.mark.parametrize("major", MAJORS)
 def test_the_package_has_everything(major: int, tmp_path: Path) -> None:
-    """What `helm package` takes renders as the folder does, load tests included."""
+    """The output of `helm package` must render like the chart's directory, including the load tests."""
     helm(major, "package", str(CHART), "--destination", str(tmp_path))
     (archive,) = tmp_path.glob("bleepstore-*.tgz")
     packed = rendered(major, "loadtest", chart=archive)

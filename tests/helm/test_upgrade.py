@@ -1,4 +1,4 @@
-"""What a release keeps at an upgrade, asked of a cluster's API: a small one, that has one Secret."""
+"""Tests what a release keeps across an upgrade, using a minimal fake Kubernetes API that has one Secret."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SECRET = {
 
 
 def resources(group_version: str, **kinds: str) -> dict[str, Any]:
-    """What discovery says of a group: the kinds that the chart renders, by the name that paths have."""
+    """Return an API group's discovery document: the kinds that the chart renders, under their names in URL paths."""
     listed = [
         {"name": name, "singularName": kind.lower(), "namespaced": True, "kind": kind, "verbs": ["get", "list"]}
         for name, kind in kinds.items()
@@ -49,7 +49,7 @@ ANSWERS: dict[str, dict[str, Any]] = {
 
 @pytest.fixture
 def cluster() -> Iterator[Any]:
-    """Its URL, by `cluster(has_secret=…)`."""
+    """`cluster(has_secret=…)` starts the fake API and returns its URL."""
     running: list[ThreadingHTTPServer] = []
 
     def start(*, has_secret: bool) -> str:
@@ -69,7 +69,7 @@ def cluster() -> Iterator[Any]:
                 self.wfile.write(body)
 
             def log_message(self, format: str, *args: Any) -> None:
-                """Not into the tests' output."""
+                """Keep the request log out of the test output."""
 
         server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
         threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -111,7 +111,7 @@ def test_a_key_that_is_given_takes_the_place_of_the_kept_one(cluster: Any) -> No
 
 @pytest.mark.parametrize("major", MAJORS)
 def test_an_upgrade_may_reuse_the_values_of_a_chart_that_lacked_some(major: int) -> None:
-    """`helm upgrade --reuse-values` takes the old chart's defaults, where newer values are absent."""
+    """`helm upgrade --reuse-values` uses the old chart's defaults, which lack the newer values."""
     secret = "--set=auth.secretKey=a-long-random-text"
     without = rendered(major, None, secret, "--set=website=null,encryption=null,admin=null,identitiesJob=null")
     assert without.text == rendered(major, None, secret).text

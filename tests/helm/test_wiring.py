@@ -1,4 +1,4 @@
-"""What the objects say of each other is so: names lead to something that is there."""
+"""Tests that the rendered objects are consistent: every reference names something that exists."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.helm.charts import NAMESPACE, VALUE_SETS, Manifest, Rendered, contain
 
 pytestmark = [pytest.mark.ci, pytest.mark.parametrize("values", VALUE_SETS)]
 
-# What a set of values says is there already: kind and name.
+# The kind and name of the existing objects that the sets of values refer to.
 GIVEN = {
     "embedded-exposed": {("Secret", "bobs")},
     "embedded-users": {("Secret", "bobs"), ("Secret", "identity")},
@@ -68,7 +68,7 @@ def made_by_cert_manager(chart: Rendered, name: str) -> bool:
 
 
 def references(spec: Manifest) -> Iterator[tuple[str, str, set[str]]]:
-    """Kind, name and keys of everything that a pod needs to start."""
+    """Yield the kind, name and keys of every object that a pod needs in order to start."""
     if spec.get("serviceAccountName"):
         yield "ServiceAccount", spec["serviceAccountName"], set()
     for volume in spec["volumes"]:
@@ -101,7 +101,7 @@ def test_what_is_mounted_is_a_volume_and_no_volume_is_left_over(chart: Rendered)
         for container in containers(spec):
             paths = [each["mountPath"] for each in container.get("volumeMounts", [])]
             assert len(set(paths)) == len(paths), pod
-            # A mount point inside of what is mounted read-only could not be made.
+            # A mount point could not be created inside a read-only mount.
             assert not any(one.startswith(f"{other}/") for one in paths for other in paths), pod
 
 
@@ -145,7 +145,7 @@ def test_routes_lead_to_the_service(chart: Rendered) -> None:
 
 
 def kind_of(host: str) -> str:
-    """The port that a host of the sets of values is for, which its name tells."""
+    """Return the port that a host in the sets of values should route to, based on the host's name."""
     if "console" in host:
         return "console"
     return "website" if host.startswith(("*.web.", "www.")) else "s3"
@@ -177,7 +177,7 @@ def test_the_workload_and_what_scales_it_are_of_one_kind(chart: Rendered) -> Non
 
 
 def test_every_pod_is_restricted(chart: Rendered) -> None:
-    """Kubernetes' Pod Security Standard "restricted", and a root file system that nobody writes to."""
+    """Every pod meets Kubernetes' "restricted" Pod Security Standard and has a read-only root file system."""
     for pod, spec in pod_specs(chart.manifests):
         assert spec["securityContext"]["runAsNonRoot"] is True, pod
         assert spec["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}, pod
@@ -185,7 +185,7 @@ def test_every_pod_is_restricted(chart: Rendered) -> None:
         assert spec["enableServiceLinks"] is False, pod
         for container in containers(spec):
             if container["image"].startswith("busybox"):
-                continue  # the set of values adds it as it is
+                continue  # the set of values adds it verbatim
             context = container["securityContext"]
             assert context["allowPrivilegeEscalation"] is False, pod
             assert context["readOnlyRootFilesystem"] is True, pod
@@ -193,7 +193,7 @@ def test_every_pod_is_restricted(chart: Rendered) -> None:
 
 
 def test_there_is_time_to_end(chart: Rendered) -> None:
-    """The wait before SIGTERM counts too, and the server needs what it says it needs."""
+    """The grace period must cover both the wait before SIGTERM and the server's shutdown timeout."""
     stop = chart.container.get("lifecycle", {}).get("preStop", {}).get("sleep", {"seconds": 0})["seconds"]
     assert chart.pod["terminationGracePeriodSeconds"] > stop + chart.config["server"]["shutdown_timeout_s"]
 

@@ -1,6 +1,6 @@
-"""Loaded by Python programs that have this directory on PYTHONPATH: the tests' domain leads to this machine.
+"""Resolves the tests' domain to localhost, in any Python program that has this directory on PYTHONPATH.
 
-Virtual-host style puts the bucket into the host name, and no resolver knows these names.
+Virtual-hosted requests put the bucket into the host name, and no real resolver knows these names.
 """
 
 from __future__ import annotations

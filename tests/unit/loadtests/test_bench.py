@@ -1,4 +1,4 @@
-"""`make bench` works: every operation is measured over HTTP, and none of its requests fails."""
+"""Tests that `make bench` measures every operation over HTTP, and that none of its requests fails."""
 
 from __future__ import annotations
 
@@ -32,4 +32,4 @@ def test_the_benchmark_measures_every_operation_without_errors(tmp_path: Path) -
         assert each["server_cpu_us"] is not None, each
     # The kernel counts processor time in ticks of 10 ms, so a single operation may show none.
     assert sum(each["server_cpu_us"] for each in results) > 0
-    assert list(tmp_path.iterdir()) == [output]  # the server's data are gone
+    assert list(tmp_path.iterdir()) == [output]  # the server's data has been deleted
