@@ -23,7 +23,7 @@ from tests.server.test_connections import (
     replace_the_fullest,
     spread,
 )
-from tests.server.test_turns import TURNS, requests_for
+from tests.server.test_fairness import TURNS, requests_for
 from tests.server.ways import stream_of
 from tests.server.wire import Wire, get
 

@@ -111,9 +111,7 @@ def test_a_gateway_serves_small_objects_while_its_service_hangs(
     figure("small PUT, GET and probe while the storage service hangs", stopwatch.longest_s, "s", at_most=2)
 
 
-def test_the_main_back_end_serves_while_another_hangs(
-    start_server: StartServer, tmp_path: Path, figure: Figure
-) -> None:
+def test_the_main_backend_serves_while_another_hangs(start_server: StartServer, tmp_path: Path, figure: Figure) -> None:
     case, stopwatch = hanging_back_end.ServiceCase(start_server, tmp_path), Stopwatch()
     hanging_back_end.let_the_service_hang(case)
     for _ in for_about(2):

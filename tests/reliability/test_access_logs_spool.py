@@ -137,7 +137,7 @@ def test_records_are_dropped_when_they_were_undeliverable_for_too_long(
     assert "access_logs.lost" in caplog.messages
 
 
-def test_a_target_bucket_that_others_have_made_anew_gets_no_records(logged: Logged) -> None:
+def test_a_target_bucket_that_others_have_made_again_gets_no_records(logged: Logged) -> None:
     logged.make_target(owner_id="b" * 64)
     logged.spool.add([logged.record("1")])
     logged.deliver()

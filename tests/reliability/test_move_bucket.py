@@ -131,7 +131,7 @@ def test_mistakes_and_a_blob_that_is_wrong_are_named(case: Case) -> None:
     case.check_all()
 
 
-def test_commands_say_what_a_broken_back_end_keeps_them_from(case: Case) -> None:
+def test_commands_say_what_a_broken_backend_keeps_them_from(case: Case) -> None:
     assert case.run("move-bucket", BUCKET, "cold")[0] == 0
     case.s3.put_object(Bucket=BUCKET, Key="gone", Body=body(1))
     case.server.kill9()

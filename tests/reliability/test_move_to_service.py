@@ -116,7 +116,7 @@ def _try(s3: Any, options: dict[str, str]) -> None:
         s3.get_object(**options)
 
 
-def test_a_named_back_end_in_memory_is_one_too(start_server: StartServer, tmp_path: Path) -> None:
+def test_a_named_backend_in_memory_is_one_too(start_server: StartServer, tmp_path: Path) -> None:
     """A memory backend limits the server to one process, and no separate command may access its blobs."""
     named = {"fast": {"backend": "memory", "buckets": ["fast-*"], "memory": {"max_size_bytes": 64 * MIB}}}
     server = start_server("--storage.backends", json.dumps(named), "--storage.inline_max_bytes", "0")

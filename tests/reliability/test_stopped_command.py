@@ -31,7 +31,7 @@ from bleepstore.metadata.sqlite.store import SqliteStore
 
 store = SqliteStore(sys.argv[1], reserve_bytes=0)
 store.open()
-with stopping_aside(store):
+with deferring_suspend(store):
     write_lock = store._write_lock
     write_lock.enter()
     print("in its turn", flush=True)
@@ -84,7 +84,7 @@ def test_a_command_stops_when_its_turn_to_write_is_over(tmp_path: Path) -> None:
 
 
 def test_without_the_deferral_it_would_block_everybody(tmp_path: Path) -> None:
-    program = COMMAND.replace("with stopping_aside(store):", "if True:")
+    program = COMMAND.replace("with deferring_suspend(store):", "if True:")
     assert not is_free_when_stopped(program, tmp_path / "metadata.db")
 
 

@@ -343,7 +343,7 @@ def is_repeated(short_way: FastPath, target: str, headers: dict[str, str]) -> bo
     assert routed is not None
     for _ in range(TIMES):
         incoming = Incoming(head.method, head.target, head.fields, NO_BODY, "127.0.0.1", is_secure=False)
-        body = short_way.answer(incoming, lambda _status, _headers: None, routed)
+        body = short_way.respond(incoming, lambda _status, _headers: None, routed)
         assert b"".join(body)
         body.close()
     answer = short_way.repeat(routed, head.fields, "127.0.0.1")

@@ -44,7 +44,7 @@ def test_installations_check_the_hashes() -> None:
 
 
 def test_the_image_names_a_user_to_whom_root_gives_way() -> None:
-    """S-30: tests/image/test_rights.py checks the running processes."""
+    """S-30: tests/image/test_privileges.py checks the running processes."""
     final = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2]
     users = re.findall(r"^ENV BLEEPSTORE_RUN_AS=(\S+)", final, re.MULTILINE)
     assert users

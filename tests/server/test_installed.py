@@ -109,7 +109,7 @@ class Example(MemoryStorage):
 '''
 
 
-def test_a_back_end_of_others_may_use_the_packages_former_name(site: Path, tmp_path: Path) -> None:
+def test_a_backend_of_others_may_use_the_packages_former_name(site: Path, tmp_path: Path) -> None:
     packages = tmp_path / "packages"
     info = packages / "example_storage-1.0.dist-info"
     info.mkdir(parents=True)

@@ -38,7 +38,7 @@ PATHS = [
 
 
 @pytest.mark.parametrize(("raw", "canonical"), PATHS)
-def test_a_path_is_decoded_once_and_encoded_anew(raw: str, canonical: str) -> None:
+def test_a_path_is_decoded_once_and_encoded_again(raw: str, canonical: str) -> None:
     assert canonical_path(raw) == canonical
 
 
@@ -65,7 +65,7 @@ QUERIES = [
 
 
 @pytest.mark.parametrize(("raw", "canonical"), QUERIES)
-def test_a_query_is_encoded_anew_and_sorted(raw: str, canonical: str) -> None:
+def test_a_query_is_encoded_again_and_sorted(raw: str, canonical: str) -> None:
     assert canonical_query(query_pairs(raw)) == canonical
 
 

@@ -93,7 +93,7 @@ def test_a_key_that_was_withdrawn_or_replaced_proves_nothing(
     assert authenticator.verify(proof) is not None
 
 
-def test_what_is_read_anew_each_time(authenticator: Authenticator) -> None:
+def test_what_is_read_again_each_time(authenticator: Authenticator) -> None:
     streamed = draft().copy(payload_hash="STREAMING-AWS4-HMAC-SHA256-PAYLOAD")
     for request in (
         sign(draft("/bucket/key?versionId=null"), KEYS),

@@ -30,7 +30,7 @@ def refusal(backends: object, **flags: str) -> str:
     return str(refused.value)
 
 
-def test_an_entry_becomes_the_storage_section_of_its_back_end() -> None:
+def test_an_entry_becomes_the_storage_section_of_its_backend() -> None:
     config = loaded(
         {"cold": COLD | {"garbage_grace_s": 7_200}, "warm": WARM},
         **{"storage.local.root_dir": "/srv/main", "storage.aws.region": "eu-west-1", "storage.reserve_bytes": "1GiB"},
@@ -111,7 +111,7 @@ def test_json_that_is_none_is_refused_without_being_shown() -> None:
     assert "hush-hush" not in str(refused.value)
 
 
-def test_the_data_directory_is_the_main_back_ends_alone() -> None:
+def test_the_data_directory_is_the_main_backends_alone() -> None:
     assert "warm.local.root_dir is missing" in refusal({"warm": {"backend": "local"}}, data_dir="/srv/data")
 
 

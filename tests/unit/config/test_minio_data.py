@@ -38,7 +38,7 @@ def test_folders_without_files_are_buckets_and_the_others_are_named(tmp_path: Pa
     assert f"{tmp_path}/full: it has files" in full
 
 
-def test_the_folder_of_a_named_back_end_is_no_bucket(tmp_path: Path) -> None:
+def test_the_folder_of_a_named_backend_is_no_bucket(tmp_path: Path) -> None:
     make(tmp_path, "cold/")
     file = tmp_path / "b.yaml"
     file.write_text("storage: {backends: {cold: {backend: local, local: {root_dir: ./cold}}}}")

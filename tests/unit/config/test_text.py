@@ -24,7 +24,7 @@ def test_a_text_that_yaml_takes_for_a_number_stays_as_typed(tmp_path: Path, type
     assert config.auth.users[0].name == config.auth.users[0].secret_key == typed
 
 
-def test_names_in_lists_and_back_ends_stay_as_typed(tmp_path: Path) -> None:
+def test_names_in_lists_and_backends_stay_as_typed(tmp_path: Path) -> None:
     backends = "backends: {cold: {backend: aws, buckets: [007], aws: {bucket: 0123}}}"
     config = loaded(tmp_path, f"server: {{default_buckets: [0123]}}\nstorage: {{{backends}}}")
     assert [bucket.name for bucket in config.server.default_buckets] == ["0123"]

@@ -34,13 +34,13 @@ def test_document_then_pattern_in_the_order_of_the_file_then_default_then_main()
     assert placement.storage_for(bucket("bb1")) is PLACES.members()["new"]
 
 
-def test_a_location_leads_to_its_back_end() -> None:
+def test_a_location_leads_to_its_backend() -> None:
     placement = Placement(PLACES, [Rule("cold", location="deep"), Rule("warm", location="warm")])
     assert placement.at_location("deep") == "cold"
     assert placement.at_location("cold") is None
     assert placement.at_location("eu-west-1") is None
 
 
-def test_a_bucket_on_a_back_end_that_is_not_configured_takes_nothing() -> None:
+def test_a_bucket_on_a_backend_that_is_not_configured_takes_nothing() -> None:
     with pytest.raises(ServiceUnavailable, match=r"gone.*not configured"):
         Placement(PLACES, [Rule("cold")]).storage_for(bucket("b", "gone"))

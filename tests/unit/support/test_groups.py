@@ -53,7 +53,7 @@ def test_the_manual_names_every_group() -> None:
     assert [name for name in FULL if f"`{name}`" not in manual] == []
 
 
-def test_a_back_end_and_an_engine_can_be_combined() -> None:
+def test_a_backend_and_an_engine_can_be_combined() -> None:
     group = group_of("on-sqlite+metadata-rocksdb")
     assert group.environ == {"BLEEPSTORE_TEST_STORAGE": "sqlite", "BLEEPSTORE_TEST_METADATA": "rocksdb"}
     assert group.marks == f"{USUAL} and not any_storage and not needs_sqlite and not beside_the_server"

@@ -127,7 +127,7 @@ def test_a_pipe_that_only_workers_read_is_read_before_they_are_forked(tmp_path: 
         assert read_secret(path) == SECRET
 
 
-def test_a_file_is_read_anew_each_time(tmp_path: Path) -> None:
+def test_a_file_is_read_again_each_time(tmp_path: Path) -> None:
     for secret in ("one", "two"):
         (tmp_path / "secret").write_text(secret)
         assert read_secret(str(tmp_path / "secret")) == secret

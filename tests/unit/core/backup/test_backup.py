@@ -560,7 +560,7 @@ class Failing(DirectoryRepository):
         super().put(name, pieces, size_bytes)
 
 
-def test_a_target_that_is_gone_is_not_made_anew(site: Site) -> None:
+def test_a_target_that_is_gone_is_not_made_again(site: Site) -> None:
     """A disk that is unmounted during a backup leaves an empty directory behind."""
     site.world.put("k", b"bytes")
 
@@ -621,7 +621,7 @@ def test_an_interrupted_restore_goes_on(site: Site, monkeypatch: pytest.MonkeyPa
     assert not (site.root / "restored" / "restore.json").exists()
 
 
-def test_a_back_end_with_objects_is_not_filled(site: Site) -> None:
+def test_a_backend_with_objects_is_not_filled(site: Site) -> None:
     site.world.put("k", b"bytes")
     site.back_up()
     (site.root / "restored" / "objects").mkdir(parents=True)
@@ -636,7 +636,7 @@ def test_a_back_end_with_objects_is_not_filled(site: Site) -> None:
     assert [path.name for path in (site.root / "restored").glob("objects/blobs/*/*/*")] == [blob]
 
 
-def test_a_back_end_that_is_not_configured_is_named(site: Site, tmp_path: Path) -> None:
+def test_a_backend_that_is_not_configured_is_named(site: Site, tmp_path: Path) -> None:
     several_site = Site(tmp_path / "several", several)
     try:
         several_site.metadata.remember_backend("cold")

@@ -164,7 +164,7 @@ def test_much_garbage_that_must_wait_keeps_none_waiting(metadata: MetadataStore)
     assert counts(town) == (0, 0)
 
 
-def test_a_back_end_that_cannot_be_asked_keeps_its_blobs(metadata: MetadataStore) -> None:
+def test_a_backend_that_cannot_be_asked_keeps_its_blobs(metadata: MetadataStore) -> None:
     town = Town(metadata)
     fill(town)
     before = counts(town)

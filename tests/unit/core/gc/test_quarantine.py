@@ -158,7 +158,7 @@ def test_what_kills_leave_now_and_then_suspends_nothing(town: Town) -> None:
     assert_suspended(town.store)
 
 
-def test_many_orphans_suspend_all_back_ends_until_they_are_confirmed(town: Town) -> None:
+def test_many_orphans_suspend_all_backends_until_they_are_confirmed(town: Town) -> None:
     """Fails if the orphan scan's `_delete` does not check for suspensions. Each sweep acts as a new process."""
     orphans(town, 1)
     orphans(town, 2, "cold")
@@ -205,7 +205,7 @@ def test_fsck_shows_the_quarantine_and_brings_its_blobs_back(town: Town) -> None
     assert [read_all(town.storage.read(row.content.blob or BlobRef(""))) for row in rows] == [b"orphan"] * 3
 
 
-def test_garbage_of_a_back_end_that_was_absent_is_expected_once(town: Town) -> None:
+def test_garbage_of_a_backend_that_was_absent_is_expected_once(town: Town) -> None:
     """Fails if the collector does not call `quarantine.expect`."""
     for number in range(30):
         town.put_at("cold", f"k{number}")

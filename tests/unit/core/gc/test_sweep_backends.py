@@ -79,7 +79,7 @@ def sweep(store: Store) -> SweepReport:
     return Sweeper(store, "test").run_once()
 
 
-def test_each_back_end_is_swept(town: Town) -> None:
+def test_each_backend_is_swept(town: Town) -> None:
     kept = {town.put_at(name, f"kept-{name}") for name in (MAIN, "cold")}
     for name in (MAIN, "cold"):
         put(town.storage.members()[name], b"orphan")
@@ -145,7 +145,7 @@ def test_in_the_loop_the_others_go_on_at_their_pace(town: Town, caplog: pytest.L
 
 
 @pytest.mark.parametrize("engine", ["renamed", "main now", "exchanged"])
-def test_a_back_end_that_was_renamed_is_not_taken_for_orphans(town: Town, engine: str) -> None:
+def test_a_backend_that_was_renamed_is_not_taken_for_orphans(town: Town, engine: str) -> None:
     """Otherwise an operator who moves everything to "cold" and makes it the main backend would lose all data."""
     town.put_at("cold", "c")
     town.put_at(MAIN, "m")
@@ -176,7 +176,7 @@ def test_orphans_go_where_names_are_as_they_were(town: Town) -> None:
     assert orphan not in town.blobs()
 
 
-def test_fsck_names_what_is_on_a_back_end_that_is_away_or_not_configured(town: Town) -> None:
+def test_fsck_names_what_is_on_a_backend_that_is_away_or_not_configured(town: Town) -> None:
     town.put_at("cold", "c")
     town.put_at(MAIN, "m")
     town.cold.is_away = True

@@ -105,7 +105,7 @@ def test_each_version_is_looked_at_once(world: World, monkeypatch: pytest.Monkey
     assert keys(world) == []
 
 
-def test_what_is_written_anew_stays(world: World) -> None:
+def test_what_is_written_again_stays(world: World) -> None:
     rules(world, expire(1))
     world.put_inline("k", b"old")
     world.later(2 * DAY_S)

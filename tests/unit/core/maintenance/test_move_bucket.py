@@ -231,7 +231,7 @@ def test_a_row_that_goes_meanwhile_is_no_loss_and_leaves_nothing(town: Town) -> 
     assert town.counts() == (0, 4)
 
 
-def test_a_back_end_that_is_away_for_a_moment_is_waited_for(town: Town) -> None:
+def test_a_backend_that_is_away_for_a_moment_is_waited_for(town: Town) -> None:
     contents = fill(town)
     away = faulty(town.cold, Countdown(2, error=ServiceUnavailable), ["create"])
     assert town.move(store=town.use(MultiBackend(town.main, {"cold": away}))).moved == 4
@@ -240,7 +240,7 @@ def test_a_back_end_that_is_away_for_a_moment_is_waited_for(town: Town) -> None:
     check(town, contents)
 
 
-def test_a_back_end_that_is_away_ends_the_run_and_the_next_one_goes_on(town: Town) -> None:
+def test_a_backend_that_is_away_ends_the_run_and_the_next_one_goes_on(town: Town) -> None:
     contents = fill(town)
 
     class Away(MemoryStorage):

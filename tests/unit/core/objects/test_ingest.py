@@ -175,7 +175,7 @@ def pass_gate():
     with gate:
         pass
 others = [gevent.spawn(runtime.offload, pass_gate) for _ in range(runtime.DISK_THREADS)]
-late = gevent.spawn(take_in, world.store, world.store.storage, payload, max_bytes=MIB, inline_max_bytes=0, algorithm=None)
+late = gevent.spawn(receive_body, world.store, world.store.storage, payload, max_bytes=MIB, inline_max_bytes=0, algorithm=None)
 run_hub_until(lambda: payload.waits)
 waits = payload.waits
 late.kill(block=False)

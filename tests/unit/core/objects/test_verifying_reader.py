@@ -93,7 +93,7 @@ def test_without_anything_to_compare_with_the_body_is_passed_on() -> None:
     assert b"".join(content.chunks(body)) == DATA
 
 
-def test_a_back_end_of_our_own_is_not_asked_twice() -> None:
+def test_a_backend_of_our_own_is_not_asked_twice() -> None:
     upstream = Upstream(b"wrong")
     upstream.verifies_reads = False
     assert b"".join(content.chunks(read_whole(upstream, REF, 5, md5(b"right"), None))) == b"wrong"

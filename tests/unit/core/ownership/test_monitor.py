@@ -401,7 +401,7 @@ def test_the_custodian_is_what_saves_the_blob(databases, blobs: Path, tmp_path: 
     assert [each.ref for each in server.storage.scan(1 << 60)] == ([] if is_trusting else [blob])
 
 
-def test_a_back_end_under_another_name_is_refused(databases, blobs: Path) -> None:
+def test_a_backend_under_another_name_is_refused(databases, blobs: Path) -> None:
     metadata = databases("a.db")
     metadata.remember_backend("cold")
     cold = Server(metadata, blobs, name="cold")

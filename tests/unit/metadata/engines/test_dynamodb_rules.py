@@ -159,7 +159,7 @@ def test_a_pause_whose_writer_has_given_up_ends(table: Table, monkeypatch: pytes
     assert table.runs_two_at_once()
 
 
-def test_guards_that_a_backup_has_torn_from_their_record_are_written_anew(table: Table) -> None:
+def test_guards_that_a_backup_has_torn_from_their_record_are_written_again(table: Table) -> None:
     bucket = table.scene.bucket()
     table.keyspace.commit(S, Batch({}, dict.fromkeys(guards.GUARDS)))
     table.scene.put(bucket, "k", inline(b""))

@@ -178,7 +178,7 @@ def test_condemn_orphans_within_a_publish() -> None:
     cuts(run)
 
 
-def test_a_part_uploaded_anew_within_its_move() -> None:
+def test_a_part_uploaded_again_within_its_move() -> None:
     """Reads from before and after the upload are inconsistent, so the move is retried and finds a different part."""
 
     def run(case: Case) -> None:

@@ -139,7 +139,7 @@ def removal(key: str) -> RemoveRequest:
     return RemoveRequest(Removal(BUCKET, key, None, "m", OWNER, 1), None, "op")
 
 
-def test_what_goes_the_short_way(store: SqliteStore) -> None:
+def test_what_goes_the_fast_path(store: SqliteStore) -> None:
     with running_writer(store.path) as writer:
         assert isinstance(writer.submit(plain("k")), Published)
         assert isinstance(writer.submit(plain("k")), Published)
@@ -149,7 +149,7 @@ def test_what_goes_the_short_way(store: SqliteStore) -> None:
         assert isinstance(writer.submit(conditional), Outcome)
 
 
-def test_a_request_that_breaks_on_the_short_way_undoes_itself_and_no_neighbour(store: SqliteStore) -> None:
+def test_a_request_that_breaks_on_the_fast_path_undoes_itself_and_no_neighbour(store: SqliteStore) -> None:
     """The request fails on its own row after it has already deleted the row that it replaces."""
     broken = PublishRequest(new_version("a", b"new")._replace(size_bytes=1 << 70), None, "op")
     with running_writer(store.path) as writer:

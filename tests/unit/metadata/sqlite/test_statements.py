@@ -139,7 +139,7 @@ def test_no_statement_does_what_other_engines_cannot(name: str) -> None:
     assert not re.search(r"\b(LIKE|GLOB|ROLLBACK|RAISE|REPLACE INTO|INSERT OR|UPDATE OR)\b", text)
 
 
-def test_prepared_statements_are_never_planned_anew(connection: apsw.Connection) -> None:
+def test_prepared_statements_are_never_planned_again(connection: apsw.Connection) -> None:
     """A build with STAT4 would plan again for each value bound to a query on a partial index.
 
     That costs five times as much as a point read.

@@ -33,7 +33,7 @@ def count(times, operation="GetObject", bucket="b"):
     recorder.requests.begun()
     for _ in range(times):
         recorder.requests.whole(
-            Handled("", "GET", operation, bucket, "k", status=200, bytes_in=10, has_bucket=True), 0.002, 100
+            HandledOutcome("", "GET", operation, bucket, "k", status=200, bytes_in=10, has_bucket=True), 0.002, 100
         )
     recorder.requests.over()
 def killed():
@@ -70,7 +70,7 @@ def test_every_worker_gives_the_sum_of_all() -> None:
     assert len(re.findall(r'^bleepstore_build_info\{version="[0-9.]+"\} 1\.0$', text, re.MULTILINE)) == 1
 
 
-def test_requests_to_back_ends_are_counted_in_many_threads_of_many_workers() -> None:
+def test_requests_to_backends_are_counted_in_many_threads_of_many_workers() -> None:
     text = run("""
 import threading
 watch = recorder.backend("cold")
@@ -110,7 +110,9 @@ def test_a_killed_worker_loses_no_count_and_its_successor_counts_on() -> None:
 
 
 def test_a_worker_is_not_alive_before_it_has_cleared_its_predecessors_gauges() -> None:
-    script = "with slots.taking(slots.directory()): print(len(slots.live_workers()))\nprint(len(slots.live_workers()))"
+    script = (
+        "with slots.claim_index(slots.directory()): print(len(slots.live_workers()))\nprint(len(slots.live_workers()))"
+    )
     assert run(script).split() == ["0", "1"]
 
 

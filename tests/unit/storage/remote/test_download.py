@@ -40,7 +40,7 @@ def test_a_stream_that_breaks_is_gone_on_with_from_where_it_was(breaks: list[int
     assert all(stream.is_closed for stream in service.streams)
 
 
-def test_attempts_are_counted_anew_after_every_whole_chunk() -> None:
+def test_attempts_are_counted_again_after_every_whole_chunk() -> None:
     service = Service()
     storage, ref = stored(service)
     service.breaks_after = [CHUNK_MAX_BYTES // 2] * 7

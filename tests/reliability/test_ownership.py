@@ -175,7 +175,7 @@ def test_a_disk_that_is_not_mounted_is_not_an_empty_one(start_server: StartServe
     assert (read(server, "a"), read(server, "b")) == (LARGE + b"a", LARGE + b"b")
 
 
-def test_a_named_back_end_with_foreign_blobs_leaves_the_others_alone(start_server: StartServer, tmp_path: Path) -> None:
+def test_a_named_backend_with_foreign_blobs_leaves_the_others_alone(start_server: StartServer, tmp_path: Path) -> None:
     other = start_server()
     put(other, "a")
     other.terminate()

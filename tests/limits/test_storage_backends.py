@@ -17,7 +17,7 @@ from bleepstore.storage.sqlite.backend import SqliteStorage
 from bleepstore.storage.sqlite.database import CHUNK_BYTES
 from tests.contract import test_storage_aws as aws, test_storage_azure as azure, test_storage_gcp as gcp
 from tests.contract.conftest import no_way_out  # noqa: F401 - an autouse fixture
-from tests.contract.test_storage_places import places_in
+from tests.contract.test_storage_multi import places_in
 from tests.contract.test_storage_sqlite import write_and_read_a_long_blob
 from tests.limits.conftest import Figure
 from tests.support.servers import RunningServer
