@@ -15,8 +15,8 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.storage.base import MAIN, ObjectStorage
 
 LOG_AFTER_S = 10.0
-LOG_AGAIN_S = 3_600.0  # how often a persistent reason is logged again
-RECHECK_S = 3_000.0  # rarely, because checking damaged metadata can take minutes
+LOG_AGAIN_S = 3_600.0  # how often the reason for a lasting block on deletes is logged again
+RECHECK_S = 3_000.0  # how often damaged metadata is checked again; rarely, because a check can take minutes
 PROBLEMS_MAX = 3  # the number of metadata problems that one message lists
 METADATA = ""  # the key in `reasons` for damaged metadata; all other keys are backend names
 
@@ -30,10 +30,10 @@ def backends_of(storage: ObjectStorage) -> dict[str, ObjectStorage]:
 
 
 class DeleteGuard:
-    """Checks whether blobs may be deleted, and records why not.
+    """Checks whether the sweep may delete blobs on each backend, and records the reason if it may not.
 
-    `reasons` maps each blocked backend to the latest reason. The entry under METADATA blocks only the deletion of
-    orphans, but on all backends.
+    `reasons` maps the name of each blocked backend to its latest reason. If the metadata is damaged, `reasons` also has
+    an entry with the key METADATA. That entry applies to all backends, but blocks only the deletion of orphans.
     """
 
     def __init__(self, store: Store) -> None:
@@ -50,8 +50,8 @@ class DeleteGuard:
     def rejection(self, name: str) -> str | None:
         """Return why blobs on this backend must not be condemned or deleted now, or None if they may be.
 
-        Returns None for a backend that is not configured, because its blobs are not deleted anyway. Exceptions from the
-        `DeleteGate` propagate.
+        If the backend is not in the configuration, the result is None, because the sweep cannot reach its blobs anyway.
+        Exceptions from the `DeleteGate` propagate.
         """
         backend = self._backends.get(name)
         if backend is None:
@@ -97,9 +97,11 @@ class DeleteGuard:
         return self.is_metadata_intact
 
     def log(self, now_s: float) -> None:
-        """Log each reason after it has persisted for LOG_AFTER_S, then hourly, and once more when it ends.
+        """Log the reasons why deletes are blocked.
 
-        The delay avoids false warnings at startup, when the sweep can run before a remote storage location is verified.
+        A reason is first logged after it has persisted for LOG_AFTER_S, then hourly, and once more when it ends. The
+        initial delay avoids false warnings at startup, when the sweep can run before a remote storage location is
+        verified.
         """
         for name, reason in self.reasons.items():
             logged_s = self._logged_s.get(name)

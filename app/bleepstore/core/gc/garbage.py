@@ -30,7 +30,7 @@ BATCH_MAX_S = 0.020
 DEFERRED_MAX = 10_000  # the number of deferred garbage rows that one batch can skip
 PARTS_PAGE = 1_000
 FAR_FUTURE_MS = 1 << 50
-AHEAD_ROWS_MAX = 1_000  # few enough to read on the gevent hub in one batch
+AHEAD_ROWS_MAX = 1_000  # the most rows searched for future timestamps; few enough to read on the gevent hub at once
 RECHECK_AFTER_S = 10.0
 DELETE_WITHIN_S = 60.0  # a delete must start within this time after the `DeleteGuard` was checked
 CONCURRENCY_MAX = 16  # garbage rows processed concurrently if a backend is remote, where deleting is mostly waiting
@@ -58,10 +58,10 @@ class GarbageCollector:
         self._monotonic = monotonic
         self._deferred: set[int] = set()  # ids of the garbage rows that could not be deleted
         self._allowed: dict[str, float] = {}  # backends that allowed deletes in this batch, and until when
-        self._refused: set[str] = set()  # backends with blocked deletes, since the first row was deferred
-        self._unavailable: set[str] = set()  # backends that failed in that time (only with several backends)
+        self._refused: set[str] = set()  # backends found to block deletes since `_deferred` was last cleared
+        self._unavailable: set[str] = set()  # backends that failed since then (only with several backends)
         self._failure: Exception | None = None  # the first error from an unavailable backend
-        self._left = Counter[str]()  # by backend, the blobs that this batch left on unconfigured backends
+        self._left = Counter[str]()  # by backend name, this batch's blobs on backends that are not configured
         backends = backends_of(store.storage)
         self._names = frozenset(backends)
         is_remote = any(each.threads is not runtime.DISK for each in backends.values())
@@ -70,7 +70,8 @@ class GarbageCollector:
     def run(self, now: Moment) -> bool:
         """Delete one batch of the garbage that is older than the grace period. Return whether more may remain.
 
-        Raises: the first error. With several backends, it is raised only after the other backends' garbage is deleted.
+        If deleting fails, the first error is raised. With several backends, that error is held back until the garbage
+        on the working backends has been deleted.
         """
         if is_pinned(self._store.metadata, self._store.now_ms()):
             return False  # a backup is running
@@ -98,7 +99,11 @@ class GarbageCollector:
         return all(self._guard.rejection(name) is not None for name in self._refused)
 
     def _collect_some(self, rows: Sequence[Garbage], now: Moment) -> None:
-        """Delete about one batch of garbage. Raises: the first error, unless it affects one backend of several."""
+        """Delete about one batch of garbage from `rows`.
+
+        The first error is raised immediately, unless it comes from just one of several backends. `run` raises such an
+        error later.
+        """
         self._allowed.clear()
         deadline_s = self._monotonic() + BATCH_MAX_S
         deleted = 0
@@ -126,7 +131,8 @@ class GarbageCollector:
             self._recheck(row)
             blobs = self._store.metadata.condemn(row.id, now.steady_ms)
             names = {name_in(blob) for blob in blobs}
-            # Check for a GC pin after the commit, because a backup that started before it may need these blobs.
+            # Check for a GC pin only now, after the blobs are condemned. A backup that started before they were
+            # condemned may need them.
             if any(map(self._is_blocked, names)) or is_pinned(self._store.metadata, self._store.now_ms()):
                 self._deferred.add(row.id)
                 return 0
@@ -149,14 +155,14 @@ class GarbageCollector:
         return len(blobs)
 
     def _recheck(self, row: Garbage) -> None:
-        """Have the engine check a garbage row against the live rows, and keep any blobs that they still need."""
+        """Check that a garbage row's blobs are really unused. The engine keeps any blob that a live row still needs."""
         if self._store.metadata.spare(row):
             self._report.garbage_spared += 1
             advice = "Blobs recorded as garbage were kept because an object still needs them. Run `bleepstore fsck`"
             _log.error("sweep.garbage_spared", extra={"kind": row.kind.value, "ref": row.ref, "advice": advice})
 
     def _must_wait(self, row: Garbage) -> bool:
-        """Return whether a garbage row may have blobs on a blocked backend. If so, it must not be condemned."""
+        """Return whether a garbage row must be deferred, because it may have blobs on a backend that blocks deletes."""
         if row.kind is GarbageKind.BLOB:
             return self._is_blocked(name_in(BlobRef(row.ref)))
         closed = {name for name in self._names if self._is_blocked(name)}
@@ -196,9 +202,10 @@ class GarbageCollector:
 
 
 def rows_older_than(read: Callable[[int, int], Sequence[Row]], now: Moment, age_s: float, limit: int) -> Sequence[Row]:
-    """Return up to `limit` rows that are at least `age_s` old, oldest first, from `read(before_ms, limit)`.
+    """Return up to `limit` rows that are at least `age_s` old, oldest first.
 
-    Rows with a future timestamp, written while the clock was ahead, are returned only when no other rows are left.
+    The rows are fetched by calling `read(before_ms, limit)`. A row that was written while the wall clock was ahead can
+    be old enough although its timestamp is in the future. Such rows are returned only when no other old rows are left.
     """
     rows = read(now.before(age_s), limit)
     if rows or not now.was_ahead():
@@ -219,9 +226,9 @@ def has_parts_on(store: Store, upload_id: str, names: Collection[str]) -> bool:
 def delete_all(storage: ObjectStorage, blobs: Sequence[BlobRef], until_s: float) -> Sequence[BlobRef]:
     """Delete blobs until the monotonic clock reaches `until_s`. Return the blobs that were deleted.
 
-    The deadline protects against a process that is suspended after condemning the blobs and resumes hours later. By
-    then, older metadata that still refers to the blobs may have been restored. The sweep repeats all its checks before
-    it condemns the remaining blobs again.
+    The deadline matters if this process is suspended after condemning the blobs and resumes hours later. In the
+    meantime, an operator may have restored older metadata that still refers to the blobs. Blobs that miss the deadline
+    are left for a later batch, which repeats all the checks before it condemns them again.
     """
     for count, blob in enumerate(blobs):
         if time.monotonic() > until_s:

@@ -40,9 +40,10 @@ def record_backend_names(store: Store) -> None:
 class OrphanScanner:
     """Scans one backend for orphans, one batch at a time. Not thread-safe or greenlet-safe.
 
-    If the quarantine is enabled, the scan only collects orphans. After the scan, those whose quarantine has ended are
-    deleted. Without a quarantine, each batch deletes the orphans that it finds. `report` counts the orphans found and
-    deleted.
+    If the quarantine is enabled, nothing is deleted during the scan. When the scan is complete, the scanner deletes the
+    orphans whose quarantine has ended. If the quarantine is disabled, each batch deletes the orphans that it finds.
+
+    `report` counts the orphans found and deleted.
     """
 
     def __init__(
@@ -53,7 +54,7 @@ class OrphanScanner:
         self._storage = storage
         self._guard = guard
         self._report = report
-        # Remote backends have their own thread pool, so a slow network cannot block listings.
+        # Scan a remote backend in its own thread pool, so that a slow network cannot block object listings.
         is_local = storage.threads is runtime.DISK
         self._offload_scan = runtime.offload_scan if is_local else storage.threads.offload
         self._scan: Iterator[BlobInfo] | None = None
@@ -66,9 +67,10 @@ class OrphanScanner:
         self._scan, self._batch, self._census, self._due = None, (), None, []
 
     def run(self, now: Moment) -> bool:
-        """Process one batch. Return False when the work is complete or is not allowed now.
+        """Run one batch of scanning or deleting orphans. Return False if the work is complete or deletes are blocked.
 
-        Raises: InternalError if the backend had a different name when its blobs were written.
+        Raises: InternalError if the backend was renamed after its blobs were written, which makes them look like
+        orphans.
         """
         if self._due:
             has_more = self._delete_due(now)
@@ -150,16 +152,19 @@ class OrphanScanner:
 
 
 def other_names(store: Store, name: str) -> list[str]:
-    """Return all other names that a backend may have had when its blobs were written."""
+    """Return the names that the backend `name` might have had before a rename: all other known backend names."""
     known = {MAIN, *store.storage.members(), *store.metadata.backends()}
     return sorted(known - {name})
 
 
 def refs_under_other_names(store: Store, names: Sequence[str], blobs: Sequence[BlobRef]) -> set[BlobRef]:
-    """Return the references under which the metadata knows any of `blobs`, trying each of the backend `names`.
+    """Check whether apparent orphans are known to the metadata under another backend name, and return those references.
 
-    `blobs` must be unreferenced under their backend's current name. References are random, so a match is the same blob.
-    It means that the backend was renamed or has become the main backend.
+    A blob reference contains its backend's name. If a backend is renamed or becomes the main backend, its blobs
+    therefore look like orphans. This function looks up each of `blobs` with each of `names` in place of the current
+    name. The rest of a reference is random, so a match is certainly the same blob.
+
+    `blobs` must be unreferenced under their backend's current name.
     """
     found: set[BlobRef] = set()
     for name in names if blobs else ():

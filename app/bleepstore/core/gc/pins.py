@@ -1,11 +1,11 @@
 """GC pins, which pause garbage collection while a backup copies the blobs that its snapshot needs.
 
 A system property lists each backup's pin and its expiry time. The sweep checks for pins after it condemns blobs and
-before it deletes them. This order leaves no race: a blob condemned before the pin was set is in no later snapshot, and
-a blob condemned afterwards is not deleted.
+before it deletes them. This order leaves no race. If a blob was condemned before the pin was set, the backup's snapshot
+does not refer to it. If it was condemned afterwards, the sweep sees the pin and does not delete it.
 
 A running backup renews its pin. A pin expires after PIN_TTL_MS, so a killed backup cannot block the sweep for longer. A
-backup is correct even without its pin, because it checks every blob and takes another snapshot if one is gone.
+backup is correct even without its pin, because it checks every blob and takes another snapshot if a blob is gone.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def is_pinned(metadata: MetadataStore, now_ms: int) -> bool:
 
 
 def set_pin(metadata: MetadataStore, backup: str, now_ms: int) -> bool:
-    """Set this backup's GC pin for PIN_TTL_MS from now. Return whether its previous pin was still valid."""
+    """Set or renew a backup's GC pin, to expire PIN_TTL_MS from now. Return whether it already had a valid pin."""
     return _change(metadata, backup, now_ms, now_ms + PIN_TTL_MS)
 
 
@@ -68,8 +68,8 @@ def _pins(text: str | None) -> dict[str, int]:
 class GcPin:
     """One backup's GC pin, which stops the sweep from deleting blobs. Not thread-safe.
 
-    If the metadata is not writable because its disk is full, no pin is set. The backup continues, but may need another
-    round.
+    If the metadata is not writable because its disk is full, no pin is set and the backup continues without one. If the
+    sweep then deletes a blob that the backup needs, the backup tries again with a fresh copy of the metadata.
     """
 
     def __init__(self, store: Store, backup: str, monotonic: Callable[[], float] = time.monotonic) -> None:

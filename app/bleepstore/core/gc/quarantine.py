@@ -1,9 +1,11 @@
-"""The orphan quarantine, which delays the deletion of orphans and suspends it if too many appear at once.
+"""The orphan quarantine, which delays the deletion of orphans, and suspends deletion if too many appear at once.
 
-An orphan is usually left by a killed write, but the blobs of lost rows look the same. The sweep therefore lists each
-backend's orphans in a system property, and deletes only those that have been listed for `orphan_keep_s`. Until then an
-orphan is not condemned, so a restored row or a row created by `fsck --adopt` can refer to it. Each complete scan
-rewrites the list and drops such blobs from it. The property is JSON:
+An orphan is usually left by a killed write. However, if metadata rows are lost, their blobs look like orphans too. The
+sweep therefore lists each backend's orphans in a system property, and deletes only those that have been listed for
+`orphan_keep_s`.
+
+Until then an orphan is not condemned, so a restored row or a row created by `fsck --adopt` can refer to it. Each
+complete scan rewrites the list, and drops the blobs that have a row again. The property is JSON:
 
     {"found": {STEADY_MS: DIGESTS, …}, "unlisted": N, "expected": N, "expected_ms": STEADY_MS, "is_suspended": BOOL}
 
@@ -25,7 +27,7 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.metadata.base import MetadataStore
 
-NOTE: Final = "orphans."  # the key prefix; the backend's name follows
+NOTE: Final = "orphans."  # the prefix of the system property's name; the backend's name follows
 DIGEST_CHARS: Final = 16
 LISTED_MAX: Final = 10_000  # 160 KB, which fits into a single value in every engine
 TRIES_MAX: Final = 100
@@ -36,7 +38,10 @@ KILLED_MAX: Final = 500
 
 
 class Quarantine(NamedTuple):
-    """One backend's orphans, as of its last complete scan. Times are steady times of the store's clock."""
+    """The quarantined orphans of one backend, as of its last complete scan.
+
+    All times are in steady time (see core/clock/store_clock.py), not wall-clock time.
+    """
 
     found: Mapping[str, int] = {}  # when each orphan was found, keyed by the digest of its reference
     unlisted: int = 0  # orphans beyond LISTED_MAX; their quarantine starts when the list has room
@@ -56,7 +61,7 @@ class Quarantine(NamedTuple):
         return self._replace(found={digest: ms for digest, ms in self.found.items() if digest not in gone})
 
     def advice(self) -> str:
-        """Return a message that explains the suspension and the operator's options."""
+        """Return a message that explains why orphan deletion is suspended and what the operator can do."""
         return (
             f"{self.orphans} blobs have no object, which is more than killed writes can explain. Metadata may have "
             "been lost or rolled back. No orphan is deleted until you decide. Restore the right metadata, or turn the "
@@ -111,14 +116,18 @@ class Census:
 
         state = change(self._store.metadata, self._name, updated)
         if not now.before(limits.orphan_keep_s):
-            # The store's clock is younger than the quarantine period, so any earlier time comes from a previous clock.
+            # The store's clock has run for less than the quarantine period, so no quarantine can have ended. An entry
+            # that looks old enough was dated before the clock was restarted.
             return state, new, []
         until_ms = now.steady_ms - limits.orphan_keep_s * 1_000
         return state, new, [blobs[digest] for digest, found_ms in state.found.items() if found_ms <= until_ms]
 
 
 def suspension_threshold(blobs: int) -> int:
-    """Return how many new orphans killed writes can explain on a backend with this many blobs, orphans included.
+    """Return the most new orphans that one scan may find without suspending orphan deletion.
+
+    `blobs` is the number of blobs on the backend, orphans included. Killed writes can explain this many orphans, but
+    more suggest that metadata was lost.
 
     The threshold is 1% of the blobs, but at least KILLED_OF_ONE_CLIENT and at most KILLED_MAX. It is also capped at
     half of the blobs, so that a small store cannot lose most of them unnoticed. One orphan is always tolerated.
@@ -134,13 +143,17 @@ def quarantines(store: Store) -> dict[str, Quarantine]:
 def suspensions(store: Store) -> dict[str, Quarantine]:
     """Return the quarantines that have suspended orphan deletion, by backend name.
 
-    Lost rows can affect every backend, so a single suspension applies to all of them.
+    A suspension suggests that metadata rows were lost, which can affect every backend. If the result is not empty, no
+    orphans are deleted on any backend.
     """
     return {name: state for name, state in quarantines(store).items() if state.is_suspended}
 
 
 def confirm(store: Store) -> int:
-    """Lift all suspensions, and return the number of orphans affected. They stay until their quarantine ends."""
+    """Resume orphan deletion wherever it is suspended, and return the number of orphans on those backends.
+
+    Each orphan is still kept until its quarantine ends.
+    """
     return sum(
         change(store.metadata, name, lambda old: old._replace(is_suspended=False)).orphans
         for name in suspensions(store)
@@ -148,7 +161,10 @@ def confirm(store: Store) -> int:
 
 
 def expect(metadata: MetadataStore, name: str, count: int, now: Moment) -> None:
-    """Record that `count` garbage blobs were left on a backend that is not configured."""
+    """Record that the sweep could not delete `count` garbage blobs, because their backend is not configured.
+
+    If the backend is configured again, a scan finds those blobs as orphans. They do not count towards a suspension.
+    """
     change(metadata, name, lambda old: old._replace(expected=old.expected + count, expected_ms=now.steady_ms))
 
 

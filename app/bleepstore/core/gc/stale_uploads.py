@@ -15,7 +15,10 @@ from bleepstore.domain.names import new_op_id
 
 
 class Expiry:
-    """Expires uploads and condemned-blob records in batches, counting in `report`. Not thread-safe or greenlet-safe."""
+    """Aborts stale multipart uploads and removes old records of condemned blobs, in batches.
+
+    `report` counts both. Not thread-safe or greenlet-safe.
+    """
 
     def __init__(
         self,
@@ -44,7 +47,8 @@ class Expiry:
             if blocked and has_parts_on(self._store, upload.upload_id, blocked):
                 self._kept.add(upload.upload_id)
                 continue
-            # Cap the timestamp. If this clock is ahead of other machines, it would delay the garbage's deletion.
+            # Cap the timestamp. If this machine's clock is ahead of the others, an uncapped timestamp would delay the
+            # deletion of the upload's parts.
             now_ms = min(self._store.now_ms(), now.wall_ms + LAG_MAX_MS)
             try:
                 self._store.metadata.abort_upload(upload.bucket, upload.key, upload.upload_id, new_op_id(), now_ms)
@@ -60,9 +64,10 @@ class Expiry:
         return False
 
     def expire_condemned(self, now: Moment) -> bool:
-        """Remove the records of blobs condemned so long ago that no request can still try to publish them.
+        """Remove old records of condemned blobs. Return whether more may remain.
 
-        Returns whether more may remain.
+        Such a record stops a request from publishing the blob. It is removed when it is so old that the request cannot
+        still be running.
         """
         before_ms = now.steady_ms - self._store.limits.condemned_keep_s * 1_000
         expired = self._store.metadata.expire_condemned(before_ms, BATCH_ROWS_MAX)

@@ -68,11 +68,12 @@ class Sweeper(Background):
         )
 
     def run_once(self, progress: Callable[[SweepReport], object] | None = None) -> SweepReport:
-        """Run every step to completion, with or without a running server. `progress` is called after every batch.
+        """Run every step of the sweep to completion, with or without a running server.
 
-        Takes no lease, because concurrent sweeps are safe. With one backend, the first error ends the run. With
-        several, an error ends only its step, because the next step may work on another backend. It is then raised at
-        the end.
+        `progress` is called after every batch. No lease is needed, because concurrent sweeps are safe.
+
+        If the store has one backend, the first error ends the run. If it has several, an error ends only the current
+        step, because later steps may work on other backends. The first error is then raised after the last step.
 
         Raises: ServiceUnavailable with the reasons, if deletes are blocked on a backend or orphan deletion is
         suspended.
@@ -129,7 +130,10 @@ class Sweeper(Background):
         return self._store.metadata.drop_annotations(now.date_ms)
 
     def _clean_up(self, name: str, storage: ObjectStorage, now: Moment) -> bool:
-        """Remove the temporary files of dead writers. A writer counts as alive by its lock, not by the file's age."""
+        """Remove the temporary files that dead writers left on a backend.
+
+        A file's lock, not its age, shows whether its writer is still alive.
+        """
         if self._guard.rejection(name) is None:
             self.report.temporary_removed += storage.threads.offload(storage.clean_up)
         return False

@@ -26,7 +26,10 @@ class SweepReport:
 
 
 class StepObserver(Protocol):
-    """Receives metrics about runs. A run is the consecutive batches of one step, until the step has no work left."""
+    """Receives the metrics of background steps: the duration of each run, the failures and the actions performed.
+
+    A run is a series of consecutive batches of one step. It ends when the step has no work left.
+    """
 
     def ran(self, seconds: float) -> None: ...
     def failed(self) -> None: ...
