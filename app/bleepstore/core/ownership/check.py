@@ -1,14 +1,20 @@
 """Decides whether a storage location holds this store's blobs, before anything is written or deleted there.
 
-The metadata has a record of the location, and
-  the marker matches          it is ours
-  there is no marker          it is ours if it has known blobs (marker deleted), otherwise missing (not mounted)
-  the marker is foreign       rejected
+The check compares the ownership marker in the location with the ownership record in the metadata. A blob is "known" if
+a metadata row refers to it.
 
-The metadata has no record of the location, and
-  it has known blobs          it is ours (older releases wrote no markers)
-  it is empty                 claimed, unless the metadata refers to blobs that should be there
-  it has only unknown blobs   rejected until the operator supplies the adoption token
+If the metadata has a record of the location:
+
+* A location whose marker matches the record belongs to this store.
+* A location without a marker belongs to this store if it has known blobs (the marker was deleted). Otherwise it counts
+  as missing (the disk is not mounted).
+* A location with another store's marker is rejected.
+
+If the metadata has no record of the location:
+
+* A location with known blobs belongs to this store (older releases wrote no markers).
+* An empty location is claimed, unless the metadata refers to blobs that should be there.
+* A location with only unknown blobs is rejected until the operator supplies the adoption token (`--storage.adopt`).
 """
 
 from __future__ import annotations
@@ -42,7 +48,8 @@ class PlaceForeign(PlaceUnavailable):
 class StorageLocation(NamedTuple):
     """Where a backend keeps its blobs. Log events and stored fields call this storage location a "place".
 
-    `storage` takes references without the backend name. `address` describes the location to operators.
+    `storage` is the backend itself, and expects blob references without the `name:` prefix. `address` is the
+    description of the location that operators see.
     """
 
     name: str
@@ -54,10 +61,10 @@ class StorageLocation(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """A decision to use a storage location under `location_id`.
+    """A decision that this store may use a storage location, with `location_id` as the location's id.
 
-    If only the marker needs restoring, `location_id` is the id already on record. `suspension` is the reason why
-    deletes must be suspended there, or "".
+    If the location already belongs to this store and has only lost its ownership marker, `location_id` is its existing
+    id. `suspension` is the reason why deletes must be suspended in the location, or "" if they are allowed.
     """
 
     location_id: str
@@ -65,17 +72,23 @@ class Claim(NamedTuple):
 
 
 class OwnershipCheck:
-    """Compares storage locations with the metadata. `store` is the store's id, `adopt` the adoption token."""
+    """Decides whether a storage location belongs to this store, by comparing its marker and blobs with the metadata.
+
+    `store` is the store's id. `adopt` is the adoption token that the operator supplied with `--storage.adopt`.
+    """
 
     def __init__(self, metadata: MetadataStore, store: str, adopt: str, known_as: Callable[[str], str | None]) -> None:
-        """`known_as` maps a location id to the name of its backend, or to None if the id is unknown."""
+        """Create the check. `known_as` returns the backend name for a location id, or None if the id is unknown."""
         self._metadata = metadata
         self._store = store
         self._adopt = adopt
         self._known_as = known_as
 
     def decide(self, location: StorageLocation, record: OwnershipRecord | None) -> Claim | None:
-        """Return a claim for the location, or None if it is already on record as ours.
+        """Decide whether this store may use a storage location.
+
+        Returns None if the location is already on record as this store's. Otherwise returns a `Claim` for the caller to
+        record.
 
         Raises: PlaceMissing, PlaceForeign, and any error from the backend.
         """
@@ -112,7 +125,8 @@ class OwnershipCheck:
     def _marked(self, location: StorageLocation, marker: OwnershipMarker) -> Claim:
         if marker.store == self._store:
             self._require_its_name(location, marker)
-            # Either a server was killed between writing the marker and the record, or the metadata predates both.
+            # The marker is ours, but there is no record. Either a server was killed between writing the two, or the
+            # metadata is older than both.
             is_behind = marker.progress > self._metadata.progress() or self._may_lack_blobs(location, marker)
             return Claim(
                 marker.place,
@@ -143,9 +157,9 @@ class OwnershipCheck:
         raise missing_error(location, token)
 
     def _mismatched(self, location: StorageLocation, record: OwnershipRecord, marker: OwnershipMarker) -> Claim:
-        """Decide on a location whose marker does not match the record.
+        """Decide whether to use a location whose ownership marker does not match the ownership record.
 
-        Either it is a different location, or another store has overwritten the marker.
+        Either the backend points to a different location than before, or another store has overwritten the marker.
         """
         if marker.store == self._store:
             self._require_its_name(location, marker)
@@ -168,18 +182,21 @@ class OwnershipCheck:
             )
 
     def _may_lack_blobs(self, location: StorageLocation, marker: OwnershipMarker) -> bool:
-        """Return whether the metadata may not know all the location's blobs.
+        """Return whether the location may hold blobs that the metadata does not know.
 
-        This can happen if its progress counter is lower than the marker's, for example after an import.
+        This is possible if the metadata's progress counter is lower than the value in the ownership marker, for example
+        after an import.
         """
         if not Ticks(self._metadata).is_behind(marker):
             return False
         return len(first_blobs(location.storage, SCANNED)) == SCANNED or not self._has_only_known_blobs(location)
 
     def _shared(self, location: StorageLocation, marker: OwnershipMarker) -> Claim:
-        """Decide on a location that has blobs unknown to this metadata.
+        """Decide whether to use a location that has blobs which this store's metadata does not know.
 
-        If the metadata knows some of the blobs, this metadata and the other are copies of the same store.
+        If the metadata knows some of the blobs, another copy of this store's metadata has been using the location. The
+        location is then claimed with deletes suspended. If the metadata knows none of them, the operator must supply
+        the adoption token.
         """
         if self._has_any_known_blob(location):
             return Claim(
@@ -189,7 +206,10 @@ class OwnershipCheck:
         return self._adopted(location, token_of(marker.place, marker.store), marker.place, _last_seen(marker))
 
     def _adopted(self, location: StorageLocation, token: str, location_id: str, last_seen: str) -> Claim:
-        """Return a claim if the operator has supplied `token`. Raises: PlaceForeign otherwise."""
+        """Claim a location with unknown blobs, if the operator has passed `token` to `--storage.adopt`.
+
+        Raises: PlaceForeign if the operator has not.
+        """
         if self._adopt != token:
             raise foreign_error(location, token, last_seen)
         return Claim(location_id, "the location was taken over with blobs that this metadata does not know")
@@ -201,12 +221,19 @@ class OwnershipCheck:
         return [BlobRef(blob.rpartition(":")[2]) for blob in self._metadata.some_blobs(location.name, SAMPLE)]
 
     def _has_only_known_blobs(self, location: StorageLocation) -> bool:
-        """Return whether the metadata knows every sampled blob, as in an empty or freshly restored location."""
+        """Return whether the metadata knows all of the location's first SCANNED blobs.
+
+        This is true, for example, of an empty or freshly restored location.
+        """
         found = self._named(location, first_blobs(location.storage, SCANNED))
         return not found or not self._metadata.unreferenced(found)
 
     def _has_any_known_blob(self, location: StorageLocation) -> bool:
-        """Return whether a non-empty location has any blob that the metadata knows, based on a sample of each."""
+        """Return whether a non-empty location has any blob that the metadata knows.
+
+        This looks for a sample of the metadata's blobs in the location, and then for a sample of the location's blobs
+        in the metadata.
+        """
         if any(blob_exists(location.storage, blob) for blob in self._expected_blobs(location)):
             return True
         found = first_blobs(location.storage, SCANNED)
@@ -230,7 +257,7 @@ def first_blobs(storage: ObjectStorage, count: int) -> list[BlobRef]:
 
 
 def blob_exists(storage: ObjectStorage, blob: BlobRef) -> bool:
-    """Return whether a blob can be opened. Errors that leave this unknown, such as ServiceUnavailable, propagate."""
+    """Return whether a blob exists, by opening it. Inconclusive errors, such as ServiceUnavailable, propagate."""
     try:
         body = storage.read(blob)
     except (BlobMissing, PlaceGone):

@@ -11,7 +11,7 @@ class DeleteGate(Protocol):
     def rejection(self, backend: str) -> str | None:
         """Return a one-sentence reason why deletes are suspended on this backend, or None if they are allowed.
 
-        May block on the backend.
+        This call may block while it reads from the backend.
         """
 
 

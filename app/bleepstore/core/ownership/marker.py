@@ -1,7 +1,7 @@
-"""The documents that say who owns a storage location: the ownership marker there, and the record in the metadata.
+"""The documents that record which store owns a storage location.
 
 A storage location ("place" in stored names) is where a backend keeps its blobs: a directory, a database file, a bucket
-and prefix, or a container.
+and prefix, or a container. The ownership marker is stored in the location, and the other documents in the metadata:
 
     location   identity.json: OwnershipMarker           the store that owns the blobs, and its metadata's progress
     metadata   property "store"                         the store's id: 32 hexadecimal digits, created once
@@ -9,8 +9,9 @@ and prefix, or a container.
                property "place:NAME": OwnershipRecord   where the backend NAME keeps its blobs
                property "ticks"                         the progress counter: see core/clock/ticks.py
 
-Two servers cannot see each other's metadata, but both see the marker. Every server start begins a new session, so even
-two copies of one database can be told apart.
+If two servers with separate metadata use one location, the marker is the only document that both can see. Every server
+start begins a new session, and the marker names the session that wrote it. The servers can therefore be told apart even
+if their databases are copies of each other.
 """
 
 from __future__ import annotations
@@ -34,12 +35,13 @@ class OwnershipMarker(NamedTuple):
     * `place`, `store`, `session`: the ids of the location, its owner and the session that wrote the marker.
     * `beats`: how many consecutive heartbeats have found this session's own marker, up to HEARTBEATS_MIN.
     * `metadata`, `seen`: where the store's metadata is and when the marker was written, for operators.
-    * `home`: see `ServerRun`.
+    * `home`: identifies the server's lock file (see `ServerRun`).
     * `is_volatile`: the metadata is kept in memory.
     * `is_disputed`: two servers have found each other's markers.
     * `is_unsettled`: deletes are suspended until the operator decides.
-    * `ticks`: the session's value of the progress counter (core/clock/ticks.py). It is separate from `progress`,
-      because earlier releases compare that field too.
+    * `progress`: the value of `MetadataStore.progress` when the marker was written.
+    * `ticks`: the session's value of the progress counter (core/clock/ticks.py). It has its own field, because earlier
+      releases would compare a value in `progress` with `MetadataStore.progress`.
     """
 
     place: str
@@ -58,9 +60,10 @@ class OwnershipMarker(NamedTuple):
 
 
 class ServerRun(NamedTuple):
-    """The most recent start of a server. `home` identifies the server's lock file, within one boot of its machine.
+    """The record of the most recent server start: the id of its session, and when it began.
 
-    A later server with the same `home` holds the same lock, which proves that the earlier server is dead.
+    `home` identifies the server's lock file, and is valid until the machine reboots. Only one server at a time can lock
+    that file. If a new server has the same `home` as an earlier server, the earlier server must therefore be dead.
     """
 
     session: str

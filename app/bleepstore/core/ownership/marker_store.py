@@ -23,14 +23,15 @@ from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE, MetadataStore, attempts_at
 from bleepstore.storage.base import MAIN
 
-HEARTBEATS_MIN: Final = 3  # after finding its own marker this many times in a row, a server is the location's only user
+# After this many heartbeats in a row find its own marker, a server counts as the location's only user.
+HEARTBEATS_MIN: Final = 3
 
 
 class MarkerStore:
     """Reads and writes ownership markers, ownership records and the current session.
 
-    `home` is called when a session begins, and returns the value for `ServerRun.home`. `seen_as` tells the
-    operators of other servers where this metadata is.
+    `home` is called when a session begins, and returns the value for `ServerRun.home`. `seen_as` describes where this
+    store's metadata is. It is written into each marker, so that the operator of another server can identify the owner.
     """
 
     def __init__(
@@ -70,7 +71,7 @@ class MarkerStore:
         return None if text is None else load(OwnershipRecord, text)
 
     def change(self, backend: str, old: OwnershipRecord | None, new: OwnershipRecord) -> OwnershipRecord:
-        """Replace the record `old` with `new`, unless another process has changed it. Return the stored record."""
+        """Replace a backend's ownership record with `new`, if it still equals `old`. Return the record now stored."""
         name = record_key(backend)
         text = self._metadata.note(name)
         if (None if text is None else load(OwnershipRecord, text)) == old:
@@ -98,7 +99,11 @@ class MarkerStore:
         is_disputed: bool = False,
         ticks: int = 0,
     ) -> None:
-        """Write a marker that names this store as the location's owner and records the metadata's progress."""
+        """Write a location's ownership marker, which names this store as the owner.
+
+        The marker also records the metadata's progress counter, so that a later rollback of the metadata can be
+        detected.
+        """
         marker = OwnershipMarker(
             place=record.place,
             store=self.store_id(),
@@ -117,7 +122,7 @@ class MarkerStore:
 
 
 def home_in(data_dir: str | None) -> str:
-    """Return `ServerRun.home` for the server that holds a data directory's lock, or "" if it is unknown."""
+    """Return the value for `ServerRun.home`, which identifies the lock file in `data_dir`. Return "" if unknown."""
     if data_dir is None:
         return ""
     try:

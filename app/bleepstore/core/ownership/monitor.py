@@ -1,18 +1,20 @@
 """Monitors the ownership of the storage locations that hold a store's blobs.
 
-A server deletes blobs only in locations that it has verified and that no other server uses. At startup, and then every
-20 s (five minutes on a storage service), the worker that holds the lease compares each location's marker with the
-record in the metadata and renews the marker. This heartbeat detects two problems:
+A server deletes blobs only in locations that it has verified and that no other server uses. The worker that holds the
+lease runs a heartbeat at startup, and then every 20 s (five minutes on a storage service). The heartbeat compares each
+location's ownership marker with the record in the metadata, and renews the marker. It detects two problems:
 
-* The metadata was rolled back, so the marker has a later session or more progress. Blobs written since then look like
-  orphans.
-* Another server uses the location. Each server finds the other's marker, and both stop deleting. After taking over from
-  a server that may still be running, a server deletes nothing until it has found its own marker HEARTBEATS_MIN times.
+* The metadata was rolled back to an older state. The marker then names a later session, or has a higher progress
+  counter, than the metadata. Blobs written after that older state look like orphans.
+* Another server uses the location. Each server finds the other's marker, and both stop deleting.
 
 In both cases the location is still served, but deletes are suspended until the operator decides. Log events and stored
 fields call such a location "unsettled".
 
-Metadata in a database server can also be rolled back while the server runs. Every worker checks for that in `tick`.
+A server may take over a location from a server that is possibly still running. It then deletes nothing until
+HEARTBEATS_MIN heartbeats have found its own marker.
+
+Metadata in a database server can also be rolled back while BleepStore runs. Every worker checks for that in `tick`.
 """
 
 from __future__ import annotations
@@ -84,13 +86,18 @@ class OwnershipMonitor:
         self._written_s: dict[str, float] = {}  # when each location's marker was last written
 
     def add(self, name: str, storage: ObjectStorage, location: str) -> None:
-        """Add a backend. `storage` takes references without the backend name, and `location` is shown to operators."""
+        """Register a backend whose storage location is to be monitored.
+
+        `storage` must expect blob references without the `name:` prefix. `location` is the description that operators
+        see.
+        """
         self._locations[name] = StorageLocation(name, storage, location)
 
     def forbid_takeover(self) -> None:
-        """Stop this monitor from claiming locations. Used by commands that run alongside the server.
+        """Stop this monitor from claiming storage locations. Commands that run alongside the server call this.
 
-        Otherwise a command with a different configuration could claim a location that the server does not use.
+        Such a command may have a different configuration from the server's, and must not claim a location that the
+        server does not use.
         """
         self._may_take_over = False
 
@@ -99,9 +106,11 @@ class OwnershipMonitor:
     def start(self) -> dict[str, PlaceUnavailable]:
         """Begin a new session and take over the storage locations. Call this when a server starts.
 
-        Returns the error for each unusable location, by backend name. A remote backend is contacted only if its
-        location is not on record yet, and for at most FIRST_CONTACT_MAX_S. Otherwise the workers take it over once it
-        responds.
+        Returns the error for each unusable location, by backend name.
+
+        A remote backend is contacted here only if its location has no ownership record yet, and the wait is limited to
+        FIRST_CONTACT_MAX_S. Any remote location that is not taken over here is taken over by a later heartbeat, once
+        the backend responds.
 
         Raises: PlaceForeign if running servers share this metadata but use a different local location.
         """
@@ -117,9 +126,10 @@ class OwnershipMonitor:
             return self._start()
 
     def _is_another_disk(self, location: StorageLocation, record: OwnershipRecord) -> bool:
-        """Return whether a local location differs from the recorded one, without the operator having accepted that.
+        """Return whether a local storage location is not the one in the ownership record.
 
-        A missing named backend does not count, because the server starts without it.
+        The result is False if the operator has accepted the change with the adoption token. It is also False if a named
+        backend's location is missing, because the server can start without that backend.
         """
         if location.storage.threads is not runtime.DISK or self._adopt == token_of(record.place, record.session):
             return False
@@ -172,7 +182,7 @@ class OwnershipMonitor:
     # -- for requests --------------------------------------------------------------------------------------------
 
     def recognise(self, name: str) -> None:
-        """Check that a backend's location exists and is ours. Claim it if it has no owner.
+        """Check that a backend's storage location exists and belongs to this store. Claim it if it has no owner.
 
         Any process may call this at any time. Raises: PlaceUnavailable, and any error from the backend.
         """
@@ -193,7 +203,10 @@ class OwnershipMonitor:
         return check.decide(location, record)
 
     def why_suspended(self, name: str) -> str:
-        """Return why deletes are suspended on a backend until the operator decides, or "" if they are not."""
+        """Return the recorded reason why deletes are suspended on a backend, or "" if they are not suspended.
+
+        Such a suspension lasts until the operator resolves it.
+        """
         record = self._markers.record(name)
         return "" if record is None else record.unsettled
 
@@ -242,7 +255,7 @@ class OwnershipMonitor:
         return None
 
     def in_dispute(self, name: str) -> str:
-        """Return a message about another server that may be using a backend's location now, or "" if there is none."""
+        """Return a message if another server may be using a backend's storage location now. Otherwise return ""."""
         location = self._locations.get(name)
         record, marker = self._markers.record(name), None if location is None else self._markers.read_marker(location)
         if record is None or marker is None or (marker.session == record.session and not marker.is_disputed):
@@ -258,7 +271,7 @@ class OwnershipMonitor:
             )
 
     def since_ms(self) -> int:
-        """Return when the most recent server started. The writers of any older blobs are dead."""
+        """Return the time of the most recent server start. A blob from before then has no writer that is still alive."""
         return self._markers.run().since_ms
 
     # -- in the background ---------------------------------------------------------------------------------------
@@ -291,7 +304,10 @@ class OwnershipMonitor:
             self._sleep(TICK_S)
 
     def tick(self) -> None:
-        """Advance the progress counter. If it has decreased, suspend deletes in all locations and set `is_outdated`."""
+        """Advance the progress counter, and check it for a rollback of the metadata.
+
+        If the counter has decreased, suspend deletes in all storage locations and set `is_outdated`.
+        """
         self._ticks.advance(self._markers.run().session)
         if not self._ticks.went_back or self.is_outdated:
             return
@@ -306,7 +322,11 @@ class OwnershipMonitor:
         self.is_outdated = True
 
     def _begin_again(self) -> None:
-        """Begin a session that no database dump contains, so that a second restore, of any dump, is detected too."""
+        """Begin a new session after a rollback of the metadata, and run a heartbeat at once.
+
+        No existing database dump contains the new session. If the operator restores a dump again, that second rollback
+        is therefore detected too.
+        """
         self._markers.begin()
         self._due_s.clear()
         self.heartbeat()
@@ -428,7 +448,10 @@ def advice_for(record: OwnershipRecord) -> str:
 
 
 def _is_dead(before: OwnershipMarker, run: ServerRun) -> bool:
-    """Return whether the server that wrote a marker is certainly dead, because this server now holds its lock."""
+    """Return whether the server that wrote the marker `before` is certainly dead.
+
+    That is certain if the current server (`run`) holds the lock file that the earlier server held.
+    """
     return bool(run.home) and before.home == run.home
 
 
