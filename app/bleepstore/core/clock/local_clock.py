@@ -1,4 +1,4 @@
-"""A process's estimate of the store's clock (store_clock.py) between readings. Requests use it without I/O."""
+"""A process's estimate of the store's clock (store_clock.py), which gives requests the time without any I/O."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ from collections.abc import Callable
 
 
 class LocalClock:
-    """A clock that stays safe if the wall clock is wrong: periods may start late and end late, but never early.
+    """One process's estimate of the store's clock, extrapolated from the last reading with the monotonic clock.
 
-    If `is_trusted`, the operator vouches for the wall clock, and it serves as the store's date.
+    If the wall clock is wrong, a period such as a retention period may start late or end late, but never early. If
+    `is_trusted` is True, the operator vouches for the wall clock, and it is used as the store's date.
     """
 
     def __init__(
@@ -18,12 +19,15 @@ class LocalClock:
         self.is_trusted = is_trusted
         self.wall_ms = wall_ms
         self.monotonic = monotonic
-        # Both values are offsets from the monotonic clock.
+        # The two values below are stored as offsets from the monotonic clock.
         self._floor_ms = 0
         self._date_ms: int | None = None
 
     def set(self, monotonic_ms: int, date_ms: int, floor_ms: int) -> None:
-        """Record the store's date and the earliest allowed timestamp (`floor_ms`), both as of `monotonic_ms`."""
+        """Update the estimate from a reading of the store's clock, taken at the monotonic time `monotonic_ms`.
+
+        `date_ms` is the store's date at that time, and `floor_ms` is the earliest timestamp that a new row may get.
+        """
         self._date_ms, self._floor_ms = date_ms - monotonic_ms, floor_ms - monotonic_ms
 
     def stamp_ms(self) -> int:
@@ -32,7 +36,7 @@ class LocalClock:
         return wall_ms if wall_ms >= floor_ms else int(floor_ms)
 
     def date_ms(self) -> int:
-        """Return a date that has certainly been reached. It is 0 until the store's clock has been read."""
+        """Return a lower bound for the true current time, or 0 if the store's clock has not been read yet."""
         if self.is_trusted:
             return self.wall_ms()
         if self._date_ms is None:

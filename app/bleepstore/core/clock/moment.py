@@ -1,9 +1,12 @@
 """A point in time on the store's clock (store_clock.py), used to compute the age of timestamps on rows and files.
 
+Timestamps come from the wall clock, which can jump. Ages are measured in steady time, which is counted with monotonic
+clocks. A list of spans maps one to the other:
+
   steady time   ├──── S ────────┼─ gap ─┼──────── S' ─────────>      counted, never goes back
   wall clock    W, W+1, W+2 …     W…?     W', W'+1, W'+2 …           one span for each period without a jump
 
-The spans record which wall-clock times were in use at which steady time. A jump of the wall clock therefore does not
+Each span records what the wall clock showed during a period of steady time. A jump of the wall clock therefore does not
 change the age of anything.
 """
 
@@ -17,9 +20,10 @@ JUMP_MIN_MS: Final = 1_000  # a larger drift between the wall clock and steady t
 
 
 class Span(NamedTuple):
-    """A period of steady time, from `start_ms` to the next span. No timestamp written in it is earlier than `wall_ms`.
+    """Records what the wall clock showed during one period of steady time.
 
-    If `is_steady`, the wall clock showed `wall_ms` at the start and then ran at the same rate as steady time.
+    The period lasts from `start_ms` until the next span starts. No timestamp written during the period is earlier than
+    `wall_ms`. If `is_steady` is True, the wall clock showed exactly `wall_ms` at the start and did not jump.
     """
 
     start_ms: int
@@ -28,10 +32,11 @@ class Span(NamedTuple):
 
 
 class Moment(NamedTuple):
-    """A point in time, together with the spans that precede it.
+    """A point in time on the store's clock, with the history of the wall clock (`spans`) up to that point.
 
-    `wall_ms` is the earliest timestamp that any machine can write now. `date_ms` is a date that has certainly been
-    reached. `is_ahead` is True if this machine's wall clock is far ahead of another machine's.
+    * `wall_ms` is the earliest timestamp that any machine can write now.
+    * `date_ms` is the store's date, a lower bound for the true time.
+    * `is_ahead` is True if this machine's wall clock is far ahead of another machine's.
     """
 
     steady_ms: int
@@ -41,9 +46,9 @@ class Moment(NamedTuple):
     is_ahead: bool = False
 
     def before(self, age_s: float) -> int:
-        """Return a wall-clock time in ms such that every earlier timestamp is at least `age_s` old.
+        """Return a cut-off time in ms. Any row or file with an earlier timestamp is at least `age_s` old.
 
-        Returns 0 if the store's clock has not been running for that long.
+        Returns 0 if the store's clock has been running for less than `age_s`.
         """
         since_ms = self.steady_ms - int(age_s * 1_000)
         if since_ms < self.spans[0].start_ms:
@@ -58,12 +63,16 @@ class Moment(NamedTuple):
         return min((last_ms, *earlier_ms))
 
     def was_ahead(self) -> bool:
-        """Return whether the wall clock once showed times that are still in the future. Rows may carry those times."""
+        """Return whether the wall clock was once ahead of its current time, so that rows may have future timestamps."""
         reached_ms = (span.wall_ms + end_ms - span.start_ms for span, end_ms in self._ended() if span.is_steady)
         return max(reached_ms, default=0) > self.wall_ms + JUMP_MIN_MS
 
     def is_past(self, stamp_ms: int, age_s: float) -> bool:
-        """Return whether a future timestamp was written at least `age_s` ago, by a wall clock that was ahead."""
+        """Return whether a row with the future timestamp `stamp_ms` is really at least `age_s` old.
+
+        A row gets a future timestamp if the wall clock is ahead when it is written and is set back later. The result is
+        False if `stamp_ms` is not in the future.
+        """
         latest_ms = None
         for span, end_ms in self._ended():
             # A wall-clock jump is detected only at the next reading. The wall clock may therefore have had this span's
@@ -77,7 +86,7 @@ class Moment(NamedTuple):
         return is_to_come and latest_ms is not None and latest_ms <= self.steady_ms - age_s * 1_000
 
     def _ended(self) -> Iterator[tuple[Span, int]]:
-        """Return each span with its end in steady time."""
+        """Return each span paired with the steady time at which it ends."""
         return zip(self.spans, [*(span.start_ms for span in self.spans[1:]), self.steady_ms], strict=True)
 
 

@@ -1,13 +1,14 @@
 """The store's own clock, kept in the metadata. It decides when grace periods and locks end and when objects expire.
 
 Any wall clock can be wrong or jump, for example because of a dead battery, the first NTP reply or an operator's
-mistake. Time is therefore measured with monotonic clocks, each compared only with its own earlier readings. The clock
-has two values:
+mistake. Elapsed time is therefore measured with each machine's monotonic clock, which is compared only with its own
+earlier readings. The store's clock has two values:
 
-* Steady time measures grace periods and leases. It counts the time during which some process was reading the clock. A
-  pause counts as UNWATCHED_MAX_MS at most, and a reboot of the only machine does not count at all.
-* The date ends object locks and drives lifecycle rules. It advances with steady time and follows the wall clocks only
-  as far as is safe: slowly on a single machine, and immediately if two machines agree or the operator accepts a clock.
+* Steady time measures grace periods and leases. It advances while some process reads the clock regularly. A gap between
+  readings counts as UNWATCHED_MAX_MS at most, and a reboot of the only machine does not count at all.
+* The date ends object locks and drives lifecycle rules. It advances with steady time, and is corrected towards the wall
+  clocks only as far as is safe. The correction is slow on a single machine. It is immediate if two machines agree, or
+  if the operator accepts a machine's clock.
 
 docs/clocks.md states the guarantee and its limits.
 """
@@ -42,7 +43,10 @@ _log = logging.getLogger("bleepstore.clock")
 
 
 class Reading(NamedTuple):
-    """One machine's clocks at one moment. Monotonic times are comparable only within the same boot."""
+    """One machine's monotonic and wall-clock times, read together.
+
+    Two monotonic times can be compared only if their readings have the same `boot`.
+    """
 
     boot: str
     monotonic_ms: int
@@ -54,7 +58,7 @@ class Reading(NamedTuple):
 
 
 class Machine(NamedTuple):
-    """A machine's last reading, and the steady time at which it was taken."""
+    """A machine's latest clock reading, and the store's steady time when that reading was taken."""
 
     reading: Reading
     steady_ms: int
@@ -79,11 +83,11 @@ class State(NamedTuple):
 
     @property
     def wall_ms(self) -> int:
-        """The earliest timestamp that any machine can write now."""
+        """A lower bound for any timestamp that a machine writes now, allowing for the lag between machines."""
         return self.earliest_ms - (LAG_MAX_MS if len(self.machines) > 1 else 0)
 
     def moment(self) -> Moment:
-        """Return the current moment, as seen by the machine that took the last reading."""
+        """Return this state as a `Moment`, from the viewpoint of the machine that read the clock most recently."""
         is_ahead = self.machines[-1].reading.wall_ms - self.earliest_ms > DIFFERENCE_MAX_MS
         return Moment(self.steady_ms, self.wall_ms, self.spans, min(self.date_ms, self.earliest_ms), is_ahead)
 
@@ -141,7 +145,7 @@ class StoreClock:
         raise SlowDown("Other processes keep saving the store's clock.")
 
     def _load(self) -> tuple[str | None, State | None, State]:
-        """Return the stored text, the saved state and the current state."""
+        """Return the clock's saved state as raw text, the same state parsed, and that state advanced to now."""
         metadata = self._metadata
         text = metadata.note(NOTE) if metadata.keeps_notes else self._text
         previous = loaded(text)
@@ -162,7 +166,7 @@ class StoreClock:
 
 
 def advanced(state: State | None, now: Reading) -> State:
-    """Return the state after a new reading. `state` is None for the first reading."""
+    """Return the clock's state advanced to the reading `now`. `state` is None if the clock was never read before."""
     if state is None:
         return State(now.wall_ms, now.wall_ms, (Machine(now, now.wall_ms),), (Span(now.wall_ms, now.wall_ms, True),))
     mine = next((each for each in state.machines if each.reading.boot == now.boot), None)
@@ -171,20 +175,25 @@ def advanced(state: State | None, now: Reading) -> State:
         elapsed_ms = max(now.monotonic_ms - mine.reading.monotonic_ms, 0)
         steady_ms = max(steady_ms, mine.steady_ms + min(elapsed_ms, UNWATCHED_MAX_MS))
         unwatched_ms = max(mine.steady_ms + elapsed_ms - steady_ms, 0)
-    # After a pause of all machines, drop the other machines, so that none of them counts the same pause again.
+    # If no machine has read the clock for a long time, drop the other machines from the state. Otherwise each of them
+    # would add the same gap again.
     present = [each for each in state.machines if not unwatched_ms and steady_ms - each.steady_ms <= ABSENT_AFTER_MS]
     machines = (*(each for each in present if each is not mine), Machine(now, steady_ms))[-MACHINES_MAX:]
     watched_ms = steady_ms - state.steady_ms
     new = State(steady_ms, state.date_ms + watched_ms + unwatched_ms, machines, state.spans)
-    # A witness is a machine that saved between two readings of this one. Any other entry might be an earlier boot of
-    # this same machine.
+    # A witness is another machine that saved the clock since this machine's previous reading. An older entry does not
+    # count, because it might come from an earlier boot of this machine.
     since = () if mine is None else state.machines[state.machines.index(mine) + 1 :]
     witnesses = [each for each in since if each in present and each.reading.kernel != now.kernel]
     return _with_spans(state, new._replace(date_ms=_corrected(new, witnesses, watched_ms)), watched_ms + unwatched_ms)
 
 
 def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> int:
-    """Return the date, moved towards the wall clocks only so far that a single wrong clock cannot mislead it."""
+    """Return the store's date, corrected towards the machines' wall clocks.
+
+    The correction is limited, so that a single wrong clock cannot make the date jump. `witnesses` are the other
+    machines that have saved the clock since this machine's previous reading.
+    """
     now = state.machines[-1].reading
     if witnesses:  # at least one clock is right, so the true date is within their range
         low_ms = min(now.wall_ms, *(each.reading.wall_ms for each in witnesses))
@@ -197,7 +206,10 @@ def _corrected(state: State, witnesses: Sequence[Machine], watched_ms: int) -> i
 
 
 def _with_spans(previous: State, now: State, elapsed_ms: int) -> State:
-    """Return the new state, with a new span if the earliest wall clock has jumped."""
+    """Return the state `now`, with new spans added if the wall clock has jumped since the state `previous`.
+
+    With several machines, the wall clock that shows the earliest time is the one that counts.
+    """
     last = previous.spans[-1]
     if abs(now.wall_ms - (last.wall_ms + now.steady_ms - last.start_ms)) <= JUMP_MIN_MS:
         return now
@@ -250,7 +262,10 @@ def loaded(text: str | None) -> State | None:
 
 
 def _loaded_former(text: str | None) -> State | None:
-    """Parse the state that an earlier release saved. It has one reading, whose wall-clock time becomes the date."""
+    """Parse the clock state in the format of earlier releases, or return None if it is missing or unreadable.
+
+    That format has a single reading and no date, so the reading's wall-clock time is used as the date.
+    """
     try:
         steady_ms, reading, spans = json.loads(text or "null")
         return loaded(json.dumps([steady_ms, Reading(*reading).wall_ms, [[reading, steady_ms]], spans]))
@@ -259,9 +274,10 @@ def _loaded_former(text: str | None) -> State | None:
 
 
 def boot_id() -> str:
-    """Return an id shared by all processes with the same monotonic clock, or a random id if it cannot be read.
+    """Return an id for this process's monotonic clock. Processes that share that clock get the same id.
 
-    The part before the slash identifies the kernel. All containers on one kernel have the same wall clock.
+    The part before the slash identifies the kernel, and all containers on one kernel share a wall clock. If the
+    kernel's boot id cannot be read, the result is a random id.
     """
     try:
         with open("/proc/sys/kernel/random/boot_id") as file:

@@ -1,10 +1,15 @@
-"""The progress counter: a counter in the metadata that only increases, so a lower value reveals a rollback.
+"""The progress counter, which detects that the metadata was rolled back to an older state.
+
+The counter is stored in the metadata and only ever increases, so a lower value reveals a rollback. It is used with
+engines that do not implement `MetadataStore.progress`.
 
     property "ticks"    {session: its highest count}, for the last SESSIONS_MAX sessions, in ascending order of count
 
-The counter replaces `MetadataStore.progress` in engines that do not implement it. It is compared with two copies of its
-earlier value: one in each ownership marker, which outlives the server, and one in each process's memory. Counts are
-kept per session, so restored metadata cannot catch up with a marker before that marker is checked.
+The stored count is compared with two copies of an earlier count. One copy is in each ownership marker, which outlives
+the server, and the other is in each process's memory.
+
+Each session (one run of a server) has its own count. A server that starts on restored metadata increments only its new
+session's count, so it cannot hide the rollback by catching up with the count in a marker.
 """
 
 from __future__ import annotations
@@ -23,8 +28,9 @@ SESSIONS_MAX: Final = 16
 class Ticks:
     """Reads and increments the progress counter for one process. Thread-safe.
 
-    Any read that finds a lower value than this process saw before sets `went_back`. `is_needed` is False if the engine
-    reports its own progress or keeps its data only in memory.
+    `went_back` becomes True when a read finds a lower count than this process saw earlier, which means that the
+    metadata was rolled back. `is_needed` is False if the engine implements `MetadataStore.progress` or keeps its data
+    only in memory.
     """
 
     def __init__(self, metadata: MetadataStore) -> None:
@@ -35,7 +41,7 @@ class Ticks:
         self._after_last_advance: dict[str, int] | None = None
 
     def read(self) -> dict[str, int]:
-        """Return the counts by session."""
+        """Return the progress counter's value for each recent session, by session id."""
         return self._read()[1]
 
     def count(self, session: str) -> int:
@@ -52,16 +58,21 @@ class Ticks:
         return 0
 
     def advance(self, session: str) -> None:
-        """Increment the counter, unless another process has done so since the last call.
+        """Increment the progress counter, unless another process has incremented it since the previous call.
 
-        All servers together therefore write it about once per TICK_S.
+        With a remote metadata engine, every worker calls this once per TICK_S. However many workers there are, the
+        counter is written about once in that time.
         """
         if self.read() == self._after_last_advance:
             self.count(session)
         self._after_last_advance = self._seen
 
     def is_behind(self, marker: OwnershipMarker) -> bool:
-        """Return whether the metadata has less progress than a marker records. Read the marker before calling this."""
+        """Return whether the metadata is older than an ownership marker, judging by their progress counters.
+
+        The caller must have read `marker` before this call. Otherwise a marker written in between would look like a
+        rollback.
+        """
         return _lacks(self.read(), marker.session, marker.ticks) or marker.progress > self._metadata.progress()
 
     def _read(self) -> tuple[str | None, dict[str, int]]:
@@ -76,9 +87,10 @@ class Ticks:
 
 
 def _lacks(counts: dict[str, int], session: str, count: int) -> bool:
-    """Return whether a session's count is below `count`.
+    """Return whether the count of `session` in `counts` is below `count`.
 
-    A session that was dropped to make room had a lower count than all remaining sessions.
+    `counts` holds at most SESSIONS_MAX sessions. If it is full and lacks the session, the session may have been dropped
+    to make room. The lowest remaining count is then used, because any dropped session's count was lower still.
     """
     dropped_below = min(counts.values()) if len(counts) >= SESSIONS_MAX else 0
     return counts.get(session, dropped_below) < count
