@@ -1,9 +1,10 @@
 """The scans that lifecycle rules need, and the cursors that record how far each scan has got.
 
-A scan reads a bucket's versions from oldest to newest, stops at those that are too young, and resumes there next time.
-Its cost therefore depends only on the versions that have become old enough. Each distinct number of days in the rules
-has its own scan. Rules without a waiting period, such as those for lone delete markers, share one scan of all new
-versions.
+A scan reads a bucket's versions from oldest to newest. It stops at the first versions that are too young for the rule,
+and resumes there next time. Its cost therefore depends only on how many versions have become old enough since.
+
+Each distinct age in the rules, such as 30 days or 90 days, has its own scan. Rules without a waiting period, such as
+those that remove a delete marker with no versions left, share one scan of all new versions.
 """
 
 from __future__ import annotations
@@ -22,7 +23,10 @@ DISORDER_MAX_MS: Final = 600_000
 
 
 class Scan(NamedTuple):
-    """A scan for versions that are at least `days` old. It does not run before the date `from_ms`."""
+    """A scan of a bucket for versions that are at least `days` old.
+
+    For a rule that takes effect on a fixed date, `from_ms` is that date, and the scan does not run before it.
+    """
 
     days: int
     from_ms: int = 0
@@ -49,8 +53,8 @@ def _scans(rules: Configuration) -> Iterator[Scan]:
         for date_ms in (rule.expiration_date_ms, *(move.date_ms for move in moves)):
             if date_ms is not None:
                 yield Scan(0, date_ms)
-        # A new version can exceed the limit on noncurrent versions, and a new delete marker can be its key's only
-        # version.
+        # These rules can become due as soon as a version is written. A new version can exceed the limit on noncurrent
+        # versions, and a new delete marker can be its key's only version.
         if rule.deletes_lone_markers or rule.newer_noncurrent or any(move.newer_noncurrent for move in moves):
             yield Scan(0)
 
@@ -68,7 +72,11 @@ class ScanCursors:
         self._used: set[str] = set()
 
     def of(self, bucket_id: int, rules: str) -> dict[str, int | str]:
-        """Return a bucket's cursors by scan name, for the caller to update in place. `rules` is the stored document."""
+        """Return a bucket's cursors by scan name, as a dictionary that the caller updates in place.
+
+        `rules` is the text of the bucket's lifecycle configuration. If it has changed since the last scan, the cursors
+        are reset.
+        """
         name, digest = str(bucket_id), hashlib.sha256(rules.encode()).hexdigest()[:16]
         self._used.add(name)
         if self._cursors.get(name, {}).get("rules") != digest:
@@ -76,11 +84,14 @@ class ScanCursors:
         return self._cursors[name]
 
     def drop_others(self) -> None:
-        """Drop the cursors of buckets for which `of` was never called, because those buckets have no rules any more."""
+        """Drop the cursors of buckets that no longer have lifecycle rules.
+
+        Call this after visiting all buckets. It keeps only the buckets that were passed to `of`.
+        """
         self._cursors = {name: cursors for name, cursors in self._cursors.items() if name in self._used}
 
     def save(self) -> bool:
-        """Save the cursors. Return False if another process has saved its own meanwhile.
+        """Save the cursors. Return False if another process has changed the stored cursors since they were loaded.
 
         Raises: the errors of `MetadataStore.put_note`.
         """

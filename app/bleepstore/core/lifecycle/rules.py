@@ -52,7 +52,7 @@ def delete_configuration(store: Store, bucket: Bucket) -> None:
 
 
 def expiration(store: Store, bucket: Bucket, key: str, size_bytes: int, tags: Tags, modified_ms: int) -> Verdict | None:
-    """Return when the bucket's rules expire the current object, or None if no rule does."""
+    """Return the time at which the lifecycle rules will expire an object's current version, or None if never."""
     if DOCUMENT not in bucket.documents:
         return None
     rules = configuration(bucket)
@@ -60,14 +60,18 @@ def expiration(store: Store, bucket: Bucket, key: str, size_bytes: int, tags: Ta
 
 
 def upload_expiration(store: Store, bucket: Bucket, upload: Upload) -> Verdict | None:
-    """Return when the bucket's rules abort an unfinished upload, or None if no rule does."""
+    """Return the time at which the lifecycle rules will abort an unfinished upload, or None if never."""
     if DOCUMENT not in bucket.documents:
         return None
     return lifecycle.upload_abort(configuration(bucket), upload, store.limits.lifecycle_day_s * 1_000)
 
 
 class Evaluation(NamedTuple):
-    """A version, the actions that the rules prescribe for it, and the sequence number of its key's newest row."""
+    """The result of evaluating the lifecycle rules for one version.
+
+    `verdicts` are the actions that the rules prescribe. `newest` is the sequence number of the newest version with the
+    same key.
+    """
 
     version: Version
     verdicts: list[Verdict]

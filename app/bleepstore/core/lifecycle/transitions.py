@@ -1,9 +1,11 @@
-"""Transitions objects between storage classes that have their own backend, and restores them temporarily.
+"""Moves objects between storage classes that have their own backend, and implements RestoreObject for those classes.
 
-As in a bucket move (core/maintenance/move_bucket.py), each blob is copied, verified against its row and replaced by the
-copy. The row gets its new class only after that. An interrupted transition is repeated, and skips the blobs that were
-already moved. Inline objects stay in the metadata, and only their class changes. Parts belong to their upload, so they
-move for all objects that share them.
+A transition works like a bucket move (core/maintenance/move_bucket.py). Each blob is copied, verified against its row
+and replaced by the copy. The row gets its new class only after that. If a transition is interrupted, it is run again
+and skips the blobs that were already moved.
+
+Inline objects stay in the metadata, and only their class changes. If several objects share the parts of one upload,
+moving the parts moves them for all those objects.
 """
 
 from __future__ import annotations
@@ -42,7 +44,10 @@ def move(store: Store, version: Version, storage_class: str) -> None:
 
 
 def follow_restore(store: Store, version: Version, date_ms: int) -> None:
-    """Carry out a version's pending restore, or move it back to its storage class if the restore has expired.
+    """Move a version's blobs as a RestoreObject request requires.
+
+    If the restore is pending, the blobs move to the bucket's backend. If it has expired, they move back to the backend
+    of the version's storage class.
 
     Raises: the same errors as `move`.
     """
@@ -55,9 +60,11 @@ def follow_restore(store: Store, version: Version, date_ms: int) -> None:
 
 
 def restore(store: Store, version: Version, days: int) -> bool:
-    """Start restoring an object to its bucket's backend, where it stays until the first midnight after `days` days.
+    """Start a temporary restore of an object (RestoreObject) from its storage class's backend to its bucket's backend.
 
-    Returns True if the object is already restored, in which case only the expiry time changes.
+    The object stays on the bucket's backend for `days` days, rounded up to the next midnight. Returns True if the
+    object is already restored, in which case only the expiry time changes.
+
     Raises: InvalidObjectState (the object's class has no backend of its own), RestoreAlreadyInProgress, NoSuchVersion.
     """
     if version.storage_class not in store.own_classes:
@@ -79,8 +86,9 @@ def restore(store: Store, version: Version, days: int) -> bool:
 def _move(store: Store, version: Version, target: ObjectStorage, attributes: Attributes) -> None:
     """Move a version's blobs to `target`, and then set its attributes.
 
-    The version is read again just before the first change. Once started, a move is completed, so that the object is not
-    left split across two backends.
+    The version may have changed since the rules were evaluated, so it is read again before the first blob is replaced.
+    A change at that point raises VersionChanged. The check is not repeated for the remaining blobs, so that the object
+    is not left split across two backends.
     """
     has_begun = False
     for row in Rows(store.metadata, version.bucket).of(version):

@@ -1,8 +1,10 @@
 """The background worker that applies lifecycle rules. It runs in one of the store's processes at a time.
 
-All progress is stored in the metadata. If the process is killed, its successor harmlessly repeats the last few seconds
-of work. The store's date (core/clock/store_clock.py), never a wall clock, decides when an action is due. Each deletion
-carries the facts that it was based on (`Premise`), and the commit rejects it if any of them has changed.
+The worker stores its position in the metadata. If the process is killed, its successor harmlessly repeats the last few
+seconds of work. The store's date (core/clock/store_clock.py), never a wall clock, decides when an action is due.
+
+An object can change between the evaluation of the rules and its deletion. Each deletion therefore includes the
+conditions that made it due (`Premise`), and the commit rejects it if they no longer hold.
 """
 
 from __future__ import annotations
@@ -79,7 +81,10 @@ _COUNTED: Final = {
 
 
 class DueDeletion(NamedTuple):
-    """A deletion that is due. `newest` is the sequence number of the key's newest row when the rules were evaluated."""
+    """A version that the lifecycle rules say must be deleted or expired now.
+
+    `newest` is the sequence number of the key's newest version at the time when the rules were evaluated.
+    """
 
     verdict: Verdict
     version: Version
@@ -87,7 +92,11 @@ class DueDeletion(NamedTuple):
 
 
 class DueMove(NamedTuple):
-    """A version to move to the backend of `storage_class`. If that is None, its restore state decides where it goes."""
+    """A version whose blobs may have to move to another backend.
+
+    For a transition, `storage_class` is the target class. It is None if the version has a RestoreObject request, which
+    may be pending or may have expired.
+    """
 
     version: Version
     storage_class: str | None
@@ -98,11 +107,11 @@ class RulesChanged(Exception):
 
 
 class MovesPostponed(Exception):
-    """The source or target backend of a move is not accepting requests now."""
+    """A transition or restore must wait, because its source or target backend is unavailable or busy."""
 
 
 class LifecycleRunner(Background):
-    """Applies the lifecycle rules of all buckets, in rounds.
+    """Applies the lifecycle rules in the background. Each round visits every bucket that has rules.
 
     `holder` identifies this process in the lease. Not thread-safe or greenlet-safe.
     """
@@ -141,7 +150,10 @@ class LifecycleRunner(Background):
         return True
 
     def _take_lease(self, now: Moment) -> bool:
-        """Take the lease, unless this clock is ahead and would give delete markers and garbage future timestamps."""
+        """Take the lease, unless this machine's clock is far ahead of another machine's.
+
+        Such a machine would give future timestamps to the delete markers and garbage rows that it creates.
+        """
         if now.is_ahead:
             self._lost()
             return False
@@ -151,7 +163,7 @@ class LifecycleRunner(Background):
         self._batches = None
 
     def _round(self) -> Iterator[None]:
-        """Apply the rules to every bucket once, yielding after each batch."""
+        """Apply the rules to every bucket once. This generator runs one batch per iteration."""
         cursors, saved_s = ScanCursors(self._store.metadata), self._monotonic()
         for name in self._names():
             for _ in self._bucket(name, cursors):
@@ -248,7 +260,8 @@ class _BucketWork:
         self._day_ms = store.limits.lifecycle_day_s * 1_000
         self._report = report
         self._prefixes = tuple({rule.filter.prefix or "" for rule in rules.enabled})
-        self._seen: dict[str, int] = {}  # keys evaluated in this round, with their newest sequence number then
+        # The keys evaluated in this round, each with its newest version's sequence number.
+        self._seen: dict[str, int] = {}
         self._pending: list[DueDeletion] = []
         self._moves: list[DueMove] = []
         self._renewing = renewing
@@ -316,7 +329,7 @@ class _BucketWork:
     # -- applying actions ------------------------------------------------------------------------------------------
 
     def _due(self, version: Version) -> Iterator[DueDeletion | DueMove]:
-        """Return the actions that are due for a version that is old enough, and for the other versions of its key."""
+        """Return the actions that are due for all versions of `version`'s key, unless they were already evaluated."""
         if self._bucket.versioning is Versioning.UNVERSIONED:
             return self._chosen(evaluate(self._rules, [version], self._day_ms))
         is_evaluated = version.sequence <= self._seen.get(version.key, 0)
@@ -371,8 +384,8 @@ class _BucketWork:
                 operation = "S3.CREATE.DELETEMARKER" if adds_marker else "S3.EXPIRE.OBJECT"
                 access_logs.log_action(self._store, self._bucket, operation, removal.key, removal.version_id)
             elif isinstance(outcome, ObjectLocked):
-                # Removing a legal hold schedules a recheck by itself. The end of a retention period is known, so
-                # schedule its recheck here.
+                # Object lock prevented the deletion, so the key must be evaluated again when the lock ends. For a
+                # retention period, schedule that recheck now. For a legal hold, removing the hold schedules it.
                 if lock is not None and lock.until_ms is not None and lock.retains(self._date_ms):
                     self._schedule_rechecks([Reminder(lock.until_ms + 1, removal.key)])
             elif isinstance(outcome, PreconditionFailed):
@@ -384,7 +397,11 @@ class _BucketWork:
                 runtime.gather([partial(self._move, each) for each in moves], MOVES_MAX)
 
     def _removal(self, deletion: DueDeletion, generation: int) -> Removal:
-        """Build the `Removal` for a due deletion. `generation` is a bucket generation that had this round's rules."""
+        """Build the `Removal` for a due deletion, with the conditions that the commit must check.
+
+        `generation` is the bucket's generation counter, read at a time when the bucket still had the rules being
+        applied.
+        """
         verdict, version, newest = deletion
         newer_min = 1 + verdict.newer_noncurrent if verdict.action is Action.DELETE_VERSION else 0
         return Removal(
@@ -402,7 +419,7 @@ class _BucketWork:
         )
 
     def _recheck_later(self, key: str) -> None:
-        """Schedule a key for the next round, because it changed after it was evaluated and may still be due."""
+        """Schedule a key to be evaluated again in the next round, because it changed before its action was applied."""
         self._schedule_rechecks([Reminder(self._date_ms, key)])
 
     def _move(self, move: DueMove) -> None:
