@@ -1,4 +1,4 @@
-"""Copies one blob to or from a backup repository, or only reads it. The blob is always verified against its row."""
+"""Copies a blob to or from a backup repository, or verifies it there. Its size and digest are always checked."""
 
 from __future__ import annotations
 
@@ -103,7 +103,10 @@ def _stored(repository: Repository, name: str) -> Iterator[bytes]:
 
 
 def _readable(chunks: Iterator[bytes]) -> Iterator[bytes]:
-    """Yield the chunks. Read errors are raised as Damaged, to distinguish them from the repository's errors."""
+    """Yield a blob's chunks, and raise Damaged if reading fails.
+
+    A copy reads the blob while it writes to the repository. The separate error type shows which of the two failed.
+    """
     try:
         yield from chunks
     except (SlowDown, ServiceUnavailable):
@@ -113,7 +116,10 @@ def _readable(chunks: Iterator[bytes]) -> Iterator[bytes]:
 
 
 def _verified(chunks: Iterable[bytes], blob: RequiredBlob) -> Iterator[bytes]:
-    """Yield the chunks. On a wrong size or digest, raise Damaged after the last one, so the copy is not committed."""
+    """Yield a blob's chunks, and then raise Damaged if their size or digest is wrong.
+
+    The error reaches the consumer before the iteration ends, so the consumer never commits a bad copy.
+    """
     algorithm, _, expected = blob.digest.rpartition(":")
     computed = Digests((algorithm,) if algorithm else ())
     update = computed.update_others if algorithm else computed.update

@@ -3,9 +3,10 @@
 A backup first copies the metadata, which fixes that point in time. It then saves every referenced blob that the
 repository lacks, then the metadata copy, and finally the manifest. The snapshot exists only once its manifest does.
 
-A blob can lose its last reference and be deleted before it is copied. A GC pin (core/gc/pins.py) prevents that, but
-only for FIRST_PIN_MAX_S, so that garbage does not pile up for days. If a blob is deleted after that, a new round starts
-with a fresh copy of the metadata. Each round has less to copy and twice the time limit, so one eventually succeeds.
+While the backup runs, the sweep could delete a blob that has not been copied yet. A GC pin (core/gc/pins.py) prevents
+that, but only for FIRST_PIN_MAX_S, so that garbage does not pile up for days. If a needed blob is deleted after the pin
+ends, the backup starts a new round with a fresh copy of the metadata. Each round has less to copy and keeps its pin
+twice as long, so the backup eventually succeeds.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ class Backup:
 
         Raises: BackupError, S3Error.
         """
-        require_finished(self._store.metadata)  # a snapshot of a partly imported store could displace a full one
+        require_finished(self._store.metadata)  # a snapshot of a partial import could get a good one pruned
         owner = self._store.metadata.note(STORE_NOTE) or ""
         backup_format.claim(self._repository, owner)
         self.repository_lock.enter(lambda: self._begin("waiting while another backup removes old snapshots"))
@@ -101,7 +102,8 @@ class Backup:
     def _save_objects(self, copy: MetadataCopy) -> dict[str, str] | None:
         """Copy the blobs that the repository lacks.
 
-        Returns the problems by blob name, or None if blobs were deleted meanwhile and another round is needed.
+        Returns a message for each blob that could not be copied, by blob name. Returns None if blobs are missing and
+        the GC pin has lapsed, in which case the backup must start again with a fresh copy of the metadata.
         """
         self._begin("copying objects")
         self.report.blobs_total, self.report.total_bytes = copy.total()
@@ -118,7 +120,7 @@ class Backup:
             if len(found) < PROBLEMS_MAX:  # listing more would not help the operator
                 found[required_blob(blob).name] = f"{copy.name_of(blob.ref)}: {outcome} (blob {blob.ref})"
             if len(problems) == PROBLEMS_MAX:
-                # raises; give up, because each problem can cost half a minute.
+                # Give up (this call raises), because each problem can cost half a minute.
                 self._raise_if_damaged(problems, skips_damaged=True)
 
         with Workers(self.tick) as workers:
@@ -165,7 +167,10 @@ class Backup:
 
 
 class _Listing:
-    """A file listing in name order. `size_of` must be called with names in the same order."""
+    """Looks up file sizes in a sorted repository listing, without loading the whole listing.
+
+    The listing is read only once, so `size_of` must be called with names in ascending order.
+    """
 
     def __init__(self, entries: Iterator[Entry]) -> None:
         self._entries = entries

@@ -54,8 +54,9 @@ class RequiredBlob(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Manifest:
-    """Describes a snapshot. Digests are the SHA-256 of the files as stored.
+    """The manifest of a snapshot, which describes its contents.
 
+    The `*_sha256` fields are digests of the snapshot's list files, exactly as they are stored in the repository.
     `has_objects` is False for a metadata-only snapshot.
     """
 
@@ -110,7 +111,10 @@ def name_of_object(ref: BlobRef) -> str:
 
 
 def in_order(backends: Iterable[str]) -> list[tuple[str, str | None]]:
-    """Return each backend's directory in the repository and its name for `MetadataCopy.blobs`, sorted by directory."""
+    """Return a (directory, backend name) pair for each backend, sorted by its directory in the repository.
+
+    The backend name is in the form that `MetadataCopy.blobs` expects, which is None for the main backend.
+    """
     names: list[tuple[str, str | None]] = [(MAIN, None), *((name, name) for name in backends)]
     return sorted(((f"objects/{name}/", backend) for name, backend in names), key=lambda each: each[0])
 
@@ -133,7 +137,7 @@ def is_object(name: str) -> bool:
 
 
 def is_large(name: str) -> bool:
-    """Return whether the file can be large enough to be uploaded in parts."""
+    """Return whether `name` is a kind of repository file that can be large enough to need a multipart upload."""
     return is_object(name) or _SNAPSHOT.fullmatch(name) is not None
 
 
@@ -142,7 +146,10 @@ def is_chunk(name: str) -> bool:
 
 
 def snapshot_files(repository: Repository) -> dict[str, set[str]]:
-    """Return each snapshot's file names, in ascending order of id. A snapshot without a MANIFEST is incomplete."""
+    """Return the names of each snapshot's files, keyed by snapshot id in ascending order.
+
+    The result includes incomplete snapshots, which have no MANIFEST.
+    """
     found: dict[str, set[str]] = {}
     for entry in repository.list("snapshots/"):
         match = _SNAPSHOT.fullmatch(entry.name)
@@ -189,7 +196,8 @@ def read_chunk_list(repository: Repository, manifest: Manifest) -> list[str]:
 def read_required_blobs(repository: Repository, manifest: Manifest) -> Iterator[RequiredBlob]:
     """Yield the blobs that a snapshot needs, in ascending order of name.
 
-    Raises: BackupError. Damage to the list may be detected only after its last entry was yielded.
+    Raises: BackupError if the snapshot's blob list is damaged. The list's digest is checked at the end, so the error
+    may be raised after all entries have been yielded.
     """
     name = in_snapshot(manifest.id, OBJECT_LIST)
     damaged = BackupError(f"{name} in {repository.place} is damaged")

@@ -1,8 +1,10 @@
 """Removes old snapshots, and then the files that no remaining snapshot needs.
 
 A snapshot's manifest is deleted first, so an interrupted prune leaves only unused files, which the next run removes.
-Only files that follow BleepStore's naming scheme are deleted. The remaining snapshots' lists say which files are
-needed. Each list is verified against its digest, and nothing is deleted if any list is unreadable.
+Only files that follow BleepStore's naming scheme are deleted.
+
+Each remaining snapshot has lists of the blobs and metadata chunks that it needs. These lists are first verified against
+their digests, and nothing is deleted if any list is unreadable.
 """
 
 from __future__ import annotations
@@ -37,10 +39,12 @@ def prune(
     *,
     has_objects: bool = True,
 ) -> Pruned:
-    """Remove the snapshots that are older than the newest `keep` intact ones.
+    """Keep the newest `keep` intact snapshots, and remove all older snapshots.
 
-    `has_objects` selects which kind is pruned: full snapshots or metadata-only ones. A snapshot that skipped damaged
-    objects is not intact. Raises: BackupError.
+    A snapshot is intact if it did not skip any damaged objects. If `has_objects` is True, only full snapshots are
+    counted and removed. If it is False, only metadata-only snapshots are.
+
+    Raises: BackupError.
     """
     assert keep > 0, "the newest backup is never removed"
     pruned = Pruned()
@@ -93,7 +97,10 @@ def _ignore(_: None) -> None:
 
 
 class _Names:
-    """A sorted stream of names. `has` must be called with names in the same order."""
+    """Tests whether names occur in a sorted stream of names, without loading the whole stream.
+
+    The stream is read only once, so `has` must be called with names in ascending order.
+    """
 
     def __init__(self, names: Iterator[str]) -> None:
         self._names = names

@@ -1,9 +1,14 @@
 """Repository locks, which let several backups share a repository without one deleting files that another needs.
 
-Each run writes a lock file under running/ and renews it. Before deleting, a run writes a second file (`.deletes`) and
-then checks for other runs. A new run writes its lock file and then checks for other runs' `.deletes` files. If two runs
-overlap, at least one therefore sees the other. A run does not delete while others are present, and a new run waits
-until a deletion has finished. The files of killed runs are ignored after STALE_S.
+Each run of a backup command writes a lock file under running/ and renews it. The lock files of killed runs are ignored
+after STALE_S. There are two rules:
+
+* A run that wants to delete files writes a second file (`.deletes`) and then checks for other runs. If it finds any, it
+  does not delete.
+* A run that starts writes its lock file and then checks for other runs' `.deletes` files. If it finds any, it waits
+  until the deletion has finished.
+
+Both runs write before they check, so if they overlap, at least one of them sees the other.
 """
 
 from __future__ import annotations
@@ -28,7 +33,7 @@ _FILE = re.compile(r"running/([0-9TZa-f-]+)(\.deletes)?", re.ASCII)
 
 
 class RepositoryLock:
-    """One run's lock file in a backup repository. Not thread-safe."""
+    """The lock that one backup run holds on a repository, stored as a file under running/. Not thread-safe."""
 
     def __init__(
         self,
@@ -49,7 +54,10 @@ class RepositoryLock:
 
     @property
     def suffix(self) -> str:
-        """The last digits of the run's name. After `enter`, they are unique among the runs in this repository."""
+        """The last digits of this run's name, which become the end of its snapshot id.
+
+        `enter` ensures that no other active run in the repository has the same suffix.
+        """
         return self._run[-SUFFIX_DIGITS:]
 
     def enter(self, waiting: Callable[[], object]) -> None:
@@ -82,7 +90,7 @@ class RepositoryLock:
             self._put()
 
     def may_delete(self) -> bool:
-        """Announce that this run wants to delete. Return True if it may, because no other run is present."""
+        """Announce that this run wants to delete files, and return True if no other run is using the repository."""
         self._names.append(f"running/{self._run}{DELETES}")
         self._put()
         return not self._others("")
@@ -98,9 +106,10 @@ class RepositoryLock:
         self._renewed = now
 
     def _others(self, ending: str) -> list[str]:
-        """Return the lock files of other live runs whose names end with `ending`. Remove the files of dead runs.
+        """Return the other live runs' lock files, limited to file names that end with `ending`.
 
-        Ages are measured with the repository's own clock.
+        Stale lock files of dead runs are deleted. Their age is measured with the repository's clock, not this
+        machine's.
         """
         entries = [entry for entry in self._repository.list("running/") if _FILE.fullmatch(entry.name)]
         now_ms = max((entry.modified_ms for entry in entries if entry.name in self._names), default=0)

@@ -1,8 +1,10 @@
 """Reads a backup, to verify it or to restore a store from it.
 
-The blobs are restored first, and each is verified against its row. The metadata is then restored in one step. An
-interrupted restore therefore leaves no store that could be served, and resumes when it is run again. A `RestoreMarker`
-file names the snapshot being restored. Without that file, a backend that has blobs belongs to an existing store and is
+The blobs are restored first, and each is checked for its size and digest. The metadata is then restored in one step. An
+interrupted restore therefore leaves no store that could be served, and resumes when it is run again.
+
+During a restore, a `RestoreMarker` file names the snapshot. If a backend already has blobs and this file exists, the
+blobs come from an interrupted restore. If the file does not exist, they belong to an existing store, and the restore is
 rejected.
 """
 
@@ -26,8 +28,9 @@ from bleepstore.metadata.base import EditNotes, MetadataStore
 from bleepstore.storage.base import MAIN, ObjectStorage
 from bleepstore.util import file_modes
 
-# System properties that apply only to the server that was backed up: its GC pins, session and ownership records. Its
-# quarantine lists (ORPHANS) are dropped too. Rows may have referred to those blobs since, so quarantine starts again.
+# System properties that apply only to the server that was backed up: its GC pins, session and ownership records. A
+# restore also drops the quarantine lists (ORPHANS). Rows written after the backup may have referred to the listed
+# blobs, so their quarantine must start again.
 PINS: Final = "backup"
 SESSION: Final = "run"
 OWNERSHIP_RECORDS: Final = "place:"
@@ -53,7 +56,7 @@ class SnapshotReader:
         self._progress = progress
 
     def check(self, trial: MetadataStore) -> None:
-        """Verify every file of the snapshot, and restore the metadata into `trial`, an empty engine.
+        """Verify every file of the snapshot, and restore its metadata into the empty metadata store `trial`.
 
         Raises: BackupError on any failure, including damaged files. `report` lists the damaged files.
         """
@@ -197,7 +200,8 @@ class Restore:
 def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
     """Return the system properties to keep in a full restore.
 
-    The ownership records are dropped. The next start recognises the storage locations by their blobs.
+    The ownership records are dropped. When the server next starts, it recognises each storage location as its own by
+    the blobs in it.
     """
     return {
         name: text
@@ -207,11 +211,12 @@ def notes_for_full_restore(notes: Mapping[str, str]) -> dict[str, str]:
 
 
 def notes_for_metadata_restore(notes: Mapping[str, str]) -> dict[str, str]:
-    """Return the system properties to keep in a metadata-only restore, where the storage may also have newer blobs.
+    """Return the system properties to keep in a metadata-only restore.
 
-    The sessions in the ownership records are cleared. The next start recognises the storage locations, but finds that
-    an unknown session used them last. It therefore suspends deletes until the operator decides, however recent the
-    backup is.
+    The storage may hold blobs that are newer than the restored metadata, and the sweep must not delete them as orphans.
+    This function therefore clears the session ids in the ownership records. When the server next starts, it finds that
+    an unknown session last used each storage location. It then suspends deletes until the operator decides, however
+    recent the backup is.
     """
     kept = {name: text for name, text in notes.items() if name != PINS and not name.startswith(ORPHANS)}
     return kept | {name: _without_session(text) for name, text in kept.items() if name.startswith(OWNERSHIP_RECORDS)}
@@ -232,9 +237,9 @@ class RestoreMarker:
         self._snapshot = snapshot
 
     def is_there(self) -> bool:
-        """Return whether a restore of this snapshot was interrupted.
+        """Return whether the marker file exists, which means that a restore of this snapshot was interrupted.
 
-        Raises: BackupError if one of another snapshot was.
+        Raises: BackupError if the file names a different snapshot.
         """
         try:
             with open(self._path, encoding="utf-8") as file:

@@ -31,7 +31,11 @@ READ_BYTES: Final = 1 << 20
 
 
 class Origin(NamedTuple):
-    """The source of a snapshot: the store's id, its metadata engine, the time and the run's `RepositoryLock.suffix`."""
+    """Identifies where and when a snapshot was taken.
+
+    The fields are the store's id, the name of its metadata engine, the time, and the suffix for the snapshot id
+    (`RepositoryLock.suffix`).
+    """
 
     store: str
     engine: str
@@ -57,7 +61,8 @@ class SnapshotWriter:
     def write(self, copy: MetadataCopy, origin: Origin, without: Collection[str] | None) -> Manifest:
         """Write a snapshot and return its manifest.
 
-        `without` names the blobs to leave out. None leaves out all blobs. Raises: RepositoryError.
+        The parameter `without` names the damaged blobs to omit. If it is None, the snapshot is metadata-only and lists
+        no blobs. Raises: RepositoryError.
         """
         others = backup_format.snapshot_files(self._repository)
         snapshot = backup_format.new_id(origin.now_ms, others, origin.suffix)
