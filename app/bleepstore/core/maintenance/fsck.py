@@ -1,8 +1,10 @@
 """fsck: checks that every row has its blob, and that every blob has a row.
 
 fsck is read-only, works in batches, and runs with or without a server. It confirms each problem before reporting it,
-because a live store can change between two reads. The metadata engine's own check runs first. Three passes follow:
-versions by sequence number, parts by upload id and number, and the blobs in the storage.
+because a live store can change between two reads.
+
+The metadata engine's own check runs first. Three passes follow: over the versions (in order of sequence number), over
+the parts (by upload id and part number), and over the blobs in the storage.
 """
 
 from __future__ import annotations
@@ -51,7 +53,10 @@ class Finding:
 
 @dataclass(slots=True)
 class FsckReport:
-    """The counters and findings of an fsck run. A later run can resume after `sequence` and `part`."""
+    """The counters and findings of an fsck run.
+
+    `sequence` and `part` identify the last version and the last part that were checked, so that a later run can resume.
+    """
 
     versions: int = 0
     parts: int = 0
@@ -67,7 +72,7 @@ class FsckReport:
 
     @property
     def exit_code(self) -> int:
-        """Return 2 if there are errors, 1 if there is work for the sweep, otherwise 0."""
+        """Return 2 if there are errors, 1 if there are orphans older than the grace period, otherwise 0."""
         if self.errors:
             return 2
         return 1 if self.orphans else 0
@@ -90,11 +95,14 @@ def fsck(
     after_sequence: int = 0,
     after_part: tuple[str, int] = ("", 0),
 ) -> FsckReport:
-    """Check the versions after `after_sequence`, the parts after `after_part`, and all blobs.
+    """Check that the metadata and the stored blobs agree, and return a report.
 
-    `progress` is called after every batch. If `verify_bytes` is False, only each blob's existence and length are
-    checked. Problems are returned as findings. Only errors that prevent the check are raised, such as an unavailable
-    engine or backend.
+    To resume an earlier run, pass its position as `after_sequence` (for versions) and `after_part` (for parts). The
+    search for orphans always covers all blobs. If `verify_bytes` is False, only each blob's existence and length are
+    checked. `progress` is called after every batch.
+
+    Problems are returned as findings. Only errors that prevent the check are raised, such as an unavailable engine or
+    backend.
     """
     report = FsckReport(sequence=after_sequence, part=after_part)
     run = _Run(store, report, verify_bytes)
@@ -180,7 +188,7 @@ class _Run:
         return problems
 
     def _parts_of(self, upload_id: str, run: PartRun) -> Iterator[tuple[int, Part | None]]:
-        """Yield each part number of a run with its row, or with None if the row is missing."""
+        """Yield (part number, part row) for each part in a `PartRun`. The row is None if it is missing."""
         for first in range(run.first_number, run.first_number + run.count, PARTS_PAGE):
             last = min(first + PARTS_PAGE, run.first_number + run.count) - 1
             rows = {row.number: row for row in self._store.metadata.parts(upload_id, first, last, PARTS_PAGE)}
@@ -188,7 +196,10 @@ class _Run:
                 yield number, rows.get(number)
 
     def _is_unchanged(self, row: Version) -> bool:
-        """Return whether `row` is still in the store, unchanged. If not, a missing blob is no error."""
+        """Return whether the version `row` still exists with the same content.
+
+        If a client has deleted or replaced the version during the check, its blob may be missing without any damage.
+        """
         try:
             now = self._store.metadata.look_up(row.bucket, row.key, row.version_id).version
         except (NoSuchBucket, NoSuchVersion):
@@ -219,8 +230,8 @@ class _Run:
         for problem in problems:
             severity = Severity.ERROR
             if problem.kind == "missing":
-                # A killed sweep leaves part rows without blobs. The `versions` pass has checked the parts of live
-                # objects.
+                # A killed sweep can leave part rows whose blobs are already deleted, which is harmless. Missing parts
+                # of live objects were reported by the `versions` pass.
                 severity = self._severity_of_missing(upload_id)
             kind = problem.kind if severity is Severity.ERROR else "condemned"
             self._report.add(Finding(severity, kind, f"upload {upload_id} part {part.number}", problem.detail))
@@ -272,7 +283,11 @@ class _Run:
             yield
 
     def _next_blobs(self, name: str, scan: Iterator[BlobInfo]) -> Sequence[BlobInfo]:
-        """Return the next batch of blobs. An unavailable named backend is reported as a finding, and fsck continues."""
+        """Return the next batch of blobs from a backend's scan.
+
+        If a named backend is unavailable, this records a finding and returns no blobs. An error from the main backend
+        is raised.
+        """
         try:
             return runtime.offload_scan(_take, scan)
         except (S3Error, OSError) as error:

@@ -26,7 +26,10 @@ class ExpectedContent:
 
 
 def expected_content(size_bytes: int, etag: str, checksum: Checksum | None, seal: Seal | None) -> ExpectedContent:
-    """Return the expected size and digests of the stored bytes. Encrypted data is verified as stored, without a key."""
+    """Return the size and digests that a row's stored bytes should have.
+
+    For encrypted data, they describe the ciphertext, so it can be verified without the encryption key.
+    """
     if seal is None:
         return ExpectedContent(size_bytes, etag, checksum)
     return ExpectedContent(sealed_bytes(size_bytes), "", Checksum(CRC, seal.crc))
@@ -78,7 +81,10 @@ def _digest(body: Body, expected: ExpectedContent) -> digests.Digests:
 
 
 def differences(computed: digests.Digests, expected: ExpectedContent) -> list[Problem]:
-    """Return the mismatches between `expected` and `computed`, a result of `digests_for` that was fed all the data."""
+    """Compare the computed size and digests with the expected ones, and return the mismatches.
+
+    `computed` must come from `digests_for` and must have been updated with all the data.
+    """
     if computed.size_bytes != expected.size_bytes:
         return [Problem("length", f"{computed.size_bytes} bytes, not {expected.size_bytes}")]
     problems = []
@@ -95,7 +101,11 @@ def _is_comparable(checksum: Checksum) -> bool:
 
 
 def _length(storage: ObjectStorage, ref: BlobRef, body: Body, expected: ExpectedContent) -> list[Problem]:
-    """Check a blob's length without reading it. For an iterator body, check only that the blob is not too short."""
+    """Check a blob's length without reading its data.
+
+    If the backend returns the blob as an iterator, the length is unknown, so this checks only that the blob is not too
+    short.
+    """
     if isinstance(body, bytes | FileSpan):
         size_bytes = len(body) if isinstance(body, bytes) else body.length
         bodies.close(body)

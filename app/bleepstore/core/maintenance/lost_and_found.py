@@ -1,8 +1,8 @@
 """Turns orphans into objects in the lost-and-found bucket, after metadata was lost or restored from an old backup.
 
-A blob does not record its object's key or headers, and each part of a large object is a separate blob. Each new object
-is therefore named after the day on which the blob was written and the blob's reference. The operator has to identify
-the contents.
+A blob does not record its object's key or headers, and each part of a large object is a separate blob. Each blob
+therefore becomes an object with the key `DAY/REFERENCE`, where DAY is the date on which the blob was written. The
+operator has to identify the contents.
 """
 
 from __future__ import annotations
@@ -33,10 +33,11 @@ BUCKETS_MAX: Final = 100  # the number of bucket names to try if other users own
 
 @dataclass(slots=True)
 class AdoptionReport:
-    """Blob counters for `adopt_orphans`.
+    """The result of `adopt_orphans`, counted in blobs.
 
-    `salvaged` blobs became objects. `young` blobs may belong to running requests. `given_up` blobs were already
-    condemned.
+    * `salvaged`: blobs that became objects.
+    * `young`: blobs that were skipped because a running request may still publish them.
+    * `given_up`: blobs that could not be adopted because the sweep had already condemned them.
     """
 
     salvaged: int = 0
@@ -53,7 +54,8 @@ def adopt_orphans(store: Store, owner_id: str, progress: Progress | None = None)
     """Turn all orphans into objects, clear the quarantine, and resume deletes where they were suspended.
 
     This is safe while a server runs, and can be run again if it is killed.
-    Raises: ServiceUnavailable if another server may be using a storage location, because its blobs would look like
+
+    Raises: ServiceUnavailable if another server may be using a storage location. That server's blobs would look like
     orphans.
     """
     report = AdoptionReport()

@@ -1,13 +1,15 @@
 """Moves a bucket's blobs to another backend while the bucket is in use.
 
-The bucket's configuration is changed first, so that new writes go to the new backend. Each blob on another backend is
-then copied and verified against its row. One commit, invisible to clients, points the row at the copy. The old blob
-becomes garbage, and its grace period lets readers finish. Parts belong to their upload, so they move for every object
-that shares them.
+The bucket's configuration is changed first, so that new writes go to the new backend. Each blob that is not yet on that
+backend is then copied and verified against its row. One commit, invisible to clients, points the row at the copy. The
+old blob becomes garbage, and its grace period lets readers finish. If several objects share the parts of one upload,
+moving the parts moves them for all those objects.
 
-The rows are the only record of progress. A second run skips the blobs that were moved, and a killed run's unused copies
-become orphans for the sweep. Writes that were in flight when the configuration changed can still reach the old backend,
-so the move repeats its pass until one finds nothing to do.
+The move keeps no state of its own. A second run sees from the rows which blobs were moved, and skips them. If a run is
+killed, its unused copies become orphans for the sweep.
+
+Writes that were in flight when the configuration changed can still reach the old backend. The move therefore makes
+repeated passes over the bucket, until a pass finds nothing to move.
 """
 
 from __future__ import annotations
@@ -33,7 +35,9 @@ from bleepstore.storage.base import ObjectStorage
 
 MOVES_AT_ONCE = 8
 PASSES_MAX = 10
-NOT_SURE = 0.0  # the `sure_until_s` for a copy made for another row: an expired deadline, as the copy may be deleted
+# An already expired `sure_until_s` (see `copy_blob`). It is used when a row reuses another row's copy, which the sweep
+# may have deleted at any time.
+NOT_SURE = 0.0
 PAUSES_S = (0.5, 2.0)  # delays between the attempts to move one blob
 PROBLEMS_MAX = 1_000  # the number of problems kept in the report; all problems are counted
 
@@ -42,8 +46,8 @@ PROBLEMS_MAX = 1_000  # the number of problems kept in the report; all problems 
 class MoveReport:
     """Counters for a bucket move.
 
-    `moved` counts the blobs that were copied, or would be in a dry run. `shared` counts rows that reused another row's
-    copy.
+    `moved` counts the blobs that were copied, or that a dry run would copy. If several rows refer to one blob, it is
+    copied for the first row, and `shared` counts the other rows that reuse the copy.
     """
 
     moved: int = 0
@@ -56,9 +60,10 @@ class MoveReport:
 
 
 class Outcome(NamedTuple):
-    """The outcome of moving one row's blob. `copy` is the new blob.
+    """The outcome of moving one row's blob to the target backend.
 
-    `is_fresh` means that the copy was made for this row, and `is_taken` that the row now refers to it.
+    `copy` is the blob on the target. `is_fresh` is True if the copy was made for this row, and False if an earlier copy
+    was reused. `is_taken` is True if the row now refers to the copy.
     """
 
     row: Row
@@ -122,7 +127,10 @@ class Mover:
     # -- in the calling thread -------------------------------------------------------------------------------------
 
     def _drain(self, pool: ThreadPoolExecutor, rows: Iterator[Row]) -> None:
-        """Move the rows' blobs, several at a time. A row whose blob is already being copied waits for that copy."""
+        """Move the rows' blobs, several at a time.
+
+        If two rows share a blob, the second row waits until the blob has been copied for the first.
+        """
         busy: dict[BlobRef, Future[Outcome]] = {}
         try:
             for row in rows:
@@ -175,7 +183,7 @@ class Mover:
     # -- in a worker thread ----------------------------------------------------------------------------------------
 
     def _move_with_retries(self, row: Row, copy: BlobRef | None) -> Outcome:
-        """Call `_move`, and retry if a backend is briefly unavailable or busy. A move can take days."""
+        """Call `_move` with retries, so that a briefly unavailable or busy backend does not end days of work."""
         for pause_s in PAUSES_S:
             try:
                 return self._move(row, copy)
@@ -186,9 +194,10 @@ class Mover:
         return self._move(row, copy)
 
     def _move(self, row: Row, copy: BlobRef | None) -> Outcome:
-        """Point a row at a copy of its blob.
+        """Copy a row's blob to the target backend, and point the row at the copy.
 
-        `copy`, if given, was made for another row and is reused if it still exists.
+        If the blob was already copied for another row that shares it, `copy` is that copy. It is reused if it still
+        exists.
         """
         if copy is not None:
             try:

@@ -26,10 +26,14 @@ class WrongBytes(Exception):
 def copy_blob(
     source: ObjectStorage, blob: BlobRef, expected: ExpectedContent, target: ObjectStorage
 ) -> tuple[BlobRef, float]:
-    """Copy a blob. Return the durable copy and the deadline `sure_until_s` for `MetadataStore.move_blob`.
+    """Copy a blob durably to `target`, verifying it on the way. A failure leaves no copy behind.
 
-    The sweep can delete a copy that no row refers to. Until the deadline (on `time.monotonic`), the metadata is certain
-    to have a record of such a deletion and to reject the copy. A failure leaves no copy behind.
+    Returns the copy's reference, and a deadline on `time.monotonic` to pass to `MetadataStore.move_blob` as
+    `sure_until_s`.
+
+    Until a row refers to the copy, the sweep may delete it as an orphan. The metadata keeps a record of such a
+    deletion, and uses it to reject the copy, but that record eventually expires. The deadline marks how long the record
+    is certain to exist.
 
     Raises: WrongBytes, and any error from the backends.
     """

@@ -35,9 +35,10 @@ class Row(NamedTuple):
 
 
 class Rows:
-    """One pass over a bucket's rows. A part that several objects share is returned only once.
+    """Iterates once over those rows of a bucket that refer to blobs.
 
-    Objects in `own_classes` are skipped, because their storage class determines their backend.
+    A part that several objects share is returned only once. `own_classes` names the storage classes that have their own
+    backend. Objects in those classes are skipped, because they do not move with their bucket.
     """
 
     def __init__(self, metadata: MetadataStore, bucket: str, own_classes: Collection[str] = ()) -> None:
@@ -52,7 +53,7 @@ class Rows:
                 yield from self.of(version)
 
     def of(self, version: Version) -> Iterator[Row]:
-        """Return the rows of one version."""
+        """Yield a `Row` for a version's blob, or one for each of its parts. An inline version has none."""
         if version.content.blob is not None:
             yield self._row_of(version, version.content.blob)
         elif version.content.manifest is not None:
@@ -64,7 +65,10 @@ class Rows:
                 yield from self._rows_of_parts(upload.upload_id, [PartRun(1, PART_NUMBER_MAX, 0)])
 
     def _rows_of_parts(self, upload_id: str, runs: Iterable[PartRun]) -> Iterator[Row]:
-        """Yield the parts that were not yielded before. After appends, one upload can have several manifests."""
+        """Yield a `Row` for each of an upload's parts in `runs`, skipping parts that an earlier call yielded.
+
+        After appends, several versions can share one upload while each uses a different range of its parts.
+        """
         for run in runs:
             seen = self._uploads.get(upload_id, 0)
             unseen = (((1 << run.count) - 1) << run.first_number) & ~seen
