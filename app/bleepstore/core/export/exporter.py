@@ -1,8 +1,8 @@
 """Exports all metadata as JSON Lines, which importer.py can load into any engine. docs/metadata.md has the format.
 
 The same metadata produces the same file on every engine. Buckets, uploads and identities are sorted by name. A bucket's
-versions are in the order in which they were written, which lifecycle rules need and which also orders the versions of
-each key.
+versions are listed in the order in which they were written. Lifecycle scans depend on that order, and it also keeps
+each key's versions in sequence.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ Line = dict[str, Any]
 class Exporter:
     """Produces the lines of a metadata export.
 
-    `scratch` is an empty directory for temporary files, which grow as large as the export. `users` has the ids of the
-    users in the configuration, whose quotas are exported too. `tell` is a progress callback that receives the fraction
-    of objects exported.
+    * `scratch` is an empty directory for temporary files, which grow as large as the export.
+    * `users` has the ids of the users in the configuration, whose quotas are exported too.
+    * `tell` is a progress callback that receives the fraction of objects exported.
     """
 
     def __init__(
@@ -115,7 +115,10 @@ class Exporter:
             yield from (each.name for each in page.entries)
 
     def _bucket(self, bucket: Bucket) -> Iterator[str]:
-        """Yield the lines for a bucket, its versions and its uploads. Settings come last, as they may forbid writes."""
+        """Yield the lines for a bucket, its versions, its uploads and finally its settings.
+
+        An import applies the lines in order, and the settings could forbid it to write the versions if they came first.
+        """
         yield _text(
             {
                 "kind": "bucket",
@@ -164,7 +167,10 @@ class Exporter:
     # -- versions ------------------------------------------------------------------------------------------------
 
     def _write_versions(self) -> None:
-        """Write the version lines to one temporary file per bucket, because the scan interleaves the buckets."""
+        """Write the lines for all versions to temporary files, one file per bucket.
+
+        The engine returns the versions of all buckets mixed together, but the export must group them by bucket.
+        """
         total = max(self._metadata.usage(0).versions, 1)
         sequence = 0
         while found := self._metadata.scan_versions(sequence, PAGE, inline=True):

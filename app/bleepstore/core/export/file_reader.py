@@ -58,7 +58,11 @@ class LimitsLine(NamedTuple):
 
 
 class VersionLine(NamedTuple):
-    """A version in an export. `parts` has only the parts in its manifest, even if the line lists more of the upload."""
+    """One parsed version line of an export file.
+
+    For a multipart version, the line may list all parts of the upload, but `parts` has only those that this version
+    uses.
+    """
 
     version: Version
     parts: list[Part]
@@ -85,9 +89,10 @@ class CheckedFile:
     """An export file that is complete and has only valid lines. It can be read repeatedly, by one reader at a time.
 
     * `buckets` maps each bucket to the number of its first line.
-    * `writers` has the users whose quotas the versions count towards.
-    * `shared` has the parts of uploads whose versions list different parts, which happens after appends. Combined with
-      any one version's own parts, they cover that version and all later ones. All these parts are held in memory.
+    * `writers` has the users whose quotas are charged for the file's versions.
+    * `shared` has extra parts, by upload id and part number. After appends, several versions use different parts of one
+      upload, and the importer needs all those parts when it imports the first version. That version's own parts,
+      together with `shared`, cover it and all later versions. `shared` is held in memory.
     """
 
     def __init__(self, path: str, file: IO[bytes]) -> None:
@@ -119,7 +124,7 @@ class CheckedFile:
             yield from iter(self._file.readline, "")
 
     def _line_of(self, number: int) -> int:
-        """Convert a number from `numbered` to the line number that an editor shows, which includes empty lines."""
+        """Convert a line number from `numbered`, which skips empty lines, to the line number that an editor shows."""
         filled = (at for at, line in enumerate(self._all_lines(), 1) if line.strip(string.whitespace))
         return next(islice(filled, number - 1, None))
 

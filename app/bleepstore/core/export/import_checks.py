@@ -22,7 +22,10 @@ from bleepstore.metadata.base import GARBAGE_SLICE_MAX, STORE_NOTE, MetadataStor
 
 
 def is_own_export(metadata: MetadataStore, file: CheckedFile) -> bool:
-    """Return whether the file was exported from this store, whose sweep may since have deleted the file's blobs."""
+    """Return whether the file was exported from this same store.
+
+    If it was, the store's sweep may since have deleted blobs that the file refers to.
+    """
     head = islice(file.numbered(), min(file.buckets.values(), default=0))  # system properties precede the buckets
     notes = (record for _, line in head if isinstance(record := parse(line), NoteLine))
     return any(note.name == STORE_NOTE and note.text == metadata.note(STORE_NOTE) for note in notes)
@@ -31,7 +34,7 @@ def is_own_export(metadata: MetadataStore, file: CheckedFile) -> bool:
 def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
     """Raise ImportRefused if object lock protects any version in these buckets."""
     clock = store_clock.loaded(metadata.note(store_clock.NOTE))
-    # So a wrong clock cannot end a lock.
+    # Use the earlier of the two clocks, so that one wrong clock cannot end a lock early.
     date_ms = runtime.now_ms() if clock is None else min(runtime.now_ms(), clock.date_ms)
     for bucket in buckets:
         for version in iterate.versions_of(metadata, bucket):
@@ -45,10 +48,10 @@ def require_unlocked(metadata: MetadataStore, buckets: Collection[str]) -> None:
 def require_blobs(
     metadata: MetadataStore, file: CheckedFile, buckets: Collection[str], has_blob: Callable[[BlobRef], bool]
 ) -> None:
-    """Raise ImportRefused if blobs that the file needs for these buckets are gone.
+    """Check that the storage still has every blob that the export file refers to in `buckets`.
 
-    This can happen if the file is older than the last sweep. Only blobs unknown to the metadata are looked up in the
-    storage.
+    The sweep may have deleted blobs since the export. A blob that the current metadata refers to is assumed to exist,
+    so `has_blob` is called only for the others. Raises: ImportRefused if a blob is gone.
     """
     needed = _blobs(file, buckets)
     while batch := dict(islice(needed, GARBAGE_SLICE_MAX)):
@@ -61,7 +64,7 @@ def require_blobs(
 
 
 def _blobs(file: CheckedFile, buckets: Collection[str]) -> Iterator[tuple[BlobRef, str]]:
-    """Yield the blobs that the file's objects and uploads in these buckets need, each with its bucket and key."""
+    """Yield (blob, "bucket/key") for each blob that the file refers to in `buckets`, including upload parts."""
     for _, line in file.numbered() if buckets else ():
         record = parse(line)
         if isinstance(record, VersionLine | UploadLine) and bucket_of(record) in buckets:

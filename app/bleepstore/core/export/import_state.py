@@ -1,7 +1,8 @@
 """The system property that records the progress of an import.
 
-While an import is unfinished, the blobs of its remaining lines look like orphans, and the exported store still needs
-them. Servers therefore refuse to start, and the sweep deletes nothing.
+While an import is unfinished, the metadata lacks the rows that have not been imported yet. Their blobs look like
+orphans, although the store that was exported still needs them. Servers therefore refuse to start, and the sweep deletes
+nothing.
 """
 
 from __future__ import annotations
@@ -22,8 +23,10 @@ UNFINISHED: Final = (
 class ImportProgress(NamedTuple):
     """The progress of an import. The field names are the stored format.
 
-    `digest` is the digest of the first `line` lines, which are done. It is empty if no import is in progress. `bucket`
-    is the bucket being filled. `kept` names the buckets that the store already had.
+    * `line` is the number of lines that have been imported.
+    * `digest` is the digest of those lines, or empty if no import is in progress.
+    * `bucket` is the bucket being filled.
+    * `kept` names the file's buckets that were skipped because the store already had them.
     """
 
     digest: str

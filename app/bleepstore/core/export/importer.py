@@ -1,8 +1,11 @@
 """Imports a metadata export (see exporter.py) into any engine.
 
-Nothing is changed until the whole file (file_reader.py) and everything to be replaced (import_checks.py) have been
-checked. Every line is safe to apply twice. A system property records the number and digest of the completed lines
-(import_state.py). An interrupted import therefore resumes when it is run again, even if later lines have changed.
+Before it changes anything, the import validates the whole file (file_reader.py) and checks that any existing buckets
+can be replaced safely (import_checks.py).
+
+An interrupted import resumes when it is run again. Every line is safe to apply twice, and a system property records the
+number and digest of the completed lines (import_state.py). Only those lines must be unchanged, so the rest of the file
+may differ in the second run.
 
 By default, existing data is kept: a bucket is skipped if the store has one with the same name, and all identities are
 skipped if the store has any. With `replaces`, the file's buckets and identities replace the existing ones.
@@ -76,9 +79,9 @@ PLACEHOLDER: Final = "import"  # the id of a version that exists only to complet
 class Report:
     """The result of an import.
 
-    * `kept` names the buckets that the store already had.
+    * `kept` names the buckets that were skipped because the store already had them.
     * `left_out` counts access keys that were skipped because the file lacks their secrets.
-    * `aborted` counts uploads that were replaced and cannot be continued.
+    * `aborted` counts unfinished uploads that cannot be continued, because replacing their bucket aborted them.
     * `identities_skipped` counts the users, keys and policies that were skipped because the store has its own
       identities.
     """
@@ -96,8 +99,9 @@ class Report:
 class Importer:
     """Loads an export file into `metadata`, which must be open and not in use by any server.
 
-    `tell` is a progress callback that receives the fraction of lines done. `has_blob` returns whether the storage has a
-    blob. It is called only if buckets are replaced, or if the file was exported from this same store.
+    `tell` is a progress callback that receives the fraction of lines done. `has_blob` is a callback that returns
+    whether the storage has a given blob. It is needed only if buckets are replaced, or if the file was exported from
+    this same store.
     """
 
     def __init__(
@@ -159,7 +163,10 @@ class Importer:
         self._save()
 
     def _begin(self) -> None:
-        """Start a new import, or load an interrupted one's progress. Raises: ImportRefused, before any change."""
+        """Start a new import, or load the saved progress of an interrupted import.
+
+        Raises: ImportRefused if the import cannot proceed. Nothing has been changed at that point.
+        """
         self._saved = self._metadata.note(NOTE)
         state = _parse_state(self._saved)
         if state.digest:
@@ -250,7 +257,11 @@ class Importer:
     # -- the store and its identities ----------------------------------------------------------------------------
 
     def _note(self, name: str, text: str) -> None:
-        """Import a system property. The store keeps its own id and sealing key if existing data depends on them."""
+        """Import a system property.
+
+        The store's id is imported only into a new, empty store. The key that encrypts the identities' secrets is
+        imported only if the file's identities are imported too.
+        """
         if name == key_checks.NOTE:
             key_checks.import_check_values(self._metadata, text)
         elif (name == STORE_NOTE and self._state.is_new) or (name == IDENTITY_KEY and not self._state.keeps_identities):
@@ -288,14 +299,22 @@ class Importer:
                 self._flush_identities()
 
     def _limits(self, user: str, max_bytes: int | None, max_objects: int | None) -> None:
-        """Set a user's quota from the file, replacing any that was lifted. Quota lines come after all versions."""
+        """Set a user's quota to the one in the file.
+
+        Quota lines come after all versions, so the quota cannot reject any of them. If the import temporarily lifted
+        this user's old quota, the old quota is not restored at the end.
+        """
         self._metadata.limit_user(user, Limits(max_bytes, max_objects))
         self._state = self._state._replace(quotas=tuple(each for each in self._state.quotas if each[0] != user))
 
     # -- buckets -------------------------------------------------------------------------------------------------
 
     def _bucket(self, new: NewBucket) -> None:
-        """Create a bucket. A versioned bucket starts with versioning enabled, so that its versions keep their ids."""
+        """Create a bucket from the file, unless an existing bucket with its name is kept.
+
+        A bucket whose versioning is suspended is created with versioning enabled, so that the imported versions keep
+        their ids. Its settings line suspends versioning afterwards.
+        """
         self._flush_identities()
         if self._has_bucket(new.name):
             if new.name == self._state.bucket:
@@ -379,10 +398,11 @@ class Importer:
             self._metadata.put_annotation(row, annotation, payload, new_op_id())
 
     def _publish_parts(self, new: NewVersion, manifest: Manifest, parts: Sequence[Part]) -> None:
-        """Publish a multipart version. Its parts can be shared with copies and with other versions of the object.
+        """Publish a multipart version, first creating and completing its upload if the store does not have it yet.
 
-        The first version published completes the upload, which turns any parts outside its manifest into garbage. If
-        other versions need those parts, a placeholder version that lists all parts completes the upload instead.
+        Several versions, such as copies and appended versions, can share one upload. Normally the first of them
+        completes the upload, which turns the parts that it does not use into garbage. If later versions need those
+        parts, the upload is completed by a temporary placeholder version that uses all of them.
         """
         shared = self._file.shared.get(manifest.upload_id)
         if self._state.salt:
@@ -390,8 +410,8 @@ class Importer:
             manifest = replace(manifest, upload_id=upload_id)
             new = new._replace(content=Content(manifest=manifest))
         upload_id = manifest.upload_id
-        # Check for an upload that an earlier run left open, because some engines would publish it without completing
-        # it.
+        # An earlier run may have left the upload open. Check for that first, because some engines would publish the
+        # version without completing the upload.
         if self._open_upload(new.bucket, new.key, upload_id) is not None or not self._try_publish(new):
             if shared is None:
                 self._complete(new, upload_id, parts)
@@ -427,7 +447,7 @@ class Importer:
     def _upload(self, upload: Upload, parts: Sequence[Part]) -> None:
         try:
             self._fill(upload, parts)
-        except (NoSuchUpload, BlobCondemned):  # the upload was replaced, and the engine has it on record as aborted
+        except (NoSuchUpload, BlobCondemned):  # replacing the bucket aborted this upload
             self.report.aborted += 1
         else:
             self.report.uploads += 1
