@@ -31,7 +31,8 @@ def put(
         new, stored = runtime.offload(_new_annotation, version, name, payload, algorithm, data_key, now_ms)
     else:
         new, stored = _new_annotation(version, name, payload, algorithm, data_key, now_ms)
-    # If the version was deleted concurrently, report success, as if the annotation had been added just before.
+    # If the version was deleted concurrently, report success. The outcome is the same as if the annotation had been
+    # added just before the deletion.
     with suppress(NoSuchVersion):
         store.metadata.put_annotation(version, new, stored, new_op_id())
     return new
@@ -70,10 +71,13 @@ def has_any(store: Store, version: Version) -> bool:
 
 
 def source_for_copy(store: Store, source: Version, old_key: bytes | None, new_key: bytes | None) -> Version:
-    """Return the version to pass to `MetadataStore.publish_annotated` as the source of a copy's annotations.
+    """Prepare the annotations of `source` for a copy, and return the version to read them from.
 
-    `old_key` and `new_key` are the data keys of the source and the copy. If only one of the two is encrypted, the
-    annotations are encrypted or decrypted, and staged, before the copy is published.
+    Pass the result to `MetadataStore.publish_annotated`. `old_key` and `new_key` are the data keys of the source and
+    the copy, or None for an unencrypted object.
+
+    If both objects are encrypted, or neither is, the result is `source` itself. Otherwise the annotations are encrypted
+    or decrypted to match the copy, and staged in the metadata until the copy is published.
     """
     if (old_key is None) == (new_key is None):
         return source
@@ -102,7 +106,10 @@ def _sealed(annotation: Annotation, payload: bytes, data_key: bytes | None) -> t
 def _new_annotation(
     version: Version, name: str, payload: bytes, algorithm: str | None, data_key: bytes | None, now_ms: int
 ) -> tuple[Annotation, bytes]:
-    """Build a new annotation and return it with its stored payload. Raises: UnsupportedMediaType if it is not UTF-8."""
+    """Build a new annotation, and return it together with its payload in stored form.
+
+    Raises: UnsupportedMediaType if the payload is not UTF-8.
+    """
     try:
         payload.decode()
     except UnicodeDecodeError:
@@ -110,8 +117,8 @@ def _new_annotation(
     algorithm = algorithm or DEFAULT_ALGORITHM
     digests = Digests((algorithm,))
     digests.update(payload)
-    # As for objects, SSE-KMS and SSE-C get a random ETag. AWS reveals the MD5 only to callers who could also decrypt
-    # the payload.
+    # An annotation encrypted with SSE-KMS or SSE-C gets a random ETag, as an object does. AWS reveals the MD5 only to
+    # callers who could also decrypt the payload.
     etag = digests.md5_hex() if is_md5(version.encryption) else secrets.token_hex(16)
     checksum = Checksum(algorithm, digests.checksum(algorithm))
     return _sealed(Annotation(name, now_ms, len(payload), etag, checksum), payload, data_key)

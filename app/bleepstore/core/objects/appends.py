@@ -1,8 +1,8 @@
 """Appends to objects. The new bytes become an additional part, and the existing bytes are not moved.
 
 The first append creates an internal multipart upload whose parts are the object's existing blobs. Later appends add
-parts to that upload, so each append is one commit of a few rows. Versions and copies share the upload, and each one's
-manifest lists the parts that belong to it.
+parts to that upload, so each append is one commit of a few rows. All versions and copies of the object share the
+upload. Each has its own manifest, which lists the parts that belong to it.
 """
 
 from __future__ import annotations
@@ -50,12 +50,15 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.base import OutcomeUnknown
 
 ATTEMPTS_MAX = 5  # attempts to publish a part while its upload is changing concurrently
-CONCURRENT_PARTS_MAX = 32  # part rows written concurrently when a multipart object gets its own upload
+CONCURRENT_PARTS_MAX = 32  # part rows written at once when an object's parts are added to a new internal upload
 PARTS_PAGE = 1_000
 
 
 class Base(NamedTuple):
-    """The upload that an append extends, and the object's existing parts. `is_new` means no version uses it yet."""
+    """The internal upload that an append adds a part to, and the parts that the object already has.
+
+    `is_new` is true if the upload was created for this append, so that no version refers to it yet.
+    """
 
     upload_id: str
     runs: tuple[PartRun, ...]
@@ -71,11 +74,14 @@ def append_object(
     data_key: bytes | None,
     writer: str | None = None,
 ) -> Stored:
-    """Receive a body and publish the object with the body appended. `version` must include any inline bytes.
+    """Receive a request body, append it to the object `version`, and publish the result.
 
-    An encrypted object needs its `data_key`. After the append, the whole object counts towards the quota of `writer`.
-    The result has a full-object checksum if the old checksum can be combined with that of the new bytes, and otherwise
-    none.
+    If the object is stored inline, `version` must include its bytes. An encrypted object needs its `data_key`. After
+    the append, the whole object counts towards the quota of the user `writer`.
+
+    The result has a full-object checksum if the object's old checksum can be combined with the checksum of the new
+    bytes. Otherwise the result has no checksum.
+
     Raises: InvalidWriteOffset (the object changed concurrently), TooManyParts, InvalidRequest (empty body), and any
     error of `ingest.receive_body` or `Appending.append`.
     """
@@ -171,7 +177,10 @@ def _next(
 
 
 def _free_number(store: Store, base: Base) -> int:
-    """Return the number after the upload's highest part, which may belong to another version. Raises: TooManyParts."""
+    """Return the next unused part number of the upload. Raises: TooManyParts.
+
+    Other versions share the upload and may have added parts, so the number need not follow this version's last part.
+    """
     number = base.runs[-1].first_number + base.runs[-1].count if base.runs else 1
     while number <= PART_NUMBER_MAX and (
         page := store.metadata.parts(base.upload_id, number, PART_NUMBER_MAX, PARTS_PAGE)
@@ -220,15 +229,18 @@ def _base_of(store: Store, version: Version, data_key: bytes | None) -> Base:
         except NoSuchUpload:
             pass  # the object was copied or renamed, so the upload belongs to another key
         else:
-            # Never extend an upload that a client completed. It keeps the Complete response, and its parts must not
-            # change.
+            # Extend only an internal upload. An upload that a client completed stores its CompleteMultipartUpload
+            # response in `completed`, and its parts must not change.
             if upload.state is UploadState.COMPLETED and upload.completed is None:
                 return Base(manifest.upload_id, manifest.runs, is_new=False)
     return _own_upload(store, version, data_key)
 
 
 def _own_upload(store: Store, version: Version, data_key: bytes | None) -> Base:
-    """Create an upload whose parts are the object's existing blobs. If this process dies, the upload expires."""
+    """Create an internal multipart upload whose parts are the object's existing blobs.
+
+    If this process dies before the append is published, the upload expires like any other abandoned upload.
+    """
     created_ms = store.now_ms()
     upload = Upload(
         upload_id=new_upload_id(created_ms),

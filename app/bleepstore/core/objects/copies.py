@@ -33,15 +33,21 @@ def copy_object(
     algorithm: str | None,
     source_key: bytes | None = None,
 ) -> Stored:
-    """Publish a copy of `source`, normally with the same ETag, parts and checksum.
+    """Publish a copy of `source`. The copy normally shares the source's bytes and has its ETag, parts and checksum.
 
-    An encrypted source needs its data key, `source_key`. An encrypted copy uses the same data key, so `new.data_key`
-    must wrap that key. An inline `source` must include its bytes. If `algorithm` differs from that of the source's
-    checksum, the bytes are read once to compute the new checksum.
+    If the source is stored inline, `source` must include its bytes. If the source is encrypted, `source_key` must be
+    its data key. An encrypted copy of an encrypted source reuses that data key, so `new.data_key` must wrap
+    `source_key`. If `algorithm` differs from the source's checksum algorithm, the bytes are read once to compute the
+    new checksum.
 
-    The bytes are streamed instead of shared if the copy goes to another backend, if only one side is encrypted, if the
-    ETag must become an MD5, or if the source has the maximum number of parts. A streamed copy has no parts, and gets
-    the ETag that PutObject would give it.
+    The bytes are streamed instead of shared in these cases:
+
+    * The copy goes to another backend.
+    * The source is encrypted and the copy is not, or the reverse.
+    * The copy needs an MD5 as its ETag, and the source's ETag is not an MD5.
+    * The source has the maximum number of parts.
+
+    A streamed copy has no parts, and gets the ETag that PutObject would give it.
 
     Raises: InvalidRequest (over 5 GiB), InternalError (the source's bytes do not match its metadata), and any error of
     `MetadataStore.publish`.
@@ -57,8 +63,8 @@ def copy_object(
     encryption = None if new.data_key is None else new.data_key.encryption
     manifest = source.content.manifest
     if manifest is not None and manifest.parts_count >= PART_NUMBER_MAX:
-        # Only appends can give such a small object so many parts. Merge them into one blob, so that the copy can be
-        # appended to again.
+        # An object that is small enough to copy can reach the maximum number of parts only through appends. Merge the
+        # parts into one blob, so that the copy can be appended to again.
         storage = store.storage_for(new.bucket, new.attributes.storage_class)
         return _stream(store, storage, new, source, condition, algorithm, source_key)
     if (encryption is None) != (source.encryption is None) or _must_be_md5(encryption, source):
@@ -79,12 +85,15 @@ def copy_object(
 
 
 def _must_be_md5(encryption: Encryption | None, source: Version) -> bool:
-    """Return whether the copy needs an MD5 as its ETag while the source's ETag is not one."""
+    """Return whether the copy's ETag must be an MD5, but the source has a random ETag because of its encryption."""
     return source.content.manifest is None and is_md5(encryption) and not is_md5(source.encryption)
 
 
 def _is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
-    """Return whether the content is inline or entirely on this backend. During a move, parts may be on several."""
+    """Return whether the content is stored inline or all of its blobs are on the backend `storage`.
+
+    Every part is checked, because an object's parts can be on different backends while its bucket is being moved.
+    """
     holder = store.storage.holder
     if content.manifest is None:
         return content.blob is None or holder(content.blob) is storage
@@ -147,9 +156,9 @@ def _compute(store: Store, version: Version, algorithm: str, data_key: bytes | N
 
 
 class SourcePayload:
-    """Presents a range of a stored version as the `Payload` of a new part or object. The caller must close it.
+    """Adapts a byte range of a stored version to the `Payload` interface, so that it can be written like an upload.
 
-    An encrypted version needs its `data_key`.
+    An encrypted version needs its `data_key`. The caller must call `close`.
     """
 
     def __init__(self, store: Store, version: Version, start: int, length: int, data_key: bytes | None = None) -> None:
@@ -185,9 +194,10 @@ class SourcePayload:
 
 
 def apply_copy_directives(new: NewObject, source: Version, *, attributes: bool, tags: bool) -> NewObject:
-    """Return `new` with the source's attributes, tags or both, for the directives that are set to COPY.
+    """Return `new` with the source's attributes if `attributes` is set, and with the source's tags if `tags` is set.
 
-    The bucket key header describes the copy's own encryption, so it is never taken from the source.
+    The two flags correspond to the COPY value of CopyObject's metadata and tagging directives. The S3 Bucket Key header
+    is never taken from the source, because it describes the copy's own encryption.
     """
     if attributes:
         own = new.attributes

@@ -1,7 +1,7 @@
 """Receives a request body into a blob or into memory, and verifies its declared length and digests (I10).
 
-Small bodies are hashed on the gevent hub. Larger ones are decoded, hashed and written in a thread, and the hub does the
-waiting for the client (I8). If receiving fails, no blob is left behind.
+Small bodies are hashed on the gevent hub. Larger bodies are decoded, hashed and written in a thread, but only the hub
+ever waits for the client to send more (I8). If receiving fails, no blob is left behind.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from bleepstore.core.encryption.cipher import SealedStorage
 
 HELPER_MIN_BYTES = 8 << 20  # for bodies of this size or more, a helper thread computes the MD5
-YIELD_AFTER_BYTES = 8 << 20  # read from one client before the thread may serve another
+YIELD_AFTER_BYTES = 8 << 20  # a thread reads this much from one client, and is then free to serve another
 
 
 class ReceivedBody(NamedTuple):
@@ -47,11 +47,12 @@ def receive_body(
     algorithm: str | None,
     data_key: bytes | None = None,
 ) -> ReceivedBody:
-    """Receive and verify a whole body. If it is too large to be stored inline, write it to `storage`.
+    """Receive and verify a whole body. If the body is too large to be stored inline, write it to `storage`.
 
     With a `data_key`, the bytes are stored encrypted, but all digests are computed over the plaintext. The stored
-    checksum uses `algorithm` if given, then the client's algorithm, then CRC64NVME.
-    Raises: EntityTooLarge, IncompleteBody, BadDigest, XAmzContentSHA256Mismatch, and any error of the payload.
+    checksum uses `algorithm`. If that is None, it uses the algorithm that the client declared, or CRC64NVME by default.
+
+    Raises: EntityTooLarge, IncompleteBody, BadDigest, XAmzContentSHA256Mismatch, and any error raised by `payload`.
     """
     declared = payload.size_bytes
     if declared is not None and declared > max_bytes:
@@ -88,7 +89,11 @@ def _sealed(storage: ObjectStorage, data_key: bytes) -> SealedStorage:
 
 
 def discard_blob(store: Store, blob: BlobRef | None) -> None:
-    """Delete a blob whose commit was rejected. Never do so if the outcome is unknown: a row may refer to it (I9)."""
+    """Delete a new blob after the metadata commit that would have published it was rejected.
+
+    Never call this if the commit's outcome is unknown. The commit may have succeeded, and a row would then refer to the
+    blob (I9).
+    """
     if blob is not None:
         storage = store.storage.holder(blob)
         storage.threads.offload(storage.delete, blob)
@@ -99,7 +104,7 @@ def too_large(size_bytes: int, max_bytes: int) -> EntityTooLarge:
 
 
 def _receive_small(payload: Payload, digests: Digests, chunks: list[bytes], limit_bytes: int) -> bool:
-    """Receive and hash a body into `chunks`, stopping if it exceeds the limit. Return whether the whole body fitted."""
+    """Receive a body, hash it and add it to `chunks`. Return False as soon as it exceeds `limit_bytes`, otherwise True."""
     pace = Yielder()
     while digests.size_bytes <= limit_bytes:
         received = payload.receive(limit_bytes + 1)
@@ -110,7 +115,7 @@ def _receive_small(payload: Payload, digests: Digests, chunks: list[bytes], limi
         chunks.append(chunk)
         if payload.is_whole:
             return digests.size_bytes <= limit_bytes
-        pace.pause()  # the chunked framing may be many times longer than the payload
+        pace.pause()  # let other requests run: the chunked framing may be many times longer than the payload
     return False
 
 
@@ -138,10 +143,15 @@ class _BlobReceiver:
         self._is_aborted = False
 
     def run(self) -> tuple[BlobRef, Checksum | None]:
-        """Return the durable blob and the checksum that the client sent. On any error, discard the blob."""
+        """Receive the whole body, and return the durable blob and the checksum that the client sent.
+
+        On any error, the blob is discarded.
+        """
         try:
             if self._payload.is_held_back:
-                self._offload(self._begin)  # if the storage rejects the write, the client is never asked for the body
+                # The client is waiting for "100 Continue". Create the blob first, so that the body is never requested
+                # if the backend rejects the write.
+                self._offload(self._begin)
             while True:
                 is_last = not self._payload.wait()
                 done = self._offload(self._step, is_last)
@@ -154,7 +164,10 @@ class _BlobReceiver:
             raise
 
     def _step(self, is_last: bool) -> tuple[BlobRef, Checksum | None] | None:
-        """Process the available bytes. Return the result of `run`, or None if more are due. Runs in a thread."""
+        """Process the bytes that have arrived so far. Runs in a thread.
+
+        Return the blob and the client's checksum if the body is complete, or None if more bytes are expected.
+        """
         self._is_busy = True
         try:
             # If the request was aborted before a thread became free, its socket may already belong to another client.

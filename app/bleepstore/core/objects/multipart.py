@@ -46,12 +46,12 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.base import OutcomeUnknown
 
 _IS_MD5 = re.compile(r"[0-9a-f]{32}").fullmatch
-# Policies test the name by which the client referred to its master key, but UploadPart requests cannot repeat that
-# name. The upload therefore stores it as a header, which every engine and older release can read. The header is removed
-# from the completed object.
+# A policy can test the name by which the client referred to its master key, but UploadPart requests do not include that
+# name. The upload therefore stores the name in this header, because every metadata engine and older release can read a
+# header. The header is removed from the completed object.
 _KEY_NAME = "x-bleepstore-master-key-name"
 
-# If the parts change during a Complete, they are validated again. The request fails after this many attempts.
+# If the parts change during CompleteMultipartUpload, they are validated again, up to this many attempts in total.
 COMPLETE_ATTEMPTS_MAX = 5
 
 
@@ -66,7 +66,7 @@ class ListedPart:
 
 @dataclass(frozen=True, slots=True)
 class ExpectedObject:
-    """The size and checksum that a client declares in CompleteMultipartUpload. A mismatch fails the request."""
+    """The size and checksum that a client declares in CompleteMultipartUpload. The assembled object must match them."""
 
     checksum: Checksum | None = None
     checksum_type: str | None = None
@@ -81,9 +81,12 @@ def create_upload(
     checksum_type: str | None,
     key_name: str | None = None,
 ) -> Upload:
-    """Start a multipart upload. `key_name` is the client's name for the master key, such as an alias, or is empty.
+    """Start a multipart upload.
 
-    Raises: NoSuchBucket, InvalidRequest (the algorithm does not support the checksum type).
+    `key_name` is the name by which the client referred to the SSE-KMS master key, for example an alias. It is empty if
+    the client named no key.
+
+    Raises: NoSuchBucket, InvalidRequest (the checksum algorithm does not support the checksum type).
     """
     if checksum_algorithm is not None:
         checksum_type = checksum_type or digests.checksum_type_default(checksum_algorithm)
@@ -121,12 +124,18 @@ def create_upload(
 
 
 def key_name_of(upload: Upload) -> str | None:
-    """Return the `key_name` that was passed to `create_upload`, or None if it equalled the master key's id."""
+    """Return the name by which the client referred to the upload's SSE-KMS master key, such as an alias.
+
+    Return None if no name was stored, for example because the client used the key's id.
+    """
     return dict(upload.attributes.headers).get(_KEY_NAME)
 
 
 def find_upload(store: Store, bucket: str, key: str, upload_id: str) -> Upload:
-    """Return an open upload, or a completed one whose Complete may be repeated. Raises: NoSuchBucket, NoSuchUpload."""
+    """Return a multipart upload. Raises: NoSuchBucket, NoSuchUpload.
+
+    The upload may already be completed, because a client is allowed to repeat CompleteMultipartUpload.
+    """
     return store.metadata.upload(bucket, key, upload_id)
 
 
@@ -192,10 +201,11 @@ def complete_upload(
     condition: Condition | None,
     lock_configuration: Configuration | None = None,
 ) -> Stored:
-    """Publish the listed parts as one object, in a single commit regardless of their number (I5).
+    """Publish the listed parts as one object. This takes a single commit, however many parts there are (I5).
 
-    `lock_configuration` is the bucket's Object Lock configuration. Repeating a Complete with the same part list returns
-    the same result, and its conditions are ignored.
+    `lock_configuration` is the bucket's Object Lock configuration. If the upload was already completed with the same
+    part list, the original result is returned and `condition` is ignored.
+
     Raises: NoSuchUpload, InvalidPartOrder, InvalidPart, EntityTooSmall, EntityTooLarge, BadDigest, InvalidRequest, and
     any error of `MetadataStore.publish`.
     """
@@ -211,7 +221,7 @@ def complete_upload(
         try:
             published = store.metadata.publish(new, condition, new_op_id())
         except (ConditionalRequestConflict, NoSuchUpload):
-            # Since the rows were read, parts were added or another Complete succeeded. Read them again.
+            # After the part rows were read, another request added parts or completed the upload. Read them again.
             continue
         return Stored(published, new.etag, new.size_bytes, new.checksum)
     raise ConditionalRequestConflict
@@ -248,7 +258,7 @@ def _repeated_result(upload: Upload, listed: Sequence[ListedPart]) -> Stored:
 
 
 def _listed_rows(store: Store, upload: Upload, listed: Sequence[ListedPart]) -> list[Part]:
-    """Return the rows of the listed parts, after checking each one's ETag, checksum and size.
+    """Return the stored rows of the parts that the client listed, after checking each part's ETag, checksum and size.
 
     Raises: InvalidPart, EntityTooSmall, InvalidRequest.
     """

@@ -20,10 +20,12 @@ PARTS_PAGE = 100  # part rows read ahead while a large object is sent
 
 
 def open_content(store: Store, version: Version, start: int, length: int, data_key: bytes | None = None) -> Body:
-    """Return the range [start, start + length) of a version. An iterator yields chunks of at most CHUNK_MAX_BYTES.
+    """Open the byte range [start, start + length) of a version, and return it as a response body.
 
-    An encrypted version needs its `data_key`. The first blob is opened before this returns, so a missing blob raises an
-    error before any header is sent. Raises: BlobMissing.
+    If the body is an iterator, its chunks are at most CHUNK_MAX_BYTES long. An encrypted version needs its `data_key`.
+    The first blob is opened before this function returns, so a missing blob raises an error before any header is sent.
+
+    Raises: BlobMissing.
     """
     content = version.content
     if content.is_inline:
@@ -44,7 +46,10 @@ def open_content(store: Store, version: Version, start: int, length: int, data_k
 
 
 def chunks(body: Body) -> Chunks:
-    """Return any body as an iterator. Chunks are at most CHUNK_MAX_BYTES long, unless the body is `bytes`."""
+    """Return an iterator over the chunks of a body.
+
+    A `bytes` body is a single chunk of any length. Other bodies yield chunks of at most CHUNK_MAX_BYTES.
+    """
     return body if isinstance(body, Chunks) else Chunks(OpenBody(body), iter(()))
 
 
@@ -158,9 +163,10 @@ def _open_blob(store: Store, blob: StoredBlob, start: int, length: int, data_key
 def _part_bodies(
     store: Store, manifest: Manifest, start: int, length: int, data_key: bytes | None
 ) -> Iterator[OpenBody]:
-    """Yield one body for each part that overlaps the range. Each part is opened only when it is needed.
+    """Yield one body for each part that overlaps the byte range. Each part is opened only when it is needed.
 
-    Rows may still exist for parts that Complete did not list, so only the part numbers in the manifest are read.
+    Only the part numbers in the manifest are read. The upload may also have rows for parts that the client uploaded but
+    did not list in CompleteMultipartUpload.
     """
     for stretch in multipart.locate(manifest.runs, start, length):
         skip_bytes, left_bytes = stretch.skip_bytes, stretch.length_bytes
@@ -197,7 +203,10 @@ def _rows(store: Store, upload_id: str, first: int, last: int) -> Iterator[Part]
 
 
 def part_rows(store: Store, manifest: Manifest, numbers: Sequence[int]) -> list[Part]:
-    """Return the rows of a manifest's parts with these numbers, which must be ascending. Missing rows are left out."""
+    """Return the metadata rows of the parts with these `numbers`, from the upload that `manifest` refers to.
+
+    The numbers must be ascending. A number that has no row is skipped.
+    """
     if not numbers:
         return []
     wanted = set(numbers)

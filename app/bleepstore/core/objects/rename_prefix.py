@@ -1,7 +1,8 @@
 """Renames all objects under a prefix, many per commit, while the bucket stays in use.
 
-No progress is recorded. Objects that an interrupted run has renamed are no longer under the prefix, so the next run
-continues with the rest. Each object is always at exactly one of its two keys.
+An interrupted run can simply be started again, and needs no checkpoint: the objects that it renamed have left the
+prefix, so the next run finds only the remaining ones. At any time, each object exists at either its old key or its new
+key, never at both.
 """
 
 from __future__ import annotations
@@ -53,7 +54,10 @@ class PrefixRenamer:
     def __init__(
         self, store: Store, bucket: str, source: str, target: str, owner_id: str, *, overwrites: bool = False
     ) -> None:
-        """`owner_id` owns the delete markers that are created in a versioned bucket."""
+        """Prepare the rename.
+
+        In a versioned bucket, `owner_id` becomes the owner of the delete markers at the old keys.
+        """
         self.report = RenameReport()
         self._store = store
         self._bucket = store.metadata.bucket(bucket)
@@ -99,9 +103,10 @@ class PrefixRenamer:
         return self._store.metadata.list_current(query).entries
 
     def _batches(self, page: Sequence[Version]) -> Iterator[list[Pair]]:
-        """Split a page into batches of limited size.
+        """Split a page of objects into batches, each of which is renamed in one commit.
 
-        In a versioned bucket, each rename copies the object's inline data.
+        In a versioned bucket, a rename copies the object's inline data. A batch therefore ends once its inline data
+        exceeds BATCH_INLINE_MAX_BYTES.
         """
         is_copying = self._bucket.versioning is not Versioning.UNVERSIONED
         batch: list[Pair] = []
@@ -133,7 +138,10 @@ class PrefixRenamer:
         raise SlowDown("Other clients keep changing the same objects.")
 
     def _reloaded(self, pair: Pair) -> Pair | None:
-        """Reload a pair's source. Return None if it is gone, or if the target exists and may not be overwritten."""
+        """Return the pair with the object that is currently at its old key, after a concurrent change.
+
+        Return None if that object has been deleted, or if the new key is taken and may not be overwritten.
+        """
         version = self._current(pair.version.key)
         if version is None:
             return None

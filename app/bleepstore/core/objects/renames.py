@@ -26,10 +26,13 @@ def rename_object(
     source_condition: Condition | None,
     token: Token | None,
 ) -> Published:
-    """Rename the current object at `source` to `key`. `seen` is the version that the caller found there, or None.
+    """Rename the current object at the key `source` to `key`.
 
-    `owner_id` owns the delete marker, if one is created. If there is no object, the call succeeds only as a retry of an
-    earlier request with the same `token`. Raises: any error of `Renaming.rename`.
+    `seen` is the version that the caller found at `source`, or None. If the rename creates a delete marker, `owner_id`
+    becomes its owner. If `source` has no object, the call succeeds only if it is a retry of an earlier request with the
+    same idempotency `token`.
+
+    Raises: any error of `Renaming.rename`.
     """
     rename = _rename(store, bucket, source, key, owner_id)._replace(
         condition=condition,
@@ -44,8 +47,9 @@ def rename_object(
 def rename_objects(
     store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]], owner_id: str, condition: Condition | None
 ) -> None:
-    """Rename up to `renames_max` objects in one commit. `condition` applies to the object at each destination key.
+    """Rename several objects in one commit. Each pair holds an object and its new key.
 
+    The metadata engine accepts at most `renames_max` pairs. `condition` is checked against the object at each new key.
     Raises: any error of `Renaming.rename`.
     """
     _schedule_restore_rechecks(store, bucket, pairs)
@@ -71,7 +75,10 @@ def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str) 
 
 
 def _schedule_restore_rechecks(store: Store, bucket: Bucket, pairs: Sequence[tuple[Version, str]]) -> None:
-    """Schedule lifecycle rechecks at the new keys of temporarily restored objects. Earlier ones use the old keys."""
+    """Schedule lifecycle rechecks for the temporarily restored objects that are about to be renamed.
+
+    The rechecks that are already scheduled refer to the old keys, so they would miss the objects after the rename.
+    """
     reminders = [
         Reminder(due_ms, key)
         for version, key in pairs

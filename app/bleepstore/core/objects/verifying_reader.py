@@ -1,4 +1,7 @@
-"""Verifies data read from untrusted backends. The last chunk is released only if the blob matches its stored digest."""
+"""Verifies blobs that are read from untrusted backends against their stored digests.
+
+A blob's last chunk is returned only if the digest matches, so a client never receives a damaged blob in full.
+"""
 
 from __future__ import annotations
 
@@ -16,10 +19,12 @@ _MD5 = re.compile(r"[0-9a-f]{32}", re.ASCII)
 
 
 def read_whole(storage: ObjectStorage, ref: BlobRef, length: int, etag: str, checksum: Checksum | None) -> Body:
-    """Return a whole blob, verified if the backend sets `verifies_reads`.
+    """Read a whole blob, and verify it against its stored digest if the backend sets `verifies_reads`.
 
-    A blob that fits in one chunk is verified before this returns. For a longer blob, the last chunk is held back until
-    all bytes are verified, so a damaged body ends early. Both this call and the iteration must run in a thread.
+    A blob that fits in one chunk is verified before this function returns. For a longer blob, the result is an iterator
+    that holds back the last chunk until all bytes are verified, so a damaged body ends early. Both the call and the
+    iteration block, so run them in a thread.
+
     Raises: InternalError if the bytes do not match, and any error of `storage.read`.
     """
     body = storage.read(ref, 0, length)
@@ -36,7 +41,10 @@ def read_whole(storage: ObjectStorage, ref: BlobRef, length: int, etag: str, che
 
 
 class VerifyingReader:
-    """Yields a body's chunks, holding one back. If the digest is wrong, InternalError replaces the last chunk."""
+    """An iterator that yields a body's chunks and verifies their digest before it yields the last chunk.
+
+    If the digest is wrong, it raises InternalError instead of yielding that chunk.
+    """
 
     def __init__(self, body: Iterator[bytes], ref: BlobRef, expected: Checksum) -> None:
         self._body = body

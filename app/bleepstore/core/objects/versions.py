@@ -37,7 +37,10 @@ def list_versions(store: Store, query: VersionQuery, *, whole: bool = False) -> 
 
 
 def owner_of_all(bucket: Bucket) -> str | None:
-    """Return the bucket owner if object ownership makes them the owner of every version, and otherwise None."""
+    """Return the bucket owner's id if the bucket is set to BucketOwnerEnforced, and otherwise None.
+
+    With that setting, the bucket owner owns every version in the bucket.
+    """
     return bucket.owner_id if access.is_enforced(bucket) else None
 
 
@@ -51,7 +54,7 @@ def put_tags(store: Store, version: Version, new: Tags) -> None:
 
 
 def owner_id(bucket: Bucket, version: Version) -> str:
-    """Return a version's owner. With BucketOwnerEnforced this is the bucket owner, regardless of who wrote it."""
+    """Return a version's owner. With BucketOwnerEnforced, this is always the bucket owner and not the uploader."""
     return bucket.owner_id if access.is_enforced(bucket) else version.owner_id
 
 
@@ -76,10 +79,10 @@ def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
 
 
 def _change(store: Store, version: Version, change: VersionChange) -> None:
-    """Update exactly the row that the caller was authorised for.
+    """Apply `change` to exactly the version that the caller was authorised for.
 
-    If the row has since been replaced or deleted, the call succeeds as if the update had happened just before. The
-    replacement may have a different owner, so it is not changed.
+    If another request has replaced or deleted that version, the call succeeds and changes nothing, as if the update had
+    come first. A replacement is never updated, because it may have a different owner.
     """
     change = replace(change, sequence=version.sequence)
     with suppress(NoSuchVersion):

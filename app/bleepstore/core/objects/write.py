@@ -1,4 +1,4 @@
-"""PutObject and DeleteObject, and the publishing code that copies and uploads share with them."""
+"""PutObject and DeleteObject, and the code that publishes a new version, which other write operations also use."""
 
 from __future__ import annotations
 
@@ -101,9 +101,10 @@ def publish(
     *,
     is_fresh: bool = True,
 ) -> Published:
-    """Publish content as a new version. `encryption` describes how the content is encrypted.
+    """Publish `content` as a new version of an object. `encryption` describes how the content is encrypted.
 
-    `is_fresh` means that the blob was written for this version, so it is deleted at once if the commit is rejected.
+    Set `is_fresh` if the blob was written for this version and nothing else refers to it. If the commit is rejected,
+    such a blob is deleted immediately.
     """
     now_ms = store.now_ms()
     version = NewVersion(
