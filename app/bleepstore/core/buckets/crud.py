@@ -67,9 +67,12 @@ class BucketSpec:
 
 
 def create_bucket(store: Store, spec: BucketSpec) -> None:
-    """Create a bucket. If the caller already owns it, the bucket is left unchanged.
+    """Create a bucket. An existing bucket is never changed.
 
-    Recreating one's own bucket succeeds in us-east-1 if no ACL is involved. In other regions it is an error.
+    If the caller already owns a bucket with this name, the result depends on the bucket's region. In us-east-1 the call
+    succeeds, provided that neither the request nor the existing bucket has an ACL other than private. In other regions
+    the call fails.
+
     Raises: InvalidBucketName, InvalidLocationConstraint, IllegalLocationConstraintException, InvalidArgument,
     InvalidBucketAclWithObjectOwnership, InvalidTag, BadRequest, BucketAlreadyExists, BucketAlreadyOwnedByYou.
     """

@@ -27,12 +27,15 @@ class DefaultBucket(Protocol):
 
 
 def ensure(store: Store, specs: Iterable[DefaultBucket], owner_id: str) -> None:
-    """Create any missing buckets. This is safe to repeat, to interrupt and to run in several processes at once.
+    """Create the configured default buckets that do not exist yet.
 
-    Existing buckets are kept, regardless of their owner. Versioning is enabled on them only if it was never set,
-    because suspending it was a deliberate choice. The policy and Object Lock are set only on creation, so a deleted
-    policy stays deleted.
-    Raises: any error of `create_bucket`, except those for an existing bucket.
+    This is safe to repeat, to interrupt and to run in several processes at once.
+
+    An existing bucket is kept, whatever its owner. If its spec asks for versioning, versioning is enabled only if it
+    has never been set, so that a deliberate suspension is not undone. The bucket policy and Object Lock are set only
+    when a bucket is created, so a deleted policy stays deleted.
+
+    Raises: any error of `create_bucket`, except the errors that report that the bucket already exists.
     """
     for spec in specs:
         name = spec.name

@@ -91,8 +91,8 @@ def put_legal_hold(store: Store, version: Version, *, is_on: bool) -> None:
 def locked_error(now_ms: int, date_ms: int) -> ObjectLocked:
     """Return the ObjectLocked error for a client.
 
-    If the store's date lags behind the server's clock, the message says so, because the retention may appear to have
-    expired already.
+    Retention is checked against the store's date (`date_ms`), which can lag behind the server's clock (`now_ms`). A
+    retention can then look expired to the client and still be enforced, so the message reports the lag.
     """
     lag_s = (now_ms - date_ms) // 1_000
     if not date_ms or lag_s < LAG_REPORTED_MIN_S:
@@ -104,7 +104,10 @@ def locked_error(now_ms: int, date_ms: int) -> ObjectLocked:
 
 
 def _change(store: Store, version: Version, changed: Callable[[Lock | None], Lock]) -> None:
-    """Apply `changed` to a version's lock. After a concurrent change, read the lock again and retry."""
+    """Replace a version's retention and legal hold with the result of calling `changed` on the current values.
+
+    If another request changes them concurrently, read them again and retry.
+    """
     seen = version.lock
     for _ in range(CHANGE_ATTEMPTS_MAX):
         change = VersionChange(sequence=version.sequence, lock=LockChange(seen, changed(seen)))

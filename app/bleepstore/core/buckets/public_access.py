@@ -39,9 +39,10 @@ def refuse_public_acl(bucket: Bucket, acl: Acl) -> None:
 
 
 def refuse_public_object(bucket: Bucket, version: Version) -> None:
-    """Raise AccessDenied if a write would keep the public ACL of `version` in a bucket that blocks public ACLs.
+    """Raise AccessDenied if `version` has a public ACL and the bucket blocks public ACLs.
 
-    The write is allowed if the bucket has ACLs disabled, because the client then has no way to remove the ACL.
+    Call this for writes that keep an object's existing ACL, such as appends and renames. If the bucket has ACLs
+    disabled, the write is allowed, because the client then has no way to remove the ACL.
     """
     if version.acl is not None and not access.is_enforced(bucket):
         refuse_public_acl(bucket, version.acl)

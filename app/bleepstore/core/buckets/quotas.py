@@ -36,10 +36,11 @@ def set_user_quota(store: Store, user: str, max_bytes: int | None, max_objects: 
 
 
 def require_room(store: Store, bucket: str, key: str, user_id: str | None, size_bytes: int) -> None:
-    """Reject an object that cannot fit within a quota, before its body is received.
+    """Raise QuotaExceeded if an object of this size would exceed the bucket's or the user's quota.
 
-    This check only fails fast. The commit enforces the quotas (I7). `user_id` is the user whose quota the object counts
-    towards, or None for root, who has no quota. Raises: QuotaExceeded, NoSuchBucket.
+    This is an early check that avoids receiving a body in vain. The quotas are actually enforced by the metadata commit
+    (I7). `user_id` is the user whose quota the object counts towards, or None for root, who has no quota. Also raises
+    NoSuchBucket.
     """
     metadata = store.metadata
     found = metadata.bucket(bucket)

@@ -1,7 +1,7 @@
 """Single-value bucket settings: Requester Pays, transfer acceleration, tag-based access control and MFA Delete.
 
-Each setting is stored as a one-word configuration document. A default value is stored as no document, so that requests
-to the bucket do not need to inspect it. Source: specs/public-access.md.
+Each setting is stored as a bucket configuration document that contains a single word. If a setting has its default
+value, no document is stored, so requests to the bucket have nothing to inspect. Source: specs/public-access.md.
 """
 
 from __future__ import annotations
@@ -31,12 +31,15 @@ def put_payer(store: Store, bucket: Bucket, new: str) -> None:
 
 
 def acceleration(bucket: Bucket) -> str | None:
-    """Return "Enabled" or "Suspended", or None if it was never set."""
+    """Return the transfer acceleration status: "Enabled", "Suspended", or None if it was never set."""
     return bucket.documents.get(ACCELERATION_DOCUMENT)
 
 
 def put_acceleration(store: Store, bucket: Bucket, new: str) -> None:
-    """Set the acceleration status. Raises: NoSuchBucket, InvalidRequest (as at AWS, if the name contains a dot)."""
+    """Set the bucket's transfer acceleration status.
+
+    Raises: NoSuchBucket, InvalidRequest (the bucket name contains a dot, which AWS also rejects).
+    """
     if "." in bucket.name:
         raise InvalidRequest("S3 Transfer Acceleration is not supported for buckets with periods (.) in their names")
     _put(store, bucket, ACCELERATION_DOCUMENT, new)
@@ -52,7 +55,10 @@ def put_abac_status(store: Store, bucket: Bucket, new: str) -> None:
 
 
 def mfa_delete(bucket: Bucket) -> str | None:
-    """Return "Disabled", or None if MFA Delete was never set. MFA Delete cannot be enabled."""
+    """Return the bucket's MFA Delete status, or None if it was never set.
+
+    This server cannot enable MFA Delete, so the only possible status is "Disabled".
+    """
     return bucket.documents.get(MFA_DELETE_DOCUMENT)
 
 
