@@ -49,9 +49,11 @@ class Cipher:
         self._aead.encrypt_into(number.to_bytes(12, "big"), frame, None, into)
 
     def open(self, frames: Iterator[Buffer], number: int, size: int) -> bytes:
-        """Decrypt frames until they yield `size` bytes. `number` is the number of the first frame.
+        """Decrypt consecutive frames and return `size` bytes of plaintext.
 
-        Raises: InternalError if a frame was modified or encrypted with another key, or if the frames end early.
+        `number` is the first frame's index in the blob.
+
+        Raises: InternalError if a frame was modified or encrypted with another key, or if there are too few frames.
         """
         # `BytesIO.getvalue` returns the buffer without copying it, provided that no view of it is still open.
         room = BytesIO(bytes(size))
@@ -94,8 +96,8 @@ def _frames(body: Body, length: int) -> Iterator[Buffer]:
     """
     if isinstance(body, FileSpan):
         frame = memoryview(bytearray(min(_SEALED_FRAME, length)))
-        # A short first read makes the kernel read ahead in the background. A long one would block until all of it was
-        # read.
+        # Start with a short read, which makes the kernel read ahead in the background. A long first read would block
+        # until all of its data had been read.
         os.preadv(body.fd, [frame[:LEAD_BYTES]], body.offset)
         if length > CHUNK_MAX_BYTES and sys.platform == "linux":
             os.posix_fadvise(body.fd, 0, 0, os.POSIX_FADV_SEQUENTIAL)  # enlarge the read-ahead window
@@ -120,7 +122,10 @@ def _frames(body: Body, length: int) -> Iterator[Buffer]:
 
 
 class SealedStorage:
-    """Wraps a backend to encrypt one new blob. `seal` is set when the blob is committed."""
+    """Wraps a storage backend so that one new blob is encrypted as it is written.
+
+    Once the blob is committed, the attribute `seal` holds the blob's salt and the checksum of its ciphertext.
+    """
 
     def __init__(self, inner: ObjectStorage, data_key: bytes) -> None:
         self.threads: runtime.Threads = inner.threads
@@ -216,10 +221,11 @@ class _Writer(BlobWriter):
 def opened(
     storage: ObjectStorage, ref: BlobRef, data_key: bytes, seal: Seal, size_bytes: int, start: int, length: int
 ) -> Body:
-    """Return the plaintext range [start, start + length) of an encrypted blob whose plaintext size is `size_bytes`.
+    """Open an encrypted blob, and return the range [start, start + length) of its plaintext.
 
-    The blob is opened before this returns, and a range that fits in one chunk is also decrypted. Only the frames that
-    overlap the range are read.
+    `size_bytes` is the size of the whole plaintext. Only the frames that overlap the range are read. A range that fits
+    in one chunk is decrypted immediately. A longer range is returned as an iterator that decrypts on demand.
+
     Raises: BlobMissing, InternalError, and any error of `ObjectStorage.read`.
     """
     first, end = start // FRAME_BYTES, -(-(start + length) // FRAME_BYTES)

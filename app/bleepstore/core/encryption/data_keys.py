@@ -48,11 +48,14 @@ class _CachedKey(NamedTuple):
 
 
 class Keys:
-    """Wraps and unwraps data keys with the store's master keys.
+    """Wraps and unwraps data keys with the store's master keys, which come from up to three providers.
 
-    `ring` wraps keys for SSE-S3 and `kms` for SSE-KMS. If only one is configured, it serves both. A stored key is
-    unwrapped by the provider that wrapped it, which may also be `former_kms`. That provider never wraps new keys.
-    If `by_default` is set, objects are encrypted even when neither the request nor the bucket asks for it.
+    * `ring` wraps data keys for SSE-S3, and `kms` wraps them for SSE-KMS. If only one of the two is configured, it
+      serves both kinds.
+    * `former_kms` only unwraps the data keys that it wrapped under an earlier configuration.
+
+    A stored data key is always unwrapped by the provider that wrapped it. If `by_default` is set, objects are encrypted
+    even when neither the request nor the bucket asks for encryption.
     """
 
     def __init__(
@@ -116,7 +119,9 @@ class Keys:
             try:
                 data_key = self._call(provider, partial(provider.unwrap, wrapped, context))
             except (ServiceUnavailable, SlowDown) as error:
-                failure = error  # takes precedence: this provider may have the key, so the client should retry
+                # Report this error in preference to others: the provider may have the master key, so a retry may
+                # succeed.
+                failure = error
             except (KeyUnavailable, InternalError) as error:
                 failure = failure or error
             else:

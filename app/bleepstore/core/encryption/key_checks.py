@@ -1,10 +1,12 @@
-"""Key check values, which detect that a different master key was configured under a name that is already in use.
+"""Detects that a configured master key differs from the key that the store has used under the same name.
 
-They are stored in the system property "master_keys" as {NAME: CHECK}. A check value is a random data key, wrapped like
-an object's data key. It therefore reveals no more about the master key than any encrypted object does.
+For each key name, the system property "master_keys" stores a check value, as {NAME: CHECK}. A check value is a random
+data key, wrapped with the master key like an object's data key. It therefore reveals no more about the master key than
+any encrypted object does.
 
-Stored objects take precedence, because a store may have been written without check values. A key is always accepted if
-it unwraps the data key of an object that was encrypted under its name. Source: specs/encryption.md.
+Objects may have been written before the check values were, so objects are the stronger evidence. If a master key
+unwraps the data key of an object that was encrypted under its name, the key is accepted whatever its check value says.
+Source: specs/encryption.md.
 """
 
 from __future__ import annotations
@@ -44,11 +46,14 @@ class WrongMasterKey(S3Error):
 
 
 def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, records: bool = True) -> None:
-    """Verify the ring's keys against their check values. If `records` is set, store check values for new names.
+    """Check that each master key in `ring` is the key that the store has used under that name.
 
-    A key that does not match its check value or an object is rejected only after a search finds no object that it can
-    decrypt. The search covers all versions, or only SAMPLE_ROWS if `may_read_all` is false.
-    Raises: WrongMasterKey, and any error of the metadata engine.
+    A key is suspect if it fails to unwrap its check value, or the data key of an object encrypted under its name. The
+    stored objects are then searched, and the key is rejected only if it decrypts none of them. The search covers all
+    versions, or only the first SAMPLE_ROWS rows if `may_read_all` is false.
+
+    If `records` is set, check values are stored for accepted keys that have no matching one. Raises: WrongMasterKey,
+    and any error of the metadata engine.
     """
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
@@ -67,7 +72,10 @@ def check(metadata: MetadataStore, ring: KeyRing, *, may_read_all: bool = True, 
 
 
 def import_check_values(metadata: MetadataStore, exported: str) -> None:
-    """Add the check values of another store whose objects are being imported, replacing any with the same names."""
+    """Import the master key check values of another store, whose objects are being imported into this one.
+
+    An imported value replaces an existing value for the same key name.
+    """
     for _ in attempts_at("the check values of the master keys") if metadata.keeps_notes else ():
         text = metadata.note(NOTE)
         if metadata.put_note(NOTE, _dump(_load(text), _load(exported)), text):
@@ -82,9 +90,10 @@ def _check_against_objects(
     *,
     may_read_all: bool,
 ) -> None:
-    """Verify the keys in `names` against stored objects. `contradicted` holds those whose check value did not match.
+    """Test the master keys in `names` against the stored objects that were encrypted under those names.
 
-    Raises: WrongMasterKey if a key fails to match its check value or an object, and decrypts no other object.
+    `contradicted` holds the names of the keys that did not match their check values. A key that fails to decrypt an
+    object is added to it. Raises: WrongMasterKey if a key in `contradicted` decrypts no object at all.
     """
     proven: set[str] = set()
     lacking: set[str] = set()
@@ -121,7 +130,7 @@ def _encryptions(metadata: MetadataStore) -> Iterator[Encryption | None]:
 
 
 def _warn(text: str) -> None:
-    """Write a warning to stderr. Like recovery, this check runs before logging is configured."""
+    """Write a warning to stderr, because the master keys are checked before logging is configured, as recovery is."""
     sys.stderr.write(f"bleepstore: {text}\n")
 
 

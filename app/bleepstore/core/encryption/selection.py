@@ -68,7 +68,10 @@ def choose_encryption(store: Store, bucket: Bucket, requested: EncryptionSpec | 
 
 
 def is_md5(described: Encryption | None) -> bool:
-    """Return whether an object with this encryption has the MD5 of its bytes as its ETag. The rule is AWS's."""
+    """Return whether an object with this encryption has the MD5 of its bytes as its ETag.
+
+    As at AWS, that is true for unencrypted objects and for SSE-S3.
+    """
     return described is None or described.kind == SSE_S3
 
 
