@@ -1,4 +1,4 @@
-"""Many objects in one request: downloading a tar or ZIP archive, and extracting an uploaded tar."""
+"""Transfers many objects in one request, by downloading a tar or ZIP archive or by extracting an uploaded tar."""
 
 from typing import TYPE_CHECKING
 

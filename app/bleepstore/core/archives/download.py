@@ -1,8 +1,8 @@
 """Streams many objects as one tar or ZIP archive, with bounded memory.
 
-Small objects are read several at a time and sent together. A failed archive must never look complete, even if a proxy
-hides the broken connection from the client. So a failed tar ends in the middle of a file, and a failed ZIP has no
-central directory. Source: specs/archives.md.
+Small objects are read several at a time and sent together. If a download fails midway, the archive must not look
+complete, even if a proxy hides the broken connection from the client. A failed tar therefore ends in the middle of a
+file, and a failed ZIP has no central directory. Source: specs/archives.md.
 """
 
 from __future__ import annotations
@@ -111,7 +111,10 @@ class _Archive:
         yield from self._writer.finish()
 
     def incomplete(self, error: S3Error) -> bytes:
-        """Return the start of the INCOMPLETE file, which names the error that ended the archive."""
+        """Return a deliberately truncated archive entry that marks a failed archive as incomplete.
+
+        The entry is a file with the name INCOMPLETE, and its text describes `error`.
+        """
         text = f"{error.code}: {error.message} {error.fields.get('Key', '')}".rstrip() + "\n"
         member = ArchiveMember(INCOMPLETE, _INCOMPLETE_BYTES, self._store.now_ms() // 1_000)
         return self._writer.begin(member, 0) + text.encode(errors="replace")
@@ -132,7 +135,11 @@ class _Archive:
         yield batch
 
     def _read_all(self, batch: list[Found]) -> Iterator[Read]:
-        """Yield each object with the result of `_read`. Objects that are not inline are read concurrently."""
+        """Read a batch of objects. Objects that are not stored inline are read concurrently.
+
+        Each object is yielded with its bytes, with the error that reading it raised, or with None if it is too large to
+        buffer.
+        """
         blob_reads = [partial(self._read, found) for found in batch if not found.version.content.is_inline]
         read = iter(runtime.gather(blob_reads, READS_MAX))
         for found in batch:
@@ -155,7 +162,11 @@ class _Archive:
             return found, error
 
     def _open(self, found: Found) -> tuple[Found, Body]:
-        """Open an object. If it was replaced and its blob swept since the lookup, open the current version (I4)."""
+        """Open an object for reading, and return the version that was opened together with its body.
+
+        If the object was replaced after the lookup, the sweep may have deleted its blob (I4). The current version is
+        then opened instead.
+        """
         try:
             return found, self._content(found)
         except BlobMissing:
@@ -208,7 +219,10 @@ def _is_large(found: Found) -> bool:
 
 
 def _require_size(stored: Version | ArchiveMember, size_bytes: int) -> None:
-    """Raise InternalError if the size differs from the declared size, which would misalign the rest of the archive."""
+    """Raise InternalError if `size_bytes` is not the size of `stored`.
+
+    A file that differs from its declared size would misalign the rest of the archive.
+    """
     if size_bytes != stored.size_bytes:
         raise InternalError("The object's size does not match its metadata.")
 
@@ -250,7 +264,7 @@ class Tar:
 
 
 class Zip:
-    """The `Writer` for ZIP archives. The central directory grows with each file, so a long one spills to disk."""
+    """The `Writer` for ZIP archives. If the ZIP central directory grows large, it is buffered in a temporary file."""
 
     needs_crc = True
 

@@ -1,9 +1,10 @@
 """Extracts an uploaded tar archive, storing each file as an object.
 
-The whole archive is received and verified before it is parsed, and all its names are checked before the first object is
-published. A damaged, truncated or unauthorised archive therefore changes nothing. Until it is extracted, the archive is
-held in a blob that no row refers to. If the process dies, the sweep deletes that blob like any other orphan. Source:
-specs/archives.md.
+The whole archive is received and verified before it is parsed, and all its file names are checked before the first
+object is published. A damaged, truncated or unauthorised archive therefore changes nothing.
+
+Until it is extracted, a large archive is held in a temporary blob that no metadata row refers to. If the process dies,
+the sweep deletes that blob like any other orphan. Source: specs/archives.md.
 """
 
 from __future__ import annotations
@@ -40,7 +41,11 @@ EntryMapper = Callable[[TarEntry], NewObject | None]
 
 
 class Unpacked(NamedTuple):
-    """The result of an extraction. `etag` is the archive's MD5, and `left_out` counts files with ignored errors."""
+    """The result of extracting an archive.
+
+    `etag` is the archive's MD5. `left_out` counts the files that could not be stored and were skipped because the
+    client asked to ignore errors.
+    """
 
     etag: str
     size_bytes: int
@@ -52,11 +57,12 @@ class Archive:
     """An uploaded archive that has been received but not yet extracted. The caller must call `close`."""
 
     def __init__(self, store: Store, like: NewObject, payload: Payload, require_client: Callable[[], None]) -> None:
-        """Receive and verify the archive.
+        """Receive and verify the archive, and store it temporarily.
 
-        It is held on the same backend as the object `like`, and encrypted if that is.
+        The parameter `like` describes an object whose backend and encryption are used for the temporary copy. During a
+        long extraction, `require_client` is called regularly. It raises an S3 error to abort the extraction if the
+        client has disconnected.
 
-        `require_client` is called between the steps of a long extraction, and aborts it by raising an S3 error.
         Raises: any error of `ingest.receive_body`.
         """
         received = ingest.receive_body(
@@ -107,9 +113,10 @@ class Archive:
             self._links.check(self._headers())
 
     def unpack(self, to_object: EntryMapper, condition: Condition | None, *, ignores_errors: bool) -> Unpacked:
-        """Store the files as objects. Files with the same name are stored in archive order.
+        """Store the archive's files as objects. If several files have the same name, they are stored in archive order.
 
-        Unless `ignores_errors` is set, the first error is raised, with the number of objects stored so far.
+        Unless `ignores_errors` is set, extraction stops at the first error. That error is raised with the number of
+        objects stored so far in its ObjectsStored field.
         """
         stored = left_out = 0
         for files in self._groups(_Groups.contents):
@@ -125,7 +132,11 @@ class Archive:
         return Unpacked(self._version.etag, self._version.size_bytes, stored, left_out)
 
     def _jobs(self, files: Files, to_object: EntryMapper, condition: Condition | None) -> Iterator[list[Job]]:
-        """Yield lists of jobs that can run concurrently, because none writes a key that another writes or copies."""
+        """Create a job to store each file, and yield the jobs in batches. The jobs of one batch can run concurrently.
+
+        A new batch starts whenever two jobs would write the same object key, or one job would write a key that another
+        job copies for a hard link.
+        """
         jobs: dict[str, Job] = {}
         copied: set[str] = set()
         for file, payload in runtime.paced(files):
@@ -156,7 +167,10 @@ class Archive:
             yield from (file for file, _ in runtime.paced(files))
 
     def _groups(self, read: Callable[[_Groups], Files | None]) -> Iterator[Files]:
-        """Yield the entries in groups. `read` runs in a thread and returns the next group, or None at the end."""
+        """Yield the archive's entries in groups.
+
+        The callback `read` produces each group. It runs in a thread, and returns None at the end of the archive.
+        """
         version = self._version
         blob = version.content.blob
         threads = runtime.DISK if blob is None else self._store.storage.holder(blob).threads
@@ -186,18 +200,18 @@ class _Groups:
         self._is_ended = False
 
     def require_client(self) -> None:
-        """Abort a long extraction if the client has disconnected.
+        """Abort the extraction if the client has disconnected and more than YIELD_AFTER_BYTES have been processed.
 
-        A short one always finishes, because the client may have half-closed the connection and still await the
-        response.
+        A shorter extraction always finishes, because a client that seems to be gone may only have half-closed the
+        connection and still be waiting for the response.
         """
         if self.reader.work_bytes > YIELD_AFTER_BYTES:
             self._require_client()
 
     def headers(self) -> Files | None:
-        """Return the next entries without their data, or None at the end.
+        """Return the next group of entries without their data, or None at the end of the archive.
 
-        The list is empty while skipping a large file.
+        The group is empty if the whole call was spent skipping over the data of a large file.
         """
         return None if self._is_ended else [(file, _NOTHING) for file in self._next_batch()]
 
@@ -217,7 +231,7 @@ class _Groups:
         return files
 
     def _next_batch(self) -> Iterator[TarEntry]:
-        """Yield the next entries, stopping after BATCH_MAX entries or YIELD_AFTER_BYTES of work."""
+        """Yield the next entries, stopping after BATCH_MAX entries or once YIELD_AFTER_BYTES have been processed."""
         reader = self.reader
         until_bytes = reader.work_bytes + YIELD_AFTER_BYTES
         for _ in range(BATCH_MAX):

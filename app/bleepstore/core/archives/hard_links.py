@@ -1,7 +1,7 @@
 """Extracts the hard links in a tar archive. Each link becomes a copy of the object stored for the link's target.
 
-A link is never resolved by key alone, because the key may hold another user's object that the uploader may not read.
-Only the exact version that this extraction published is copied.
+Only the exact version that this extraction stored for the target is copied. Copying whichever object is at the target's
+key would be unsafe, because that object may belong to another user and be unreadable to the uploader.
 """
 
 from __future__ import annotations
@@ -27,14 +27,17 @@ Write = Callable[[], Stored]
 
 @dataclass(slots=True)
 class _Target:
-    """The object for a file that a hard link points to. `sequence` is None until the object is stored."""
+    """The object that is stored for the target of a hard link. `sequence` is None until the object has been stored."""
 
     key: str
     sequence: int | None = None
 
 
 class HardLinks:
-    """Tracks the hard links of one archive, and is truthy if there are any. Pass every entry to `expect` first."""
+    """Tracks the hard links of one archive. An instance is truthy if the archive has any.
+
+    Pass every entry of the archive to `expect` before calling any other method.
+    """
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -44,7 +47,10 @@ class HardLinks:
         return bool(self._targets)
 
     def expect(self, file: TarEntry) -> None:
-        """Record the entry's target if the entry is a hard link. Raises: InvalidRequest above TARGETS_MAX targets."""
+        """If the entry is a hard link, record the name of the file that it points to.
+
+        Raises: InvalidRequest if the archive's links point to more than TARGETS_MAX files.
+        """
         if file.same_as is not None:
             self._targets[_id(file.same_as)] = None
             if len(self._targets) > TARGETS_MAX:
@@ -64,18 +70,19 @@ class HardLinks:
                 seen.add(_id(file.name))
 
     def key_of(self, link: TarEntry) -> str | None:
-        """Return the key that a link is copied from, or None if the entry is not a link or its target was skipped."""
+        """Return the object key of a hard link's target, or None if the entry is not a link or the target was skipped."""
         target = self._target(link)
         return None if target is None else target.key
 
     def copying(self, link: TarEntry, new: NewObject, condition: Condition | None) -> Write:
-        """Return a function that stores a link as a copy. It must run after the link's target has been written."""
+        """Return a function that stores a hard link as a copy of its target. Call it after the target has been stored."""
         return partial(self._copy, link, self._target(link), new, condition)
 
     def recording(self, file: TarEntry, key: str, write: Write) -> Write:
-        """Wrap an entry's `write` so that it records the stored version, if links point to the entry.
+        """Return the function that stores `file`, wrapped if necessary to record which version it stores.
 
-        Call this in archive order.
+        The parameter `write` is wrapped only if hard links point to `file`, because the links must copy that version.
+        Call this method for the entries in archive order.
         """
         if not self._targets or file.is_folder or _id(file.name) not in self._targets:
             return write

@@ -67,8 +67,8 @@ class TarEntry(NamedTuple):
 class TarReader:
     """Reads the entries of a tar archive in order. An entry's data can be read until the next call to `next_file`.
 
-    Every method raises InvalidRequest if the archive is damaged or truncated. The archive is known to be complete only
-    when `skip` has returned True after the last entry.
+    Every method raises InvalidRequest if the archive is damaged or truncated. To be sure that the archive is complete,
+    call `skip` after the last entry until it returns True.
     """
 
     def __init__(self, body: Body, max_bytes: int) -> None:
@@ -98,11 +98,18 @@ class TarReader:
 
     @property
     def work_bytes(self) -> int:
-        """The sum of the compressed and decompressed bytes read so far. Either can be far larger than the other."""
+        """A measure of the work done so far: the compressed bytes read plus the decompressed bytes produced.
+
+        Both are counted because either can be far larger than the other.
+        """
         return self._raw.read_bytes + self.read_bytes
 
     def next_file(self) -> TarEntry | None:
-        """Return the next entry, or None at the end. To pass a large file in bounded steps, call `skip` first."""
+        """Return the next entry, or None at the end of the archive.
+
+        Any unread data of the current file is skipped in one go. To limit the work per call for a large file, call
+        `skip` first.
+        """
         if self._is_ended:
             return None
         self.skip(self._max_bytes)
@@ -165,11 +172,10 @@ class TarReader:
         return count
 
     def skip(self, max_bytes: int) -> bool:
-        """Skip the rest of the current file, doing at most about `max_bytes` of work.
+        """Skip the unread data of the current file, and return whether its end was reached.
 
-        Return whether the end was reached.
-
-        After the last entry, this reads any trailing data, which verifies the checksum of a compressed archive.
+        The call stops early once `work_bytes` has grown by about `max_bytes`. After the last entry, it reads the
+        archive's trailing data instead, which verifies the checksum of a compressed archive.
         """
         until_bytes = self.work_bytes + max_bytes
         if self._is_ended:
@@ -222,9 +228,10 @@ class TarReader:
 
 
 class _Raw(io.RawIOBase):
-    """The archive's bytes before decompression.
+    """The base class for streams of an archive's raw bytes, before decompression.
 
-    A decompressor keeps reading until it has output, so this class enforces COMPRESSED_MAX_BYTES.
+    A decompressor keeps reading until it can produce output, so a crafted archive could keep one call busy for a long
+    time. This class raises an error if one such call consumes more than COMPRESSED_MAX_BYTES.
     """
 
     read_bytes = 0
