@@ -103,7 +103,7 @@ def log_action(store: Store, bucket: Bucket, operation: str, key: str, version_i
 
 
 def source_of(bucket: Bucket, text: str) -> Source:
-    """Return the bucket details that are spooled with its log records. `text` is its logging configuration."""
+    """Return the `Source` that identifies a bucket in the access log spool. `text` is its logging configuration."""
     return Source(bucket.name, bucket.owner_id, bucket.region, text)
 
 

@@ -1,11 +1,12 @@
 """Delivers access log records from the spool to their target buckets.
 
-One process delivers for the whole server: the process that holds the lock file `.lock` in the spool directory. A spool
-file is deleted only after its records are stored as log objects. If the process is killed between these two steps, the
-records are delivered twice.
+Only the process that holds the lock file `.lock` in the spool directory delivers records, and it does so for the whole
+server. It first stores a spool file's records as log objects, and then deletes the file. If it is killed between these
+two steps, the records are delivered twice.
 
-If a target bucket does not accept records, delivery is retried for KEEP_S or until the spool is full. After that the
-records are dropped, counted and reported in the server's log. A delivery is not a request, so it is not itself logged.
+If a target bucket does not accept records, delivery is retried for KEEP_S seconds or until the spool is full. After
+that the records are dropped, counted and reported in the server's log. A delivery is not an S3 request, so it produces
+no access log record of its own.
 """
 
 from __future__ import annotations
@@ -58,7 +59,10 @@ class DeliveryReport:
 
 
 class Group(NamedTuple):
-    """The records for one log object. `configuration` is None if this release cannot parse it."""
+    """The records that go into one log object.
+
+    `configuration` is the source bucket's logging configuration, or None if this release cannot parse it.
+    """
 
     source: Source
     configuration: Configuration | None
@@ -101,7 +105,11 @@ class Deliverer(Background):
         return Moment(int(self._monotonic() * 1_000), self._store.now_ms(), ())
 
     def _take_lease(self, now: Moment) -> bool:
-        """Try to take the lock file instead of a lease. The kernel releases it when this process exits or dies."""
+        """Try to lock the spool's `.lock` file, and return whether this process may deliver logs.
+
+        The file lock replaces the usual lease in the metadata. The kernel releases the lock when this process exits or
+        dies.
+        """
         if self._lock_fd >= 0:
             return True
         if not os.path.isdir(self._spool.directory):
@@ -128,7 +136,10 @@ class Deliverer(Background):
         return len(batch) < len(files)
 
     def _deliver_kept(self, now: Moment) -> bool:
-        """Retry one batch of undelivered records. After a round that delivers nothing, double the retry interval."""
+        """Retry one batch of the records whose delivery failed, and return whether more batches remain.
+
+        If a full pass over these records delivers none of them, the interval until the next pass is doubled.
+        """
         if not self._to_retry:
             self._to_retry = [file for file in self._waiting() if file.is_kept]
             self._delivered_before = self.report.records_delivered
@@ -193,7 +204,7 @@ class Deliverer(Background):
 
 
 def grouped(files: Sequence[SpoolFile]) -> list[Group]:
-    """Read the files and group their records by log object. Each group keeps the order in which it was written."""
+    """Read spool files, and return one group of records for each log object. Records stay in the order of writing."""
     groups: dict[tuple[Source, int], Group] = {}
     configurations: dict[Source, Configuration | None] = {}
     for file in files:

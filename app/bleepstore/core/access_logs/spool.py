@@ -66,11 +66,13 @@ class CountLost(Protocol):
 
 
 class Spool:
-    """Writes this process's spool files under `data_dir`. Nothing is opened or created before the first record.
+    """Writes this process's access log records to spool files under `data_dir`.
 
-    Files are sealed at wall-clock multiples of `interval_s`, so that all workers' files can be delivered together.
-    `is_alone` means that `data_dir` holds only the spool, so it may be created. Otherwise a missing `data_dir`
-    indicates a missing disk.
+    Nothing is opened or created before the first record. The current file is sealed (closed for delivery) whenever the
+    wall clock reaches a multiple of `interval_s`, so that the files of all workers can be delivered together.
+
+    Set `is_alone` if `data_dir` holds nothing but the spool. A missing `data_dir` is then created. Otherwise it is not
+    created, because its absence indicates a missing disk.
     """
 
     def __init__(
@@ -95,7 +97,7 @@ class Spool:
         self._warned_s: float | None = None
 
     def wait_until_used(self, sleep: Callable[[float], object]) -> None:
-        """Wait until some process has spooled a record, in this or an earlier run of the server."""
+        """Wait until the spool directory exists, which means that some process has logged a record at some time."""
         while not os.path.isdir(self.directory):
             sleep(min(CHECK_INTERVAL_S, self.interval_s))
 
@@ -123,7 +125,7 @@ class Spool:
         file.close()
 
     def lose(self, records: int, reason: Exception | str) -> None:
-        """Count lost records, and log a warning at most once every WARN_EVERY_S."""
+        """Add `records` to the count of lost records, and log a warning at most once every WARN_EVERY_S seconds."""
         self._lost += records
         if self.count_lost is not None and records:
             self.count_lost(records)
@@ -230,7 +232,11 @@ class _File:
 
 
 def _lines(kind: str, records: Iterable[SpooledRecord], sources: dict[Source, int]) -> Iterator[str]:
-    """Yield the lines for these records. A source that is not in `sources` is added to it and gets an S line first."""
+    """Yield the spool file lines for these records.
+
+    `sources` maps each source bucket that the file already declares to its number. Any other source is added to
+    `sources`, and declared in an S line before its first record.
+    """
     for record in records:
         number = sources.get(record.source)
         if number is None:
@@ -250,7 +256,10 @@ class SpoolFile(NamedTuple):
 
 
 def waiting_files(directory: str) -> list[SpoolFile]:
-    """Return the files that are ready for delivery, oldest first. Open files of dead workers are renamed to .left."""
+    """Return the spool files that are ready for delivery, oldest first.
+
+    This includes the .open files of dead workers, which are first renamed to .left.
+    """
     found = []
     try:
         names = os.listdir(directory)
@@ -271,7 +280,10 @@ def waiting_files(directory: str) -> list[SpoolFile]:
 
 
 def _remove_unfinished(path: str) -> None:
-    """Delete an old temporary file whose process was killed before it could rename the file."""
+    """Delete `path` if it is a temporary spool file that is older than UNFINISHED_KEEP_S.
+
+    A process leaves such a file behind if it is killed between creating the file and renaming it.
+    """
     if "." in os.path.basename(path):
         return
     with suppress(FileNotFoundError):
@@ -280,7 +292,10 @@ def _remove_unfinished(path: str) -> None:
 
 
 def _recover(directory: str, path: str) -> str:
-    """Rename the open file of a dead worker to .left and return the new path. Return "" if the worker is alive."""
+    """Recover an .open file whose worker has died, by renaming it to .left, and return the new path.
+
+    Return "" if the worker is still alive.
+    """
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except FileNotFoundError:
