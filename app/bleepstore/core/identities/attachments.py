@@ -138,7 +138,7 @@ def use_policy(txn: IdentityTransaction, name: str) -> None:
 
 
 def use_boundary(txn: IdentityTransaction, name: str) -> None:
-    """Increment the count of identities that use a managed policy as their boundary. Raises: NoSuchEntity."""
+    """Increment the count of identities that use a policy as their permissions boundary. Raises: NoSuchEntity."""
     _need_policy(txn, name)
     txn.count_boundary(name, 1)
 
@@ -149,7 +149,10 @@ def _need_policy(txn: IdentityTransaction, name: str) -> None:
 
 
 def release(txn: IdentityTransaction, holder: PolicyTarget) -> None:
-    """Decrement the reference counts of the policies and the boundary of an identity that is being deleted."""
+    """Release the managed policies and permissions boundary of an identity that is being deleted.
+
+    This decrements the reference count of each of those policies.
+    """
     for policy in holder.policies:
         txn.count(ManagedPolicy, policy, -1)
     if isinstance(holder, User | Role) and holder.boundary:

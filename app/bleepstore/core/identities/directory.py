@@ -65,8 +65,8 @@ _log = logging.getLogger("bleepstore.identities")
 class Identities:
     """The directory of users, groups, roles and policies, with a per-process cache of credentials.
 
-    `root` is the account's root user. `fixed` holds the users from the configuration, by name. `configured` holds the
-    credentials of root and those users, by access key.
+    `root` is the account's root user. `fixed` maps the name of each user in the configuration to the user's credential.
+    `configured` maps access keys to credentials, for those users and for root.
     """
 
     def __init__(
@@ -98,7 +98,10 @@ class Identities:
         return Issuers(configured=self.openid)
 
     def prepare(self) -> None:
-        """Decrypt the identity key ahead of its first use, and log any failure. Runs in the background."""
+        """Decrypt the identity key in advance, so that the first request need not wait for it. Runs in the background.
+
+        A failure is logged, not raised.
+        """
         try:
             self.key.open()
         except S3Error as error:
@@ -107,10 +110,10 @@ class Identities:
     # -- callers -------------------------------------------------------------------------------------------------
 
     def credential(self, access_key: str, now_s: float) -> Credential | None:
-        """Return the credential for an access key, or None if the key is unknown, disabled or expired.
+        """Return the credential for a stored access key, or None if the key is unknown, disabled or expired.
 
-        Unusable keys are cached too. The response time therefore does not distinguish them from valid keys, and a
-        client that keeps sending one causes no metadata reads.
+        Negative results are cached too. The response time therefore does not reveal whether a key is valid, and a
+        client that keeps sending an invalid key causes no further metadata reads.
         """
         found = self._cached(access_key, "")
         if found is None and access_key not in self._refused:
@@ -124,7 +127,7 @@ class Identities:
 
     def _read(self, access_key: str) -> tuple[Credential, float] | None:
         key = self.find(AccessKey, access_key)
-        # A configured user does not inherit the keys of a stored user with the same name.
+        # If a configured user has the same name as a stored user, the stored user's access keys stop working.
         if key is None or not key.is_enabled or key.user in self.fixed:
             return None
         principal, origin = self._user(key.user, access_key, key.limits), self.origin_of(key.user)
@@ -160,7 +163,10 @@ class Identities:
         return self._configured.get(access_key) or self.credential(access_key, now_s)
 
     def origin_of(self, name: str) -> Origin | None:
-        """Return the `Origin` for a user's unrestricted credentials, or None if the user is missing or disabled."""
+        """Return an `Origin` that identifies this user and carries no restrictions.
+
+        Return None if the user does not exist or is disabled.
+        """
         user = self.root_user() if name == ROOT else self.user(name)
         if user is None or not user.is_enabled:
             return None
@@ -171,10 +177,10 @@ class Identities:
         return self.key.unseal(key.sealed, key.name)
 
     def _read_consistently(self, read: Callable[[], T]) -> T:
-        """Call `read`, which reads several records, and repeat the call if any identity changed in the meantime.
+        """Return the result of the callback `read`, calling it again if any identity changed while it ran.
 
-        Otherwise it could see a state that never existed, such as a new permission without the denial that was added
-        before it.
+        The callback reads several records, one at a time. Without the retry, it could see a combination that never
+        existed. For example, if an administrator adds a Deny and then an Allow, it could see only the Allow.
         """
         for _ in range(READS_MAX - 1):
             generation, found = self.metadata.identities_generation(), read()
@@ -192,7 +198,11 @@ class Identities:
     def _add_to_cache(
         self, access_key: str, token: str, found: tuple[Credential, float] | None, generation: int
     ) -> None:
-        """Cache a result read at `generation`, unless the identities were being changed or have changed since."""
+        """Cache the result of a credential lookup, unless it may be stale.
+
+        `generation` is the value of the identities' change counter when the lookup began. The result is not cached if a
+        change was in progress at that time, or if the counter has advanced since.
+        """
         if generation & 1 or generation != self._generation:
             return
         if found is None:
@@ -211,7 +221,10 @@ class Identities:
         limits: PolicyLimits,
         values: Mapping[str, tuple[str, ...]] | None = None,
     ) -> Principal | None:
-        """Return the principal for a user, or None. `limits` and `values` have the same meaning as in `Session`."""
+        """Return the principal for a user, or None if the user does not exist or is disabled.
+
+        `limits` are policies that further restrict the user's permissions, and `values` are additional condition keys.
+        """
         restrictions = self._limits(limits)
         configured = self.root if name == ROOT else self.fixed[name].principal if name in self.fixed else None
         if configured is not None:
@@ -252,7 +265,11 @@ class Identities:
         return None if principal is None else replace(principal, origin=origin)
 
     def _origin(self, ties: Ties, limits: PolicyLimits) -> Origin | None:
-        """Return a session's origin, or None if it was revoked, its user is disabled or its user or key is gone."""
+        """Return the `Origin` of a session, or None if the session has become invalid.
+
+        A session becomes invalid if it is revoked, if its user is disabled or deleted, or if the access key that its
+        token refers to is deleted.
+        """
         origin = self.origin_of(ties.user) if ties.user else Origin()
         if origin is None or origin.user_id != ties.user_id:
             renamed = self.find(UserSessions, ties.user_id)
@@ -271,9 +288,10 @@ class Identities:
         )
 
     def _untied_origin(self, session: Session) -> Origin | None:
-        """Return the origin for a token from release 0.2, or None if the token is no longer valid.
+        """Return the `Origin` of a session whose token was issued by release 0.2, or None if it has become invalid.
 
-        Such a token has no unique user id, so it is rejected on any sign that its user name has been reused.
+        Such a token identifies its user only by name, not by unique id. It is therefore rejected if there is any sign
+        that the name has since passed to a different user.
         """
         if not session.user:
             # This session cannot be revoked, so credentials that it creates must expire when it does.
@@ -327,7 +345,10 @@ class Identities:
         return Principal(self.root.id, name, access_key, member=member)
 
     def _limits(self, limits: PolicyLimits) -> list[list[Policy]]:
-        """Load the policies that restrict a session or an access key. A deleted managed policy allows nothing."""
+        """Load the policies that restrict a session or an access key. Return one list for each restriction.
+
+        A managed policy that has been deleted is left out, so it allows nothing.
+        """
         return [
             [
                 policy
@@ -371,7 +392,8 @@ class Identities:
     def all(self, of: type[R], after: str = "", containing: str = "") -> Iterator[R]:
         """Yield the stored records of one kind in name order, starting after the name `after`.
 
-        Records whose stored text does not include `containing` are skipped, which is much faster than parsing them.
+        The parameter `containing` is a quick filter: a record whose stored text lacks that substring is skipped without
+        being parsed.
         """
         while True:
             page = self.metadata.identities(of.kind, after, PAGE)
@@ -410,9 +432,9 @@ class Identities:
         return self.find(User, name)
 
     def is_known(self, name: str) -> bool:
-        """Return whether a user exists.
+        """Return whether a user with this name exists.
 
-        The names "role/NAME" and "provider/NAME" check for a role or identity provider.
+        If `name` has the form "role/NAME" or "provider/NAME", check for a role or an identity provider instead.
         """
         kind, slash, rest = name.partition("/")
         if slash and kind in ("role", "provider"):
@@ -431,7 +453,11 @@ def _was_created_after(record: IdentityRecord, session: Session) -> bool:
 
 
 def _federated(principal: Principal, name: str) -> Principal:
-    """Return a federated user, who has a subset of the principal's permissions but a different name in policies."""
+    """Return the principal for a federated user called `name`, derived from `principal`.
+
+    The federated user keeps the restricted permissions of `principal`, but policies see it under its own ARN and user
+    id.
+    """
     member = principal.member
     assert isinstance(member, IamIdentity), "a federated user has limits"
     own = {

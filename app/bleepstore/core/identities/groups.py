@@ -58,7 +58,8 @@ def update_group(identities: Identities, by: Actor, name: str, *, new_name: str 
         txn.add(changed)
         if group.members > IDENTITY_EDITS_MAX:
             raise LimitExceeded(f"A group with more than {IDENTITY_EDITS_MAX - 2} members cannot be renamed.")
-        # If a user joins or leaves concurrently, the group's record changes too, so this commit fails.
+        # The member list cannot go stale unnoticed: a user who joins or leaves also changes the group's record, which
+        # makes this commit fail.
         for member in members_of(identities, name):
             user = txn.find(User, member.name)
             if user is not None:

@@ -1,6 +1,7 @@
-"""Prevents privilege escalation through access keys.
+"""Prevents a caller from gaining privileges by creating or changing an access key.
 
-An access key inherits the restricting policies and the expiry of the credentials that create or change it.
+If the caller's own credentials are restricted by policies or have an expiry, the access key inherits those
+restrictions.
 """
 
 from __future__ import annotations
@@ -16,13 +17,14 @@ from bleepstore.domain.identities import AccessKey, Actor, User
 from bleepstore.domain.identity_errors import LimitExceeded
 from bleepstore.domain.principals import PolicyLimits
 
-LIMITS_MAX: Final = 5  # restrictions per access key; each key created with a restricted key can add one
+# Restrictions per access key; a key created with a restricted key can have one more than its creator.
+LIMITS_MAX: Final = 5
 
 _log = logging.getLogger("bleepstore.identities")
 
 
 def limited(key: AccessKey, by: Actor) -> AccessKey:
-    """Return the key with the restrictions of the caller `by` added to its own. Raises: LimitExceeded."""
+    """Return the access key with the caller's restricting policies and expiry added. Raises: LimitExceeded."""
     limits = tuple(dict.fromkeys((*_limits_of(by), *key.limits)))
     if len(limits) > LIMITS_MAX:
         raise LimitExceeded(
@@ -39,10 +41,12 @@ def limited(key: AccessKey, by: Actor) -> AccessKey:
 
 
 def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
-    """Check that the caller `by` may make this change to a key, and return the key to store.
+    """Check that the caller `by` may change an access key from `before` to `after`, and return the key to store.
 
     Disabling or relabelling a key is always allowed. Any other change could grant access, so it is rejected if the key
-    is less restricted than the caller's credentials. Restricting the key instead would break its existing clients.
+    is less restricted than the caller's credentials. The alternative, adding the caller's restrictions to such a key,
+    would break the clients that already use it.
+
     Raises: AccessDenied, LimitExceeded.
     """
     is_unchanged = (after.sealed, after.limits, after.expires_ms) == (before.sealed, before.limits, before.expires_ms)
@@ -57,10 +61,10 @@ def changed(before: AccessKey, after: AccessKey, by: Actor) -> AccessKey:
 
 
 def switched(identities: Identities, user: User, by: Actor, *, is_enabled: bool) -> User:
-    """Return the user with `is_enabled` set.
+    """Return the user record enabled or disabled, after checking that the caller `by` may make that change.
 
-    Enabling a user reactivates their access keys. Raises: AccessDenied if one of those keys is less restricted than the
-    credentials of the caller `by`.
+    Enabling a user reactivates the user's access keys. Raises: AccessDenied if one of those keys is less restricted
+    than the caller's credentials.
     """
     for name in user.keys if is_enabled and not user.is_enabled else ():
         key = identities.find(AccessKey, name)
@@ -73,7 +77,10 @@ def switched(identities: Identities, user: User, by: Actor, *, is_enabled: bool)
 
 
 def report(key: str, by: Actor) -> None:
-    """Log a warning if a key inherited restrictions from the caller, because IAM and MinIO clients do not show them."""
+    """Log a warning if the access key `key` has inherited restrictions from the caller `by`.
+
+    The warning is needed because IAM and MinIO clients do not display inherited restrictions.
+    """
     policies, expires_ms = len(_limits_of(by)), by.origin.expires_ms
     if policies or expires_ms is not None:
         expires = "never" if expires_ms is None else iso_date(expires_ms)

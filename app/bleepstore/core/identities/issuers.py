@@ -1,7 +1,9 @@
 """Fetches and caches the public keys of identity providers through OpenID Connect Discovery.
 
-The server requests only provider URLs that an administrator has set, and the key URL that each provider's response
-names. The configured provider's bearer token is sent only to hosts named in the configuration.
+The server requests only two kinds of URL: a provider's discovery URL, which an administrator has set, and the URL of
+the provider's keys, which the discovery response names. The provider in the server's configuration can have a bearer
+token. That token is sent only to hosts that the configuration names.
+
 Source: OpenID Connect Discovery 1.0, sections 3 and 4; RFC 7517.
 """
 
@@ -32,7 +34,8 @@ FETCH_MAX_S: Final = 10.0
 DOCUMENT_MAX_BYTES: Final = 512 << 10
 KEYS_MAX: Final = 100
 ISSUERS_MAX: Final = 100  # providers cached per process
-USER_AGENT: Final = f"BleepStore/{__version__}"  # firewalls such as Cloudflare's block urllib's default
+# urllib's default User-Agent is blocked by firewalls such as Cloudflare's.
+USER_AGENT: Final = f"BleepStore/{__version__}"
 
 _log = logging.getLogger("bleepstore.identities")
 
@@ -71,9 +74,9 @@ class Issuers:
         return self._current(url, None).issuer
 
     def keys(self, url: str, key_id: str | None) -> tuple[Mapping[str, Any], ...]:
-        """Return the keys with this id, or all keys if `key_id` is None. Raises: Unreachable.
+        """Return the provider's public keys with the id `key_id`, or all of them if it is None. Raises: Unreachable.
 
-        Providers rotate their keys, so an unknown id triggers a new fetch, at most once every RETRY_S.
+        Providers rotate their keys, so an unknown id triggers a new fetch, at most once every RETRY_S seconds.
         """
         keys = self._current(url, key_id).keys
         return keys if key_id is None else tuple(each for each in keys if each.get("kid") == key_id)
@@ -89,7 +92,8 @@ class Issuers:
             return cached
         if not cached.is_fetching and now_s - cached.tried_s >= RETRY_S:
             cached.is_fetching = True
-            runtime.spawn(self._refresh, url, cached)  # in the background, so that this request can time out too
+            # Fetch in the background, so that the request that starts the fetch can time out like any other.
+            runtime.spawn(self._refresh, url, cached)
         while cached.is_fetching and self._now_s() < now_s + FETCH_MAX_S:
             runtime.sleep(0.02)
         if not cached.has(None, self._now_s()):
@@ -108,7 +112,11 @@ class Issuers:
 
 
 def _fetch(url: str, configured: OpenId | None) -> tuple[str, tuple[Mapping[str, Any], ...]]:
-    """Fetch a provider's issuer and keys. `configured` is None for a stored provider. Raises: Unreachable."""
+    """Fetch an identity provider's issuer name and public keys from its discovery URL. Raises: Unreachable.
+
+    `configured` holds the provider's settings if it is defined in the server's configuration. It is None for a provider
+    that is stored in the metadata.
+    """
     until_s = time.monotonic() + FETCH_MAX_S
     configuration = _read_json(url, configured, until_s)
     issuer, keys_url = configuration.get("issuer"), configuration.get("jwks_uri")

@@ -23,10 +23,11 @@ MEMBERS_PER_COMMIT: Final = 40
 def put_account(
     identities: Identities, by: Actor, name: str, secret: str, now_ms: int, *, is_enabled: bool = True
 ) -> None:
-    """Create a user with an access key of the same name, or change that key's secret.
+    """Create a MinIO-style user, whose access key id is the user's name. If the key exists, change its secret.
 
     Raises: UnmodifiableEntity, EntityAlreadyExists (the key belongs to another user), LimitExceeded, ValidationError,
-    AccessDenied (this key, or another that would be enabled, is less restricted than the caller's credentials).
+    AccessDenied (the call would change or reactivate an access key that is less restricted than the caller's
+    credentials).
     """
     users.check_key(name, secret)
     sealed, user_id = identities.key.seal(secret, name), new_id(Kind.USER)
@@ -128,7 +129,7 @@ def _in_batches(
     members: Sequence[str],
     edit: Callable[..., None],
 ) -> None:
-    """Apply `edit` to the members in batches, one commit each. Check first that all the users exist."""
+    """Check that all the users in `members` exist, then apply `edit` to them in batches, with one commit per batch."""
     for member in paced(members):
         if member not in identities.fixed:
             identities.need(User, member)

@@ -137,7 +137,7 @@ def delete_version(identities: Identities, by: Actor, name: str, number: int) ->
 
 
 def delete_policy(identities: Identities, by: Actor, name: str, *, with_versions: bool = True) -> None:
-    """Delete a policy. If it overrode a built-in policy, the built-in one becomes visible again.
+    """Delete a stored managed policy. If it overrode a built-in policy of the same name, the built-in policy reappears.
 
     Raises: NoSuchEntity, DeleteConflict (the policy is in use, or it has several versions and `with_versions` is
     false).
@@ -146,8 +146,8 @@ def delete_policy(identities: Identities, by: Actor, name: str, *, with_versions
     def edit(txn: IdentityTransaction) -> None:
         policy = txn.need(ManagedPolicy, name)
         if name in BUILT_IN:
-            # The reference counts omit identities that attached the built-in policy before it was overridden, so scan
-            # instead.
+            # This policy overrides a built-in one. Its reference counts miss the identities that attached the built-in
+            # policy before the override was created, so scan all identities instead.
             if holder := _first_holder(identities, name):
                 raise DeleteConflict(
                     f"Cannot delete a policy attached to entities: the {holder.kind} {holder.name} would get the "
@@ -163,15 +163,16 @@ def delete_policy(identities: Identities, by: Actor, name: str, *, with_versions
 
 
 def replaced_built_ins(identities: Identities) -> list[str]:
-    """Return the names of built-in policies that are overridden by a stored policy, which older releases allowed."""
+    """Return the names of the built-in policies that a stored policy overrides. Older releases allowed such overrides."""
     return [name for name in sorted(BUILT_IN) if identities.find(ManagedPolicy, name) is not None]
 
 
 def _names_in(arn: str) -> set[str]:
-    """Return the possible names of the policy with this ARN.
+    """Return the policy names that an ARN could refer to.
 
-    "policy/a/b" is either the policy b with the path /a/, or the policy a/b. No policy has both a path and a slash in
-    its name, because only IAM's CreatePolicy sets paths and it rejects such names.
+    An ARN that ends in "policy/a/b" is ambiguous: it means either the policy "b" with the path "/a/", or the policy
+    "a/b" with no path. There are no other cases. Only IAM's CreatePolicy sets a path, and it rejects names that contain
+    a slash.
     """
     path_and_name = arn.partition(":policy/")[2]
     return {name for name in (path_and_name, path_and_name.rpartition("/")[2]) if 0 < len(name) <= NAME_MAX_CHARS}

@@ -1,12 +1,13 @@
 """The identity key, which encrypts users' secret keys and session tokens.
 
-The key is random. It is stored in the system property "identity_key", encrypted with a passphrase from the
-configuration, so changing the passphrase does not require re-encrypting the secrets:
+The identity key is random, and is itself encrypted with a passphrase from the configuration. Changing the passphrase
+therefore re-encrypts only this key, not the secrets. The key is stored in the system property "identity_key":
 
     {"salt": …, "rounds": …, "sealed": …, "id": …, "retired": [{"salt": …, "rounds": …, "sealed": …, "id": …}, …]}
 
-The id is a hash of the key. It lets a process recognise its key after another server has re-encrypted it with a new
-passphrase. Replaced keys are kept as "retired", because a server that was still running may have used them.
+The id is a hash of the key. It lets a process recognise a key that it already holds, even after another server has
+re-encrypted that key with a new passphrase. When the key is replaced, the old key is kept under "retired", because a
+server that was still running may have encrypted secrets with it.
 """
 
 from __future__ import annotations
@@ -51,7 +52,10 @@ class IdentityKeyUnknown(S3Error):
 
 
 class _Entry(NamedTuple):
-    """One encrypted key in the system property. Some releases do not write `id`."""
+    """One current or retired identity key, in its stored, encrypted form.
+
+    `id` is empty if the entry was written by a release that does not store ids.
+    """
 
     salt: str
     rounds: int
@@ -60,10 +64,11 @@ class _Entry(NamedTuple):
 
 
 class IdentityKey:
-    """Encrypts and decrypts secrets with the store's identity key, which the passphrase `configured` protects.
+    """Encrypts and decrypts secrets with the store's identity key.
 
-    If the key is still encrypted with the passphrase `former`, it is re-encrypted. `literal` lists further former
-    passphrases: the values in the configuration file before ${NAME} expansion.
+    The identity key is stored encrypted with the passphrase `configured`. If it turns out to be encrypted with an
+    earlier passphrase, it is re-encrypted with `configured`. The earlier passphrases that are tried are `former` and
+    those in `literal`, which are the configuration file's values before ${NAME} expansion.
     """
 
     def __init__(self, metadata: MetadataStore, configured: str, former: str = "", literal: Sequence[str] = ()) -> None:
@@ -77,7 +82,10 @@ class IdentityKey:
         self._opening = Lock()
 
     def seal(self, text: str, purpose: str) -> str:
-        """Encrypt a secret with the current key, which another server may have replaced. Raises: IdentityKeyUnknown."""
+        """Encrypt a secret with the current identity key. Raises: IdentityKeyUnknown.
+
+        Each call checks which key is current, because another server may have replaced it.
+        """
         return self.seal_bytes(text.encode(), purpose)
 
     def seal_bytes(self, secret: bytes, purpose: str) -> str:
@@ -95,10 +103,10 @@ class IdentityKey:
         return self._unseal(sealed, purpose)
 
     def check(self) -> None:
-        """Decrypt the identity key, if the store has one. Call this at server startup.
+        """Check at server startup that the stored identity key, if there is one, can be decrypted.
 
-        If the key cannot be decrypted and no access keys are stored, it is replaced with a new key.
-        Raises: IdentityKeyUnknown.
+        If it cannot be decrypted but no access keys are stored, it is replaced with a new identity key. If access keys
+        are stored, IdentityKeyUnknown is raised instead.
         """
         for _ in attempts_at("the identity key"):
             if self._metadata.note(NOTE) is None:
@@ -117,7 +125,7 @@ class IdentityKey:
     def require_decryptable(self) -> None:
         """Raise IdentityKeyUnknown if access keys are stored and no passphrase decrypts the identity key.
 
-        Writes nothing.
+        Unlike `check`, this method never writes to the metadata.
         """
         note = self._metadata.note(NOTE)
         if note is None or not self._metadata.identities(Kind.KEY, "", 1):
@@ -128,8 +136,8 @@ class IdentityKey:
     def open(self) -> bytes:
         """Return the current identity key, creating it if the store has none.
 
-        Each call reads the system property. If its value is new to this process, decrypting it takes about 0.1 s in a
-        thread. Raises: IdentityKeyUnknown.
+        Each call reads the encrypted key from the metadata. If this process has not seen that value before, it decrypts
+        the key in a thread, which takes about 0.1 s. Raises: IdentityKeyUnknown.
         """
         if not self._metadata.keeps_notes:
             raise ServiceUnavailable("This server's metadata engine cannot store the identity key.")
@@ -170,7 +178,10 @@ class IdentityKey:
                     self._note = new if is_changed else text
 
     def _opened(self, entry: _Entry) -> tuple[_Entry, bytes | None]:
-        """Return the entry to store, re-encrypted if necessary, and its key. The key is None if no passphrase works."""
+        """Decrypt a stored identity key. Return its entry and the key, which is None if no passphrase works.
+
+        If only an earlier passphrase decrypts the key, the returned entry is re-encrypted with the current passphrase.
+        """
         key = self._known.get(entry.id) or _unwrapped(entry, self._configured)
         if key is not None:
             return entry, key
@@ -184,7 +195,7 @@ class IdentityKey:
 
 
 def _load(note: str) -> list[_Entry]:
-    """Parse the system property. Return the current key's entry, followed by the retired ones, newest first."""
+    """Parse the system property "identity_key". Return the current key's entry, then the retired ones, newest first."""
     try:
         found = json.loads(note)
         return [

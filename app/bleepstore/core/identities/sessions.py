@@ -1,4 +1,4 @@
-"""Temporary credentials. The encrypted session token holds all their state, so nothing is stored on the server."""
+"""Temporary credentials. A session's entire state is in its encrypted token, so the server stores nothing for it."""
 
 from __future__ import annotations
 
@@ -33,10 +33,11 @@ _TIES: Final = "Ties"
 
 
 class Ties(NamedTuple):
-    """Links a session to the identities and access key that it came from. Tokens from release 0.2 do not have this.
+    """Links a session to the user, role and access key that it was created from. Tokens from release 0.2 have no ties.
 
-    `role_id` is the unique id of the session's role. `inherited` is the number of leading `Session.limits` that pass on
-    to any session created from this one. The other fields are the same as in `Origin`.
+    `role_id` is the unique id of the session's role. `inherited` is a count: the first `inherited` entries of
+    `Session.limits` also apply to any session that is created from this one. The other fields have the same meaning as
+    in `Origin`.
     """
 
     user: str
@@ -117,13 +118,21 @@ def read(key: IdentityKey, access_key: str, token: str) -> tuple[str, Session]:
 
 
 def packed(key: AccessKey) -> PolicyLimits:
-    """Return an access key's limits for a session token: a copy, or a reference to the key if they are too long."""
+    """Return the policies that restrict an access key, in the form in which a session token carries them.
+
+    Short policies are copied into the token. If they exceed CARRIED_MAX_CHARS, the token gets a reference to the access
+    key instead.
+    """
     is_long = len(json.dumps(key.limits)) > CARRIED_MAX_CHARS
     return ((f"{_REFERENCE}{key.created_ms}/{key.name}",),) if is_long else key.limits
 
 
 def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) -> PolicyLimits | None:
-    """Replace a key reference in a token's limits with that key's current limits. Return None if the key is gone."""
+    """Return the restricting policies of a session token, reversing `packed`.
+
+    If `limits` starts with a reference to an access key, the reference is replaced with that key's current policies.
+    Return None if the key has been deleted.
+    """
     first = limits[0][0] if limits and limits[0] else ""
     if not first.startswith(_REFERENCE):
         return limits
@@ -133,7 +142,10 @@ def unpacked(limits: PolicyLimits, find_key: Callable[[str], AccessKey | None]) 
 
 
 def _opened(key: IdentityKey, token: str) -> bytes:
-    """Return the JSON in a token. Data is decompressed only after it has been authenticated. Raises: WrongKey."""
+    """Decrypt a session token and return its JSON. Raises: WrongKey.
+
+    A compressed token is decompressed only after decryption has proved it authentic.
+    """
     if token.startswith(_COMPRESSED):
         return zlib.decompress(key.unseal_bytes(token.removeprefix(_COMPRESSED), _COMPRESSED_PURPOSE))
     return key.unseal_bytes(token, _PURPOSE)

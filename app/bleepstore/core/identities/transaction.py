@@ -1,4 +1,7 @@
-"""Optimistic transactions on identities. A change is one commit, which fails if any record it read has changed."""
+"""Optimistic transactions on identities.
+
+Each change is written in one commit. The commit fails if any record that the change read has been modified since.
+"""
 
 from __future__ import annotations
 
@@ -84,9 +87,10 @@ class IdentityTransaction:
         self._current[type(record), record.name] = None
 
     def count(self, of: type[Group | ManagedPolicy], name: str, change: int) -> None:
-        """Add `change` to the reference count of a group or a stored policy.
+        """Add `change` to a group's member count or a stored policy's attachment count.
 
-        The count prevents deleting the group or policy while a concurrent transaction adds a reference to it.
+        Updating the count makes this transaction conflict with a concurrent deletion, so a group or policy cannot be
+        deleted while a reference to it is being added.
         """
         found = self.find(of, name)
         if isinstance(found, Group):
@@ -108,10 +112,11 @@ class IdentityTransaction:
 
 
 def change(identities: Identities, by: Actor, action: str, target: str, edit: Callable[[IdentityTransaction], T]) -> T:
-    """Run `edit` in a transaction, log the change and its author, and return the result. `edit` may be retried.
+    """Run the callback `edit` in a transaction, and return its result. After a conflict, `edit` is called again.
 
-    `action` is the operation's name in the IAM API, and `target` names the affected entity. Rejected changes are logged
-    too.
+    The change is logged with the caller `by`, even if it is rejected. In the log, `action` is the operation's name in
+    the IAM API, and `target` names the affected entity.
+
     Raises: LimitExceeded, ConcurrentModification, and any error of `edit`.
     """
     try:

@@ -189,9 +189,11 @@ def update_key(
     expires_ms: int | None = None,
     never_expires: bool = False,
 ) -> None:
-    """Update the given fields of an access key. A new policy also replaces the restrictions that the key inherited.
+    """Update the given fields of an access key. A new `policy` also replaces the restrictions that the key inherited.
 
-    A change that could grant access is subject to the restrictions of the caller's credentials.
+    A change that could grant access is rejected if the key is less restricted than the caller's credentials. If the
+    change is allowed, the key inherits the caller's restrictions.
+
     Raises: NoSuchEntity, AccessDenied, LimitExceeded, ValidationError, MalformedPolicyDocument.
     """
     if secret:
@@ -240,7 +242,7 @@ def keys_of(identities: Identities, user_name: str) -> list[AccessKey]:
 
 
 def _owner(txn: IdentityTransaction, name: str) -> User:
-    """Return the user record that lists the access keys, creating one for root if necessary.
+    """Return the record of the user who owns an access key. For root, the record is created if it does not exist yet.
 
     Raises: NoSuchEntity, UnmodifiableEntity.
     """
