@@ -19,7 +19,8 @@ from bleepstore.keys.base import (
 
 TIMEOUT_S: Final = 5
 ATTEMPTS_MAX: Final = 3
-# These errors are transient, as is every 5xx status. The codes are needed because AWS reports throttling with 400.
+# These errors are transient, as is every 5xx status. Error codes must be checked as well as HTTP statuses, because AWS
+# reports throttling with status 400.
 _TRANSIENT_STATUSES: Final = frozenset({408, 429})
 _TRANSIENT_CODES: Final = frozenset({
     "DependencyTimeoutException", "KMSInternalException", "KeyUnavailableException", "LimitExceededException",
@@ -56,7 +57,8 @@ class AwsKms(MasterKeys):
         return Wrapped(base64.b64encode(response["CiphertextBlob"]).decode(), response["KeyId"])
 
     def recognises(self, wrapped: Wrapped) -> bool:
-        return not wrapped.text.startswith(VAULT_PREFIX)  # the protocol does not define a ciphertext format
+        # KMS defines no ciphertext format, so accept anything that did not come from Vault.
+        return not wrapped.text.startswith(VAULT_PREFIX)
 
     def unwrap(self, wrapped: Wrapped, context: str) -> bytes:
         blob = base64.b64decode(wrapped.text)

@@ -29,10 +29,11 @@ class KeyUnavailable(S3Error):
 class MasterKeys(ABC):
     """A provider of master keys, which wraps and unwraps data keys. Implementations must be thread-safe.
 
-    Set `is_remote` if the methods call a service. They then run in threads, their results are cached for a limited
-    time, and they must enforce their own timeouts. An OSError that they raise is reported as ServiceUnavailable.
+    Set `is_remote` if the methods call a network service. The server then runs them in threads and caches their results
+    for a limited time. The methods must enforce their own timeouts. If they raise OSError, the client receives
+    ServiceUnavailable.
 
-    `context` is additional authenticated data: `unwrap` must receive the value that was passed to `wrap`.
+    The `context` argument is additional authenticated data: `unwrap` must receive the value that was passed to `wrap`.
     """
 
     is_remote = False
@@ -45,10 +46,12 @@ class MasterKeys(ABC):
         """
 
     def recognises(self, wrapped: Wrapped) -> bool:
-        """Return whether a wrapped key has the format that `wrap` produces. Must not block. If in doubt, return True.
+        """Return whether a wrapped data key has the format that this provider's `wrap` produces.
 
-        An object may have been written under an earlier configuration, with another provider. `unwrap` is called only
-        for keys that this method accepts.
+        If in doubt, return True.
+
+        An object may have been written under an earlier configuration, with another provider. The server therefore
+        calls `unwrap` only for wrapped keys that this method accepts. This method must not block.
         """
         return True
 

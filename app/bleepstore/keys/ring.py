@@ -1,4 +1,4 @@
-"""Master keys from the configuration. The first is the default for wrapping, and all of them can unwrap."""
+"""Master keys from the configuration. The first key wraps new data keys by default, and any key can unwrap."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class KeyRing(MasterKeys):
         )
 
     def opened(self, wrapped: Wrapped, context: str) -> bytes | None:
-        """Return the data key, or None if no master key unwraps it. Every key is tried, in case one was renamed."""
+        """Unwrap a data key, or return None if no master key can. Every master key is tried, in case one was renamed."""
         for name in (wrapped.key_id, *self.names):
             data_key = self._opened_by(name, wrapped, context)
             if data_key is not None:
@@ -48,7 +48,7 @@ class KeyRing(MasterKeys):
         return None
 
     def is_wrapped_by_named_key(self, wrapped: Wrapped, context: str) -> bool:
-        """Return whether the master key currently named `wrapped.key_id` is the key that wrapped this data key."""
+        """Return whether a data key was wrapped by the master key that is configured under the name `wrapped.key_id`."""
         return self._opened_by(wrapped.key_id, wrapped, context) is not None
 
     def _opened_by(self, name: str, wrapped: Wrapped, context: str) -> bytes | None:

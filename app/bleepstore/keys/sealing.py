@@ -21,7 +21,10 @@ class WrongKey(ValueError):
 
 
 def seal(key: bytes, secret: bytes, bound: bytes | None = None) -> str:
-    """Encrypt a secret. `bound` is associated data that states its purpose, and `unseal` needs the same value."""
+    """Encrypt a secret with AES-256-GCM.
+
+    `bound` is associated data that states the secret's purpose. The same value must be passed to `unseal`.
+    """
     nonce = secrets.token_bytes(NONCE_BYTES)
     return base64.b64encode(nonce + AESGCM(key).encrypt(nonce, secret, bound)).decode()
 
