@@ -24,10 +24,10 @@ LEASE_EVERY_S = 20.0
 
 
 class Background:
-    """Runs the `steps` that a subclass defines while this process holds the lease called `name`.
+    """A background task that runs its `steps` only while this process holds the lease called `name`.
 
-    `holder` identifies this process as the lease holder. The steps count their work in `report`, a dataclass of
-    counters. Use an instance from one thread or greenlet at a time.
+    A subclass defines the steps. The steps count their work in `report`, a dataclass of counters. `holder` identifies
+    this process as the lease holder. Use an instance from one thread or greenlet at a time.
     """
 
     steps: Sequence[Step]
@@ -56,7 +56,7 @@ class Background:
         self._holds_lease = False
 
     def run_forever(self, stop: Callable[[], bool] = lambda: False) -> None:
-        """Run the steps while holding the lease, and otherwise wait for it. A failed step is retried later."""
+        """Acquire the lease, and run the steps for as long as this process holds it. A failed step is retried later."""
         lease = Step("lease", self._take_lease, self.lease_every_s)
         while not stop():
             now_s = self._monotonic()
@@ -75,7 +75,10 @@ class Background:
                 self._sleep(BATCH_PAUSE_S)
 
     def _attempt(self, step: Step, now_s: float) -> bool:
-        """Run one batch of a step and schedule the next. Return the step's result, or False if it failed."""
+        """Run one batch of a step, and schedule the step's next run.
+
+        Return the step's result, which is True if more work may remain. Return False if the step raised an exception.
+        """
         if step.before is None:
             step.before, step.began_s = asdict(self._counts), now_s
         try:
@@ -89,7 +92,7 @@ class Background:
                 self._watch.failed()
             return False
         step.failures = 0
-        # Reschedule an unfinished step after all other due steps.
+        # A step with more work to do is due again immediately, but it queues behind the steps that are already due.
         step.due_s = now_s if result and step.name != "lease" else now_s + step.every_s
         if not result and step.name != "lease":
             self._finish(step, step.before)
@@ -118,9 +121,10 @@ class Background:
 
     @contextmanager
     def renewing(self) -> Iterator[None]:
-        """Keep renewing the lease while the `with` block runs. Use this for work that may outlast the lease.
+        """Keep renewing the lease while the `with` block runs.
 
-        If the lease expired, another process would start the same work.
+        Use this for work that may take longer than the lease lasts. Without renewal, the lease would expire and another
+        process would start the same work.
         """
         is_done = False
 

@@ -10,11 +10,11 @@ from bleepstore import runtime
 Chunk = bytes | memoryview
 Job = tuple[Callable[[Chunk], object], Chunk]
 
-HELPERS_MAX = 2  # per process; with more large bodies at once, all cores are busy anyway
+HELPERS_MAX = 2  # per process; if more large bodies than this arrive at once, all cores are busy anyway
 
 
 class Helpers:
-    """The pool of helper threads of one process. Threads start on first use, and therefore always after the fork."""
+    """One process's pool of helper threads. Threads start on first use, so none exists before the worker is forked."""
 
     def __init__(self) -> None:
         self._free: list[Helper] = []

@@ -12,8 +12,9 @@ def bucket(store: Store, name: str) -> Bucket:
 
 
 def version(store: Store, bucket_name: str, key: str, version_id: str | None, *, with_bytes: bool = False) -> Lookup:
-    """Return the bucket and one version of a key from a single snapshot. Without `version_id`, use the current version.
+    """Return a bucket and one version of an object, both read from the same snapshot of the metadata.
 
-    If `with_bytes` is set, an inline version includes its bytes. Raises: NoSuchBucket.
+    If `version_id` is None, the current version is returned. If `with_bytes` is set and the object is stored inline,
+    the version includes the object's bytes. Raises: NoSuchBucket.
     """
     return store.metadata.look_up(bucket_name, key, version_id, inline=with_bytes)

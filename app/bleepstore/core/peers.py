@@ -11,7 +11,7 @@ from bleepstore.core.ownership.check import PlaceForeign, StorageLocation
 from bleepstore.metadata.base import MetadataStore
 
 LEASE: Final = "start"
-LEASE_TTL_MS: Final = 10_000  # the longest that a server killed during startup delays the next one
+LEASE_TTL_MS: Final = 10_000  # if a server is killed during startup, the next server waits at most this long
 POLL_S: Final = 0.25
 LEASE_WAIT_MAX_S: Final = 60.0  # after waiting this long, a server starts without the lease
 SILENCE_S: Final = 3 * TICK_S  # if the tick counter does not change for this long, no other server is running
@@ -20,7 +20,8 @@ SILENCE_S: Final = 3 * TICK_S  # if the tick counter does not change for this lo
 class Peers:
     """A context manager that holds the startup lease, so that only one server starts at a time.
 
-    Without it, two servers that start for the first time could each claim a different disk for the same store.
+    Without the lease, two servers that start a new store at the same time could each claim a different disk as its
+    storage.
     """
 
     def __init__(self, metadata: MetadataStore, now_ms: Callable[[], int], sleep: Callable[[float], object]) -> None:
@@ -40,7 +41,11 @@ class Peers:
         self._lease(0)
 
     def are_running(self) -> bool:
-        """Return whether another running server uses the metadata. Returning False takes SILENCE_S."""
+        """Return whether another running server uses the same metadata.
+
+        This watches the tick counter, which running servers advance. If no other server is running, the call takes
+        SILENCE_S seconds.
+        """
         ticks = Ticks(self._metadata)
         before = ticks.read()
         for _ in range(round(SILENCE_S / POLL_S)):
@@ -55,7 +60,10 @@ class Peers:
 
 
 def unshared_storage_error(place: StorageLocation, theirs: str) -> PlaceForeign:
-    """Return the error for a storage location that differs from `theirs`, the location that the running servers use."""
+    """Return the error for a server whose storage location, `place`, is not shared with the running servers.
+
+    `theirs` describes the location that the running servers use.
+    """
     return PlaceForeign(
         "The storage is not the one that the other servers use.",
         f"another server is running with this metadata, but its storage ({theirs}) is not what this server finds "

@@ -24,10 +24,11 @@ DOCUMENT = "storage"
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """The placement settings of a named backend.
+    """The settings that determine which data is stored on the backend called `name`.
 
-    `patterns` are shell patterns (*, ? and [seq]) for bucket names. `location` is the location constraint that selects
-    the backend. Both `name` and, if set, `storage_class` are storage classes that select it.
+    `patterns` are shell patterns (*, ? and [seq]) that select buckets by name. `location` is the location constraint
+    that assigns a new bucket to the backend. An object is stored on the backend if its storage class equals `name` or
+    `storage_class`.
     """
 
     name: str
@@ -39,7 +40,7 @@ class Rule:
 
 class Placement:
     def __init__(self, storage: ObjectStorage, rules: Sequence[Rule]) -> None:
-        """`storage.members()` must contain every backend that `rules` name."""
+        """Index the rules. Every backend that a rule names must be in `storage.members()`."""
         self._members: Mapping[str, ObjectStorage] = storage.members()
         self._patterns = [
             (re.compile(translate(pattern)).match, rule.name) for rule in rules for pattern in rule.patterns
@@ -58,15 +59,20 @@ class Placement:
         return self._locations.get(location)
 
     def name_for(self, bucket: Bucket) -> str:
-        """Return the name of a bucket's backend. A name stored with the bucket may no longer be configured."""
+        """Return the name of a bucket's backend.
+
+        If the name is stored with the bucket, it may refer to a backend that has since been removed from the
+        configuration.
+        """
         text = bucket.documents.get(DOCUMENT)
         if text is not None:
             return _named_in(text)
         return next((name for matches, name in self._patterns if matches(bucket.name)), self.default)
 
     def storage_for(self, bucket: Bucket, storage_class: str = "") -> ObjectStorage:
-        """Return the backend for new data: the storage class's own backend if it has one, otherwise the bucket's.
+        """Return the backend for new data in a bucket.
 
+        If a backend serves `storage_class`, that backend is returned. Otherwise the bucket's backend is returned.
         Raises: ServiceUnavailable if the bucket's backend is not configured.
         """
         name = self.classes.get(storage_class) or self.name_for(bucket)

@@ -53,8 +53,8 @@ class Directory(Protocol):
 class KnownUsers:
     """A `Directory` of the users in the configuration and the users in the metadata store.
 
-    `names` maps canonical user ids to display names. `is_kept` returns whether the metadata store has a user with the
-    given name or, for "role/NAME", such a role.
+    `names` maps canonical user ids to display names. The callback `is_kept(name)` returns whether the metadata store
+    has a user with that name. If the name has the form "role/NAME", the callback checks for a role instead.
     """
 
     names: Mapping[str, str] = field(default_factory=dict)
@@ -78,9 +78,10 @@ def no_identities() -> Identities:
 
 @dataclass(frozen=True, slots=True)
 class Store:
-    """The metadata engine, storage, clocks, keys and limits that an operation needs.
+    """The metadata engine, storage, clocks, master keys and limits that an operation needs.
 
-    `identities` returns the stored users, groups and roles. Their code is imported on the first call.
+    `identities()` returns the directory of stored users, groups and roles. The modules that implement the directory are
+    imported on the first call.
     """
 
     metadata: MetadataStore
@@ -100,9 +101,10 @@ class Store:
     local_clock: LocalClock | None = None  # the source of `now_ms`; None if `now_ms` is a trusted wall clock
 
     def date_ms(self) -> int:
-        """Return a time that has certainly been reached.
+        """Return the store's date: a conservative current time that is never ahead of the real time.
 
-        Use this, never `now_ms`, to decide whether a lock has expired.
+        Use this, never `now_ms`, to decide whether an Object Lock retention has expired, because a wall clock may be
+        fast.
         """
         return self.now_ms() if self.local_clock is None else self.local_clock.date_ms()
 
