@@ -1,4 +1,5 @@
-# The administration API, as an OpenAPI document. tests/admin/test_openapi.py holds it equal to the routes and to what they answer.
+# The administration API, as an OpenAPI document. tests/admin/test_openapi.py checks that it matches the routes and
+# their responses.
 openapi: 3.1.0
 
 info:
@@ -7,18 +8,21 @@ info:
   version: 0.5.0
   license: {name: MIT, identifier: MIT}
   description: |
-    The server answers this API only at the address in `server.admin_bind`.
+    The server offers this API only at the address in `server.admin_bind`.
 
-    **Who may call.** Send the token in `auth.admin_token` as `Authorization: Bearer …`, or sign the request with AWS Signature
-    Version 4 for the service `s3` or `bleepstore`, its body included. The root user may do everything. Other users need a policy
-    that allows one of the actions in `x-iam-action`; the policy `consoleAdmin` allows all of them. Everybody else gets 403, and
-    unsigned requests get 401. A policy that denies the same operation in IAM denies it here too. An access key inherits the policies
-    and the expiry of the credentials that create or change it.
+    **Authentication.** Send the token from `auth.admin_token` as `Authorization: Bearer …`, or sign the request,
+    including its body, with AWS Signature Version 4 for the service `s3` or `bleepstore`. Unsigned requests get 401.
 
-    **Pages.** A listing has at most `limit` entries. If there are more, `next` is not null: send it as `after` to get them.
+    **Permissions.** The root user may call every operation. Other users need a policy that allows one of the actions in
+    `x-iam-action`, and get 403 without one. The policy `consoleAdmin` allows all of these actions. A policy that denies
+    the same operation in IAM denies it here too. An access key inherits the policies and the expiry of the credentials
+    that create or change it.
 
-    **Errors** have a code, a message and the request's id, which is also in the header `x-amz-request-id` and in the server's log.
-    Fields and parameters that an operation does not know are refused.
+    **Pagination.** A listing has at most `limit` entries. If there are more, `next` is not null. Send its value as
+    `after` to get the next page.
+
+    **Errors** have a code, a message and the request id. The id is also in the header `x-amz-request-id` and in the
+    server's log. Unknown fields and parameters are rejected.
 
 servers:
   - {url: /, description: This server.}
@@ -40,7 +44,7 @@ paths:
       operationId: GetStatus
       tags: [Server]
       summary: GetStatus
-      description: Returns the state of the server, of its parts and of its background tasks.
+      description: Returns the state of the server, its components and its background tasks.
       x-iam-action: [admin:ServerInfo]
       responses:
         '200':
@@ -84,7 +88,7 @@ paths:
       operationId: GetStorageStatus
       tags: [Server]
       summary: GetStorageStatus
-      description: Returns the state of the metadata and of each back end, with the disk that it is on.
+      description: Returns the state of the metadata store and of each backend, including the disk that each is on.
       x-iam-action: [admin:StorageInfo]
       responses:
         '200':
@@ -98,7 +102,7 @@ paths:
       operationId: GetStorageStats
       tags: [Server]
       summary: GetStorageStats
-      description: Returns what all buckets hold together, and the buckets with the most bytes.
+      description: Returns the total usage of all buckets, and the largest buckets by size.
       x-iam-action: [admin:StorageInfo, admin:DataUsageInfo]
       parameters:
         - {$ref: '#/components/parameters/Largest'}
@@ -115,7 +119,7 @@ paths:
       operationId: ListUsers
       tags: [Users]
       summary: ListUsers
-      description: Lists all users by name, those of the configuration included.
+      description: Lists all users by name, including those defined in the configuration.
       x-iam-action: [admin:ListUsers]
       parameters:
         - {$ref: '#/components/parameters/After'}
@@ -131,7 +135,8 @@ paths:
       operationId: CreateUser
       tags: [Users]
       summary: CreateUser
-      description: Creates a user. `policies` and `groups` also need the actions for attaching policies and for changing groups.
+      description: >-
+        Creates a user. Setting `policies` or `groups` also requires permission to attach policies or to change groups.
       x-iam-action: [admin:CreateUser]
       requestBody:
         required: true
@@ -166,7 +171,7 @@ paths:
       operationId: UpdateUser
       tags: [Users]
       summary: UpdateUser
-      description: Enables or disables a user and all his access keys.
+      description: Enables or disables a user and all their access keys.
       x-iam-action: [admin:EnableUser, admin:DisableUser]
       requestBody:
         required: true
@@ -183,7 +188,8 @@ paths:
       operationId: DeleteUser
       tags: [Users]
       summary: DeleteUser
-      description: Deletes a user and his access keys. His buckets and objects stay, because they belong to the account.
+      description: >-
+        Deletes a user and their access keys. Their buckets and objects remain, because these belong to the account.
       x-iam-action: [admin:DeleteUser]
       responses:
         '204': {description: Done.}
@@ -198,7 +204,8 @@ paths:
       operationId: RevokeUserSessions
       tags: [Users]
       summary: RevokeUserSessions
-      description: Ends all temporary credentials that a user has got so far, including those of roles. Access keys stay valid.
+      description: >-
+        Revokes all temporary credentials issued to a user so far, including those for roles. Access keys stay valid.
       x-iam-action: [admin:DisableUser, admin:RemoveServiceAccount]
       responses:
         '204': {description: Done.}
@@ -213,7 +220,7 @@ paths:
       operationId: AttachUserPolicy
       tags: [Users]
       summary: AttachUserPolicy
-      description: Gives a policy to a user.
+      description: Attaches a policy to a user.
       x-iam-action: [admin:AttachUserOrGroupPolicy, admin:UpdatePolicyAssociation]
       responses:
         '200':
@@ -228,7 +235,7 @@ paths:
       operationId: DetachUserPolicy
       tags: [Users]
       summary: DetachUserPolicy
-      description: Takes a policy away from a user.
+      description: Detaches a policy from a user.
       x-iam-action: [admin:AttachUserOrGroupPolicy, admin:UpdatePolicyAssociation]
       responses:
         '200':
@@ -247,7 +254,7 @@ paths:
       operationId: AttachGroupPolicy
       tags: [Groups]
       summary: AttachGroupPolicy
-      description: Gives a policy to a group.
+      description: Attaches a policy to a group.
       x-iam-action: [admin:AttachUserOrGroupPolicy, admin:UpdatePolicyAssociation]
       responses:
         '200':
@@ -261,7 +268,7 @@ paths:
       operationId: DetachGroupPolicy
       tags: [Groups]
       summary: DetachGroupPolicy
-      description: Takes a policy away from a group.
+      description: Detaches a policy from a group.
       x-iam-action: [admin:AttachUserOrGroupPolicy, admin:UpdatePolicyAssociation]
       responses:
         '200':
@@ -326,7 +333,7 @@ paths:
       operationId: UpdateGroup
       tags: [Groups]
       summary: UpdateGroup
-      description: Enables or disables a group. The policies of a disabled one do not count.
+      description: Enables or disables a group. The policies of a disabled group do not apply.
       x-iam-action: [admin:EnableGroup, admin:DisableGroup]
       requestBody:
         required: true
@@ -380,7 +387,7 @@ paths:
       operationId: AddGroupMember
       tags: [Groups]
       summary: AddGroupMember
-      description: Puts a user into a group.
+      description: Adds a user to a group.
       x-iam-action: [admin:AddUserToGroup]
       responses:
         '200':
@@ -395,7 +402,7 @@ paths:
       operationId: RemoveGroupMember
       tags: [Groups]
       summary: RemoveGroupMember
-      description: Takes a user out of a group.
+      description: Removes a user from a group.
       x-iam-action: [admin:RemoveUserFromGroup]
       responses:
         '200':
@@ -411,7 +418,7 @@ paths:
       operationId: ListPolicies
       tags: [Policies]
       summary: ListPolicies
-      description: Lists all policies by name, those of every server included.
+      description: Lists all policies by name, including the built-in ones.
       x-iam-action: [admin:ListUserPolicies, admin:GetPolicy]
       parameters:
         - {$ref: '#/components/parameters/After'}
@@ -444,7 +451,9 @@ paths:
       operationId: PutPolicy
       tags: [Policies]
       summary: PutPolicy
-      description: Creates a policy, or replaces it for all who have it. The body is the policy's document. The names of built-in policies are taken.
+      description: >-
+        Creates a policy, or replaces it wherever it is attached. The body is the policy document. The names of built-in
+        policies are reserved.
       x-iam-action: [admin:CreatePolicy]
       requestBody:
         required: true
@@ -461,7 +470,7 @@ paths:
       operationId: DeletePolicy
       tags: [Policies]
       summary: DeletePolicy
-      description: Deletes a policy that no identity has.
+      description: Deletes a policy that is not attached to any identity.
       x-iam-action: [admin:DeletePolicy]
       responses:
         '204': {description: Done.}
@@ -477,7 +486,8 @@ paths:
       operationId: ListPolicyAttachments
       tags: [Policies]
       summary: ListPolicyAttachments
-      description: Returns the names of all identities that have a policy, or whose permissions boundary it is.
+      description: >-
+        Returns the names of all identities that have this policy attached or use it as their permissions boundary.
       x-iam-action: [admin:ListUserPolicies, admin:GetPolicy]
       responses:
         '200':
@@ -492,7 +502,7 @@ paths:
       operationId: ListCredentials
       tags: [Access keys]
       summary: ListCredentials
-      description: Lists access keys by their ids, those of the configuration included. Secret keys are never listed.
+      description: Lists access keys by id, including those defined in the configuration. Secret keys are never listed.
       x-iam-action: [admin:ListServiceAccounts]
       parameters:
         - {$ref: '#/components/parameters/After'}
@@ -509,7 +519,7 @@ paths:
       operationId: CreateCredential
       tags: [Access keys]
       summary: CreateCredential
-      description: Creates an access key for a user. Only this answer has its secret key.
+      description: Creates an access key for a user. The secret key is returned only in this response.
       x-iam-action: [admin:CreateServiceAccount]
       requestBody:
         required: true
@@ -544,7 +554,7 @@ paths:
       operationId: UpdateCredential
       tags: [Access keys]
       summary: UpdateCredential
-      description: Changes the fields of an access key that the request has.
+      description: Updates an access key. Only the fields in the request are changed.
       x-iam-action: [admin:UpdateServiceAccount]
       requestBody:
         required: true
@@ -596,7 +606,7 @@ paths:
       operationId: GetBucket
       tags: [Buckets]
       summary: GetBucket
-      description: Returns a bucket with what it holds.
+      description: Returns a bucket and its usage.
       x-iam-action: [admin:DataUsageInfo, admin:GetBucketQuota]
       responses:
         '200':
@@ -613,7 +623,7 @@ paths:
       operationId: GetBucketQuota
       tags: [Buckets]
       summary: GetBucketQuota
-      description: Returns the limits of a bucket, and what it holds.
+      description: Returns a bucket's quota and usage.
       x-iam-action: [admin:GetBucketQuota]
       responses:
         '200':
@@ -627,7 +637,7 @@ paths:
       operationId: SetBucketQuota
       tags: [Buckets]
       summary: SetBucketQuota
-      description: Sets both limits of a bucket. One that is null or absent is lifted.
+      description: Sets both limits of a bucket's quota. A limit that is null or absent is removed.
       x-iam-action: [admin:SetBucketQuota]
       requestBody:
         required: true
@@ -649,7 +659,7 @@ paths:
       operationId: GetUserQuota
       tags: [Users]
       summary: GetUserQuota
-      description: Returns the limits of a user, and what he has written and is still there.
+      description: Returns a user's quota and usage. Usage counts the data that the user wrote and that is still stored.
       x-iam-action: [admin:GetUser]
       responses:
         '200':
@@ -663,7 +673,7 @@ paths:
       operationId: SetUserQuota
       tags: [Users]
       summary: SetUserQuota
-      description: Sets both limits of a user. One that is null or absent is lifted.
+      description: Sets both limits of a user's quota. A limit that is null or absent is removed.
       x-iam-action: [admin:SetBucketQuota]
       requestBody:
         required: true
@@ -689,15 +699,15 @@ components:
     user: {name: user, in: path, required: true, description: The name of a user., schema: {type: string}}
     access_key: {name: access_key, in: path, required: true, schema: {type: string}}
     bucket: {name: bucket, in: path, required: true, schema: {type: string}}
-    After: {name: after, in: query, description: The `next` of the page before., schema: {type: string}}
+    After: {name: after, in: query, description: The value of `next` from the previous page., schema: {type: string}}
     Limit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}}
-    Largest: {name: largest, in: query, description: How many buckets to name., schema: {type: integer, minimum: 0, maximum: 10000, default: 100}}
-    Prefix: {name: prefix, in: query, description: Only buckets whose names begin so., schema: {type: string}}
-    OfUser: {name: user, in: query, description: Only this user's access keys., schema: {type: string}}
+    Largest: {name: largest, in: query, description: How many of the largest buckets to return., schema: {type: integer, minimum: 0, maximum: 10000, default: 100}}
+    Prefix: {name: prefix, in: query, description: Return only buckets whose names begin with this prefix., schema: {type: string}}
+    OfUser: {name: user, in: query, description: Return only this user's access keys., schema: {type: string}}
 
   responses:
     Error:
-      description: Refused.
+      description: The request was rejected.
       content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
 
   schemas:
@@ -722,7 +732,7 @@ components:
         uptime_s: {type: integer, minimum: 0}
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
         parts: {type: object, additionalProperties: {$ref: '#/components/schemas/Part'}}
-        background: {type: [object, 'null'], description: 'By task: sweep, lifecycle. Null if metrics are off.', additionalProperties: {$ref: '#/components/schemas/Task'}}
+        background: {type: [object, 'null'], description: "The state of each background task (sweep, lifecycle). Null if metrics are disabled.", additionalProperties: {$ref: '#/components/schemas/Task'}}
 
     Worker:
       type: object
@@ -736,19 +746,19 @@ components:
 
     Part:
       type: object
-      description: The metadata, or a storage back end.
+      description: The metadata store or a storage backend.
       additionalProperties: false
       required: [engine, place, status, latency_ms, detail]
       properties:
         engine: {type: string}
-        place: {type: string, description: 'A path, or a bucket and prefix.'}
+        place: {type: string, description: "The storage location, which is a path, or a bucket and prefix."}
         status: {enum: [ok, error]}
         latency_ms: {type: number}
         detail: {type: string}
 
     Task:
       type: object
-      description: What a background task has done since the server began.
+      description: The work that a background task has done since the server started.
       additionalProperties: false
       required: [last_run, runs, failed_runs, actions]
       properties:
@@ -813,7 +823,7 @@ components:
       required: [engine, place, status, latency_ms, detail, disk]
       properties:
         engine: {type: string}
-        place: {type: string, description: 'A path, or a bucket and prefix.'}
+        place: {type: string, description: "The storage location, which is a path, or a bucket and prefix."}
         status: {enum: [ok, error]}
         latency_ms: {type: number}
         detail: {type: string}
@@ -833,9 +843,9 @@ components:
       required: [buckets, objects, versions, size_bytes, uploads_open, largest]
       properties:
         buckets: {type: integer, minimum: 0}
-        objects: {type: integer, minimum: 0, description: Current objects.}
-        versions: {type: integer, minimum: 0, description: 'All versions, without delete markers.'}
-        size_bytes: {type: integer, minimum: 0, description: Bytes of all versions.}
+        objects: {type: integer, minimum: 0, description: The number of current objects.}
+        versions: {type: integer, minimum: 0, description: "The number of versions, excluding delete markers."}
+        size_bytes: {type: integer, minimum: 0, description: The total size of all versions.}
         uploads_open: {type: integer, minimum: 0}
         largest: {type: array, items: {$ref: '#/components/schemas/BucketUsage'}}
 
@@ -845,9 +855,9 @@ components:
       required: [name, objects, versions, size_bytes]
       properties:
         name: {type: string}
-        objects: {type: integer, minimum: 0, description: Current objects.}
-        versions: {type: integer, minimum: 0, description: 'All versions, without delete markers.'}
-        size_bytes: {type: integer, minimum: 0, description: Bytes of all versions.}
+        objects: {type: integer, minimum: 0, description: The number of current objects.}
+        versions: {type: integer, minimum: 0, description: "The number of versions, excluding delete markers."}
+        size_bytes: {type: integer, minimum: 0, description: The total size of all versions.}
 
     User:
       type: object
@@ -857,7 +867,7 @@ components:
         name: {type: string}
         id: {type: string}
         arn: {type: string}
-        source: {enum: [configuration, store], description: Only the operator can change what is in the configuration.}
+        source: {enum: [configuration, store], description: Where the user is defined. Only the operator can change users that are defined in the configuration.}
         enabled: {type: boolean}
         created: {type: [string, 'null'], format: date-time}
         groups: {type: array, items: {type: string}}
@@ -965,7 +975,7 @@ components:
 
     PolicyDocument:
       type: object
-      description: A policy in AWS's language.
+      description: A policy in AWS's policy language.
       examples:
         - {Version: '2012-10-17', Statement: [{Effect: Allow, Action: s3:GetObject, Resource: 'arn:aws:s3:::photos/*'}]}
 
@@ -985,7 +995,7 @@ components:
       properties:
         access_key: {type: string}
         user: {type: string}
-        source: {enum: [configuration, store], description: Only the operator can change what is in the configuration.}
+        source: {enum: [configuration, store], description: Where the user is defined. Only the operator can change users that are defined in the configuration.}
         enabled: {type: boolean}
         created: {type: [string, 'null'], format: date-time}
         expires: {type: [string, 'null'], format: date-time}
@@ -996,7 +1006,9 @@ components:
 
     InheritedPolicies:
       type: array
-      description: Further limits, from the credentials that made the key. Each is a list of policies or their names, and has to allow an action.
+      description: >-
+        Additional limits, inherited from the credentials that created the key. Each limit is a list of policies or
+        policy names, and every limit must allow an action.
       items: {type: array, items: {type: [object, string]}}
 
     NewCredentialWithSecret:
@@ -1006,7 +1018,7 @@ components:
       properties:
         access_key: {type: string}
         user: {type: string}
-        source: {enum: [configuration, store], description: Only the operator can change what is in the configuration.}
+        source: {enum: [configuration, store], description: Where the user is defined. Only the operator can change users that are defined in the configuration.}
         enabled: {type: boolean}
         created: {type: [string, 'null'], format: date-time}
         expires: {type: [string, 'null'], format: date-time}
@@ -1030,9 +1042,9 @@ components:
       required: [user]
       properties:
         user: {type: string}
-        access_key: {type: string, description: Its id. Random unless given.}
-        expires: {type: [string, 'null'], format: date-time, description: Null if it never expires.}
-        policy: {type: [object, 'null'], description: Narrows what the user may do with this key. Null if nothing does.}
+        access_key: {type: string, description: The access key id. Generated at random if omitted.}
+        expires: {type: [string, 'null'], format: date-time, description: Null if the key never expires.}
+        policy: {type: [object, 'null'], description: Narrows what the user may do with this key. Null for no restriction.}
         label: {type: string}
         description: {type: string}
         secret_key: {type: string, description: 8 to 128 printable ASCII characters.}
@@ -1042,8 +1054,8 @@ components:
       additionalProperties: false
       properties:
         enabled: {type: boolean}
-        expires: {type: [string, 'null'], format: date-time, description: Null if it never expires.}
-        policy: {type: [object, 'null'], description: Narrows what the user may do with this key. Null if nothing does.}
+        expires: {type: [string, 'null'], format: date-time, description: Null if the key never expires.}
+        policy: {type: [object, 'null'], description: Narrows what the user may do with this key. Null for no restriction.}
         label: {type: string}
         description: {type: string}
         secret_key: {type: string, description: 8 to 128 printable ASCII characters.}
@@ -1054,14 +1066,14 @@ components:
       required: [name, owner, owner_id, region, created, versioning, objects, versions, size_bytes, max_bytes, max_objects]
       properties:
         name: {type: string}
-        owner: {type: string, description: 'The name of the user who owns it. Empty if he is not known any more.'}
+        owner: {type: string, description: The name of the bucket's owner. Empty if that user is no longer known.}
         owner_id: {type: string}
         region: {type: string}
         created: {type: [string, 'null'], format: date-time}
         versioning: {enum: [Enabled, Suspended, Unversioned]}
-        objects: {type: integer, minimum: 0, description: Current objects.}
-        versions: {type: integer, minimum: 0, description: 'All versions, without delete markers.'}
-        size_bytes: {type: integer, minimum: 0, description: Bytes of all versions.}
+        objects: {type: integer, minimum: 0, description: The number of current objects.}
+        versions: {type: integer, minimum: 0, description: "The number of versions, excluding delete markers."}
+        size_bytes: {type: integer, minimum: 0, description: The total size of all versions.}
         max_bytes: {type: [integer, 'null'], minimum: 0}
         max_objects: {type: [integer, 'null'], minimum: 0}
 

@@ -1,16 +1,17 @@
-# MinIO's admin API, as far as it is here. tests/unit/admin/test_minio_openapi.py holds it equal to the table of operations.
+# The part of MinIO's admin API that BleepStore implements. tests/unit/admin/test_minio_openapi.py checks that this
+# document matches the table of operations.
 openapi: 3.1.0
 
 info:
   title: MinIO's admin API in BleepStore
-  summary: What `mc admin`, `mc quota` and minio-py's MinioAdmin ask.
+  summary: The operations that `mc admin`, `mc quota` and minio-py's MinioAdmin call.
   version: 0.5.0
   license: {name: MIT, identifier: MIT}
   description: |
     Sign requests with AWS Signature Version 4 for the service `s3` and an empty region.
 
-    Bodies of the type `application/octet-stream` are JSON that is encrypted with a key from the caller's secret key:
-    `minio/crypto.py` of minio-py describes the format.
+    Bodies of type `application/octet-stream` are JSON, encrypted with a key derived from the caller's secret key.
+    `minio/crypto.py` in minio-py describes the format.
 
     The caller needs one of the actions in `x-iam-action`.
 
@@ -24,8 +25,7 @@ paths:
   /add-user:
     put:
       operationId: MinioAddUser
-      description: >-
-        Create a user with an access key of his own name, or give him another secret key.
+      description: Create a user whose access key is the user's name, or change that user's secret key.
       x-iam-action: [admin:CreateUser]
       parameters:
         - {name: accessKey, in: query, required: true, schema: {type: string}}
@@ -69,8 +69,7 @@ paths:
   /remove-user:
     delete:
       operationId: MinioRemoveUser
-      description: >-
-        Delete a user with all that belongs to him.
+      description: Delete a user and everything that belongs to them.
       x-iam-action: [admin:DeleteUser]
       parameters:
         - {name: accessKey, in: query, required: true, schema: {type: string}}
@@ -97,7 +96,7 @@ paths:
     put:
       operationId: MinioUpdateGroupMembers
       description: >-
-        Add users to a group, which is created if there is none; remove users; or delete a group without members.
+        Add users to a group, creating it if necessary. The same operation removes users, or deletes an empty group.
       x-iam-action: [admin:AddUserToGroup, admin:RemoveUserFromGroup]
       requestBody:
         required: true
@@ -153,8 +152,7 @@ paths:
   /add-canned-policy:
     put:
       operationId: MinioAddCannedPolicy
-      description: >-
-        Create a policy, or give it another text.
+      description: Create a policy, or replace its document.
       x-iam-action: [admin:CreatePolicy]
       parameters:
         - {name: name, in: query, required: true, schema: {type: string}}
@@ -170,8 +168,7 @@ paths:
   /remove-canned-policy:
     delete:
       operationId: MinioRemoveCannedPolicy
-      description: >-
-        Delete a policy that nobody has.
+      description: Delete a policy that is not attached to anybody.
       x-iam-action: [admin:DeletePolicy]
       parameters:
         - {name: name, in: query, required: true, schema: {type: string}}
@@ -196,8 +193,7 @@ paths:
   /info-canned-policy:
     get:
       operationId: MinioInfoCannedPolicy
-      description: >-
-        Return a policy; with v=2, its name and dates too.
+      description: Return a policy. With v=2, also return its name and dates.
       x-iam-action: [admin:GetPolicy]
       parameters:
         - {name: name, in: query, required: true, schema: {type: string}}
@@ -212,8 +208,7 @@ paths:
   /set-user-or-group-policy:
     put:
       operationId: MinioSetUserOrGroupPolicy
-      description: >-
-        Let a user or a group have these policies and no others.
+      description: Replace all policies of a user or a group with the given ones.
       x-iam-action: [admin:AttachUserOrGroupPolicy, admin:UpdatePolicyAssociation]
       parameters:
         - {name: userOrGroup, in: query, required: true, schema: {type: string}}
@@ -227,8 +222,7 @@ paths:
   /idp/builtin/policy/attach:
     post:
       operationId: MinioIdpBuiltinPolicyAttach
-      description: >-
-        Add policies to a user or a group.
+      description: Attach policies to a user or a group.
       x-iam-action: [admin:AttachUserOrGroupPolicy, admin:UpdatePolicyAssociation]
       requestBody:
         required: true
@@ -244,8 +238,7 @@ paths:
   /idp/builtin/policy/detach:
     post:
       operationId: MinioIdpBuiltinPolicyDetach
-      description: >-
-        Remove policies from a user or a group.
+      description: Detach policies from a user or a group.
       x-iam-action: [admin:AttachUserOrGroupPolicy, admin:UpdatePolicyAssociation]
       requestBody:
         required: true
@@ -261,8 +254,7 @@ paths:
   /idp/builtin/policy-entities:
     get:
       operationId: MinioIdpBuiltinPolicyEntities
-      description: >-
-        Tell who has which policies. Each parameter may be given several times.
+      description: List the policies attached to users and groups. Each parameter may be repeated.
       x-iam-action: [admin:ListUserPolicies]
       parameters:
         - {name: user, in: query, required: false, schema: {type: array, items: {type: string}}}
@@ -295,8 +287,7 @@ paths:
   /update-service-account:
     post:
       operationId: MinioUpdateServiceAccount
-      description: >-
-        Change what is given of an access key.
+      description: Update an access key. Only the fields in the request are changed.
       x-iam-action: [admin:UpdateServiceAccount]
       parameters:
         - {name: accessKey, in: query, required: true, schema: {type: string}}
@@ -340,8 +331,7 @@ paths:
   /info-access-key:
     get:
       operationId: MinioInfoAccessKey
-      description: >-
-        Describe an access key. Newer releases of mc ask this instead of /info-service-account.
+      description: Describe an access key. Newer releases of mc call this instead of /info-service-account.
       x-iam-action: [admin:ListServiceAccounts]
       parameters:
         - {name: accessKey, in: query, required: true, schema: {type: string}}
@@ -387,8 +377,7 @@ paths:
   /temporary-account-info:
     get:
       operationId: MinioTemporaryAccountInfo
-      description: >-
-        Always 404: the access keys of sessions are not stored.
+      description: Always returns 404, because the access keys of sessions are not stored.
       x-iam-action: [admin:ListTemporaryAccounts, admin:ListServiceAccounts]
       parameters:
         - {name: accessKey, in: query, required: true, schema: {type: string}}
@@ -398,8 +387,7 @@ paths:
   /set-bucket-quota:
     put:
       operationId: MinioSetBucketQuota
-      description: >-
-        Limit the bytes of a bucket. The size 0 removes the limit.
+      description: Limit the size of a bucket in bytes. A size of 0 removes the limit.
       x-iam-action: [admin:SetBucketQuota]
       parameters:
         - {name: bucket, in: query, required: true, schema: {type: string}}
@@ -430,8 +418,7 @@ paths:
   /info:
     get:
       operationId: MinioInfo
-      description: >-
-        Tell what the server holds, and how long it has been running.
+      description: Return the server's usage and uptime.
       x-iam-action: [admin:ServerInfo]
       responses:
         '200':
@@ -443,8 +430,7 @@ paths:
   /service:
     post:
       operationId: MinioService
-      description: >-
-        Always 501, with a message that says what to do instead.
+      description: Always returns 501, with a message that says what to do instead.
       x-iam-action: [admin:ServiceRestart, admin:ServiceStop]
       parameters:
         - {name: action, in: query, required: false, schema: {type: string}}
@@ -457,7 +443,7 @@ components:
 
   responses:
     Error:
-      description: The request was refused.
+      description: The request was rejected.
       content:
         application/json: {schema: {$ref: '#/components/schemas/Error'}}
 
@@ -569,7 +555,7 @@ components:
 
     Users: {type: object, additionalProperties: {$ref: '#/components/schemas/User'}}
 
-    Policy: {type: object, description: The JSON of a policy.}
+    Policy: {type: object, description: "The policy document, in JSON."}
 
     Policies: {type: object, additionalProperties: {$ref: '#/components/schemas/Policy'}}
 
@@ -623,7 +609,7 @@ components:
             accessKey: {type: string}
             secretKey: {type: string}
             sessionToken: {type: string}
-            expiration: {type: string, format: date-time, description: In 1970 if the key does not expire.}
+            expiration: {type: string, format: date-time, description: A date in 1970 if the key does not expire.}
       required: [credentials]
 
     AccessKeys:

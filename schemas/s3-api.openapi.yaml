@@ -1,4 +1,5 @@
-# The S3 interface, as an OpenAPI document. It is the contract: tests/unit/project/test_openapi.py holds it equal to the routes.
+# The S3 API, as an OpenAPI document. It is the contract, and tests/unit/project/test_openapi.py checks that it matches
+# the routes.
 openapi: 3.1.0
 
 info:
@@ -7,27 +8,34 @@ info:
   version: 0.5.0
   license: {name: MIT, identifier: MIT}
   description: |
-    The S3 interface of BleepStore. specs/ says in words what each operation does.
+    BleepStore's S3 API. The pages in specs/ describe the behaviour of each operation.
 
-    **How operations are written down.** S3 puts many operations on one path and method, and tells them apart by a parameter or
-    header, which OpenAPI has no form for. Here the key of a path therefore goes on behind the path itself:
+    **Path keys.** S3 has many operations on the same path and method, and distinguishes them by a query parameter or a
+    header. OpenAPI cannot express that, so this document appends the distinguishing part to the path:
 
-    * `/{bucket}?acl`: the query has the parameter `acl`, with any value or none. `/{bucket}?list-type=2`: it has that value.
-    * `…#x-amz-copy-source`: the request has that header. A fragment is never sent; it only keeps the keys apart.
-    * Without either: no parameter that selects another operation is there.
+    * `/{bucket}?acl`: the query has the parameter `acl`, with any value or none.
+    * `/{bucket}?list-type=2`: the parameter has exactly that value.
+    * `…#x-amz-copy-source`: the request has that header. The fragment is never sent. It only makes the key unique.
+    * No suffix: the request has no parameter that selects another operation.
 
-    A selecting parameter whose value means something (`uploadId`, `list-type`) is listed under the operation's parameters too.
-    A header `x-amz-meta-*` stands for all that begin so.
+    If the value of a selecting parameter matters (`uploadId`, `list-type`), it is also listed among the operation's
+    parameters. A header name such as `x-amz-meta-*` stands for all headers with that prefix.
 
-    **Of every operation.** Every answer has `x-amz-request-id`, `x-amz-id-2`, `Date` and `Server`. In a bucket with
-    CORS rules it also has `Vary`, and `Access-Control-…` headers for pages that a rule allows. An answer to HEAD has no body, errors
-    included. `x-iam-action` is the permission that is asked for; `x-iam-version-action` replaces it where `versionId` is given.
-    `x-errors` are the error codes that are the operation's own; those that any request may get are listed at
-    `x-errors-of-every-operation`. `x-status: unconfigured` marks operations of S3 that this server has no use for yet: they say that
-    nothing is configured, or refuse.
+    **Common response headers.** Every response has `x-amz-request-id`, `x-amz-id-2`, `Date` and `Server`. In a bucket
+    with CORS rules it also has `Vary`, and `Access-Control-…` headers if a rule allows the origin. A response to HEAD
+    has no body, even for an error.
 
-    Other parameters are ignored on GET and HEAD, and InvalidArgument elsewhere unless their names begin with `x-`. With `server.domain`
-    a bucket may be named by the host instead of the path.
+    **Extension fields.**
+
+    * `x-iam-action` is the required permission. `x-iam-version-action` replaces it if the request has a `versionId`.
+    * `x-errors` lists the error codes specific to the operation. `x-errors-of-every-operation` lists those that any
+      request can get.
+    * `x-status: unconfigured` marks S3 operations that this server does not support yet. They either report that
+      nothing is configured or reject the request.
+
+    Unlisted query parameters are ignored on GET and HEAD. With other methods they are rejected with InvalidArgument,
+    unless their names begin with `x-`. If `server.domain` is set, the bucket may be named in the host instead of the
+    path.
 
 servers:
   - {url: /, description: 'This server, path style.'}
@@ -64,7 +72,7 @@ paths:
       tags: [Buckets]
       summary: ListBuckets
       x-iam-action: s3:ListAllMyBuckets
-      description: The caller's own buckets, by name.
+      description: List the caller's own buckets by name.
       parameters:
         - {$ref: '#/components/parameters/Prefix'}
         - {$ref: '#/components/parameters/ContinuationToken'}
@@ -84,7 +92,9 @@ paths:
       tags: [Listing]
       summary: ListObjects
       x-iam-action: s3:ListBucket
-      description: 'The first version of the listing: marker and NextMarker (with a delimiter only) instead of tokens.'
+      description: >-
+        List objects with version 1 of the API. It uses marker and NextMarker instead of continuation tokens. NextMarker
+        is returned only if a delimiter is given.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/Prefix'}
@@ -106,12 +116,12 @@ paths:
       tags: [Buckets]
       summary: HeadBucket
       x-iam-action: s3:ListBucket
-      description: Whether the bucket exists and the caller may list it.
+      description: Check that the bucket exists and that the caller may list it.
       security: [{signature: []}, {presigned: []}, {}]
       parameters: [{$ref: '#/components/parameters/ExpectedBucketOwner'}]
       responses:
         '200':
-          description: It does, and he may.
+          description: The bucket exists, and the caller may list it.
           headers:
             x-amz-bucket-region: {$ref: '#/components/headers/BucketRegion'}
             Content-Type: {$ref: '#/components/headers/ContentType'}
@@ -123,8 +133,10 @@ paths:
       tags: [Buckets]
       summary: CreateBucket
       x-iam-action: s3:CreateBucket
-      description: 'Create a bucket. One that the caller owns already is left as it is: 200 in us-east-1, unless it has
-        or is given an ACL, and 409 elsewhere. x-amz-expected-bucket-owner is not looked at.'
+      description: >-
+        Create a bucket. If the caller already owns it, the bucket is left unchanged. The response is then 200 in
+        us-east-1, unless the bucket or the request has an ACL, and 409 otherwise. x-amz-expected-bucket-owner is
+        ignored.
       parameters:
         - {$ref: '#/components/parameters/CannedAcl'}
         - {$ref: '#/components/parameters/GrantHeaders'}
@@ -136,7 +148,7 @@ paths:
         content: {application/xml: {schema: {$ref: '#/components/schemas/CreateBucketConfiguration'}}}
       responses:
         '200':
-          description: The bucket is there.
+          description: The bucket exists.
           headers: {Location: {$ref: '#/components/headers/Location'}}
         '400': {$ref: '#/components/responses/BadRequest'}
         '409': {$ref: '#/components/responses/Conflict'}
@@ -150,7 +162,9 @@ paths:
       tags: [Objects]
       summary: PostObject
       x-iam-action: s3:PutObject
-      description: The upload of a browser's form, signed by the policy among its fields. What comes behind the file is passed over.
+      description: >-
+        Upload an object from a browser form. The signature covers the policy in the form's fields. Anything after the
+        file is ignored.
       security: [{signature: []}, {presigned: []}, {}]
       parameters: [{$ref: '#/components/parameters/ExpectedBucketOwner'}]
       requestBody:
@@ -159,7 +173,7 @@ paths:
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
         '201':
-          description: With success_action_status 201.
+          description: Returned if success_action_status is 201.
           headers:
             ETag: {$ref: '#/components/headers/ETag'}
             Location: {$ref: '#/components/headers/Location'}
@@ -181,7 +195,8 @@ paths:
       tags: [Buckets]
       summary: DeleteBucket
       x-iam-action: s3:DeleteBucket
-      description: Delete an empty bucket; versions and delete markers count. Pending uploads are aborted.
+      description: >-
+        Delete an empty bucket. A bucket with versions or delete markers is not empty. Pending uploads are aborted.
       parameters: [{$ref: '#/components/parameters/ExpectedBucketOwner'}]
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
@@ -198,8 +213,9 @@ paths:
       tags: [Listing]
       summary: ListObjectsV2
       x-iam-action: s3:ListBucket
-      description: Current objects in the order of their keys' UTF-8 bytes. A common prefix counts like a key, and the next
-        token passes over all of it.
+      description: >-
+        List current objects in the order of their keys' UTF-8 bytes. A common prefix counts as one key, and the
+        continuation token skips all keys under it.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/ListType'}
@@ -229,7 +245,7 @@ paths:
       tags: [Access]
       summary: GetBucketAcl
       x-iam-action: s3:GetBucketAcl
-      description: 'The ACL that counts: under BucketOwnerEnforced the owner''s alone.'
+      description: Return the bucket's effective ACL. With BucketOwnerEnforced, it has only the owner's grant.
       security: [{signature: []}, {presigned: []}, {}]
       responses:
         '200':
@@ -243,7 +259,7 @@ paths:
       tags: [Access]
       summary: PutBucketAcl
       x-iam-action: s3:PutBucketAcl
-      description: 'Replace the ACL: by headers or by a document, never both.'
+      description: Replace the ACL, using either headers or an XML body, but not both.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/CannedAcl'}
@@ -268,7 +284,9 @@ paths:
       tags: [Objects]
       summary: DeleteObjects
       x-iam-action: s3:DeleteObject
-      description: Delete up to 1,000 objects or versions, each with an outcome of its own. Needs Content-MD5 or an x-amz-checksum-*.
+      description: >-
+        Delete up to 1,000 objects or versions, with a separate result for each. Requires Content-MD5 or an
+        x-amz-checksum-* header.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/ContentMd5'}
@@ -281,7 +299,7 @@ paths:
         content: {application/xml: {schema: {$ref: '#/components/schemas/Delete'}}}
       responses:
         '200':
-          description: Every key's outcome; under Quiet failures only.
+          description: The result for every key, or only the failures if Quiet is set.
           content: {application/xml: {schema: {$ref: '#/components/schemas/DeleteResult'}}}
         '400': {$ref: '#/components/responses/BadRequest'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -297,7 +315,7 @@ paths:
       tags: [Buckets]
       summary: GetBucketLocation
       x-iam-action: s3:GetBucketLocation
-      description: The region of the bucket; an empty element for us-east-1.
+      description: Return the bucket's region. The element is empty for us-east-1.
       responses:
         '200':
           description: The region.
@@ -315,7 +333,7 @@ paths:
       tags: [Access]
       summary: GetBucketOwnershipControls
       x-iam-action: s3:GetBucketOwnershipControls
-      description: Who owns the objects, where it was configured.
+      description: Return the object ownership setting, if one is configured.
       responses:
         '200':
           description: The controls.
@@ -328,7 +346,8 @@ paths:
       tags: [Access]
       summary: PutBucketOwnershipControls
       x-iam-action: s3:PutBucketOwnershipControls
-      description: Choose who owns the objects. BucketOwnerEnforced needs an ACL that grants nobody else anything.
+      description: >-
+        Set the object ownership. BucketOwnerEnforced requires a bucket ACL that grants access only to the owner.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/OwnershipControls'}}}
@@ -344,7 +363,7 @@ paths:
       tags: [Access]
       summary: DeleteBucketOwnershipControls
       x-iam-action: s3:PutBucketOwnershipControls
-      description: Back to the default, ObjectWriter.
+      description: Reset the object ownership to the default, ObjectWriter.
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -360,7 +379,7 @@ paths:
       tags: [Tagging]
       summary: GetBucketTagging
       x-iam-action: s3:GetBucketTagging
-      description: The tags of the bucket.
+      description: Return the bucket's tags.
       responses:
         '200':
           description: The tags.
@@ -373,7 +392,7 @@ paths:
       tags: [Tagging]
       summary: PutBucketTagging
       x-iam-action: s3:PutBucketTagging
-      description: 'Replace the tags: at most 50.'
+      description: Replace the bucket's tags. A bucket can have at most 50.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/Tagging'}}}
@@ -389,7 +408,7 @@ paths:
       tags: [Tagging]
       summary: DeleteBucketTagging
       x-iam-action: s3:PutBucketTagging
-      description: Delete the tags; absent ones are no error.
+      description: Delete the bucket's tags. Succeeds even if there are none.
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -405,7 +424,7 @@ paths:
       tags: [Multipart]
       summary: ListMultipartUploads
       x-iam-action: s3:ListBucketMultipartUploads
-      description: Open uploads, by key, creation and id.
+      description: List open multipart uploads, ordered by key, creation time and id.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/Prefix'}
@@ -432,7 +451,7 @@ paths:
       tags: [Versioning]
       summary: GetBucketVersioning
       x-iam-action: s3:GetBucketVersioning
-      description: Empty while versioning was never configured.
+      description: Return the versioning state. It is empty if versioning was never configured.
       responses:
         '200':
           description: The state.
@@ -445,7 +464,7 @@ paths:
       tags: [Versioning]
       summary: PutBucketVersioning
       x-iam-action: s3:PutBucketVersioning
-      description: Enable or suspend versioning. MFA Delete is NotImplemented.
+      description: Enable or suspend versioning. MFA Delete is rejected with NotImplemented.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/VersioningConfiguration'}}}
@@ -468,8 +487,9 @@ paths:
       tags: [Versioning]
       summary: ListObjectVersions
       x-iam-action: s3:ListBucketVersions
-      description: 'Versions and delete markers in one sequence: keys ascending, newest first. Works on buckets that were
-        never versioned.'
+      description: >-
+        List versions and delete markers in one sequence, by ascending key and then newest first. This also works on
+        buckets that were never versioned.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/Prefix'}
@@ -497,7 +517,7 @@ paths:
       summary: GetObject
       x-iam-action: s3:GetObject
       x-iam-version-action: s3:GetObjectVersion
-      description: The bytes of an object or of one of its versions, whole or in part.
+      description: Return all or part of the content of an object or of one of its versions.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/CustomerAlgorithm'}
@@ -592,7 +612,7 @@ paths:
       summary: HeadObject
       x-iam-action: s3:GetObject
       x-iam-version-action: s3:GetObjectVersion
-      description: What GetObject would say, without the bytes; Range and conditions included.
+      description: Return the same headers as GetObject, without the body. Range and conditional headers apply.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/CustomerAlgorithm'}
@@ -684,7 +704,7 @@ paths:
       tags: [Objects]
       summary: PutObject
       x-iam-action: s3:PutObject
-      description: Store an object. Its bytes are durable when the answer comes.
+      description: Store an object. It is durable by the time the response is sent.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/CacheControl'}
@@ -720,7 +740,7 @@ paths:
         - {$ref: '#/components/parameters/DecodedContentLength'}
         - {$ref: '#/components/parameters/ExpectedBucketOwner'}
       requestBody:
-        description: The bytes. aws-chunked where x-amz-content-sha256 says STREAMING-….
+        description: The object's content. It is aws-chunked if x-amz-content-sha256 is STREAMING-….
         required: true
         content: {'*/*': {schema: {type: string, format: binary}}}
       responses:
@@ -752,8 +772,9 @@ paths:
       summary: DeleteObject
       x-iam-action: s3:DeleteObject
       x-iam-version-action: s3:DeleteObjectVersion
-      description: Delete the current object, or the version named. In a versioned bucket the first adds a delete marker.
-        An absent object or version is no error.
+      description: >-
+        Delete the current object or the given version. In a versioned bucket, a request without a version id adds a
+        delete marker. Succeeds even if the object or version does not exist.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
@@ -766,7 +787,7 @@ paths:
         - {$ref: '#/components/parameters/ExpectedBucketOwner'}
       responses:
         '204':
-          description: It is gone, or hidden.
+          description: The object was deleted, or hidden by a delete marker.
           headers:
             x-amz-version-id: {$ref: '#/components/headers/VersionId'}
             x-amz-delete-marker: {$ref: '#/components/headers/DeleteMarker'}
@@ -786,7 +807,8 @@ paths:
       tags: [Objects]
       summary: CopyObject
       x-iam-action: s3:PutObject
-      description: 'Publish an object''s bytes under another key without copying them: same ETag, checksum and parts.'
+      description: >-
+        Copy an object to another key. The copy shares the source's bytes, and has the same ETag, checksum and parts.
       parameters:
         - {$ref: '#/components/parameters/CopySource'}
         - {$ref: '#/components/parameters/CopySourceIfMatch'}
@@ -853,7 +875,7 @@ paths:
       summary: GetObjectAcl
       x-iam-action: s3:GetObjectAcl
       x-iam-version-action: s3:GetObjectVersionAcl
-      description: The ACL that counts for an object.
+      description: Return the object's effective ACL.
       security: [{signature: []}, {presigned: []}, {}]
       parameters: [{$ref: '#/components/parameters/VersionIdQuery'}]
       responses:
@@ -871,7 +893,8 @@ paths:
       summary: PutObjectAcl
       x-iam-action: s3:PutObjectAcl
       x-iam-version-action: s3:PutObjectVersionAcl
-      description: 'Replace the ACL: by headers or by a document, never both. ETag and Last-Modified stay.'
+      description: >-
+        Replace the ACL, using either headers or an XML body, but not both. ETag and Last-Modified do not change.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
@@ -903,7 +926,7 @@ paths:
       summary: GetObjectAttributes
       x-iam-action: s3:GetObjectAttributes
       x-iam-version-action: s3:GetObjectVersionAttributes
-      description: Chosen attributes of an object in one document.
+      description: Return selected attributes of an object in one document.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
@@ -915,7 +938,7 @@ paths:
         - {$ref: '#/components/parameters/PartNumberMarkerHeader'}
       responses:
         '200':
-          description: The attributes asked for that the object has.
+          description: The requested attributes, if the object has them.
           headers:
             Last-Modified: {$ref: '#/components/headers/LastModified'}
             x-amz-version-id: {$ref: '#/components/headers/VersionId'}
@@ -937,7 +960,7 @@ paths:
       summary: GetObjectTagging
       x-iam-action: s3:GetObjectTagging
       x-iam-version-action: s3:GetObjectVersionTagging
-      description: The tags of an object; an empty set where it has none.
+      description: Return the object's tags. The set is empty if it has none.
       parameters: [{$ref: '#/components/parameters/VersionIdQuery'}]
       responses:
         '200':
@@ -954,7 +977,7 @@ paths:
       summary: PutObjectTagging
       x-iam-action: s3:PutObjectTagging
       x-iam-version-action: s3:PutObjectVersionTagging
-      description: 'Replace the tags: at most 10. ETag and Last-Modified stay.'
+      description: Replace the object's tags. An object can have at most 10. ETag and Last-Modified do not change.
       parameters: [{$ref: '#/components/parameters/VersionIdQuery'}]
       requestBody:
         required: true
@@ -979,7 +1002,7 @@ paths:
       parameters: [{$ref: '#/components/parameters/VersionIdQuery'}]
       responses:
         '204':
-          description: They are gone.
+          description: The tags were deleted.
           headers: {x-amz-version-id: {$ref: '#/components/headers/VersionId'}}
         '404': {$ref: '#/components/responses/NotFound'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
@@ -996,7 +1019,8 @@ paths:
       tags: [Multipart]
       summary: ListParts
       x-iam-action: s3:ListMultipartUploadParts
-      description: The parts of an open upload, by number. For its initiator and the bucket's owner.
+      description: >-
+        List the parts of an open upload by part number. The upload's initiator and the bucket owner may do this.
       parameters:
         - {$ref: '#/components/parameters/UploadId'}
         - {$ref: '#/components/parameters/PartNumberMarker'}
@@ -1017,7 +1041,7 @@ paths:
       tags: [Multipart]
       summary: UploadPart
       x-iam-action: s3:PutObject
-      description: Store one part. The same number again replaces it.
+      description: Store one part. Uploading the same part number again replaces the part.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/CustomerAlgorithm'}
@@ -1032,7 +1056,7 @@ paths:
         - {$ref: '#/components/parameters/Trailer'}
         - {$ref: '#/components/parameters/DecodedContentLength'}
       requestBody:
-        description: The bytes. aws-chunked where x-amz-content-sha256 says STREAMING-….
+        description: The object's content. It is aws-chunked if x-amz-content-sha256 is STREAMING-….
         required: true
         content: {'*/*': {schema: {type: string, format: binary}}}
       responses:
@@ -1055,7 +1079,7 @@ paths:
       tags: [Multipart]
       summary: CompleteMultipartUpload
       x-iam-action: s3:PutObject
-      description: Publish the listed parts as one object. Repeated after a lost answer, it gives the same answer.
+      description: Combine the listed parts into one object. A retry after a lost response gets the same response.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/UploadId'}
@@ -1070,7 +1094,7 @@ paths:
         content: {application/xml: {schema: {$ref: '#/components/schemas/CompleteMultipartUpload'}}}
       responses:
         '200':
-          description: The object is there.
+          description: The object was created.
           headers:
             x-amz-version-id: {$ref: '#/components/headers/VersionId'}
             x-amz-server-side-encryption: {$ref: '#/components/headers/ServerSideEncryption'}
@@ -1092,7 +1116,7 @@ paths:
       tags: [Multipart]
       summary: AbortMultipartUpload
       x-iam-action: s3:AbortMultipartUpload
-      description: Give up an upload and its parts. For its initiator and the bucket's owner.
+      description: Abort an upload and discard its parts. The upload's initiator and the bucket owner may do this.
       parameters: [{$ref: '#/components/parameters/UploadId'}]
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
@@ -1110,7 +1134,7 @@ paths:
       tags: [Multipart]
       summary: UploadPartCopy
       x-iam-action: s3:PutObject
-      description: Store a stored object, or a range of it, as a part.
+      description: Copy an existing object, or a range of it, as a part.
       parameters:
         - {$ref: '#/components/parameters/CustomerAlgorithm'}
         - {$ref: '#/components/parameters/CustomerKey'}
@@ -1151,7 +1175,8 @@ paths:
       tags: [Multipart]
       summary: CreateMultipartUpload
       x-iam-action: s3:PutObject
-      description: Begin an upload. Metadata, ACL, tags, storage class and checksum algorithm are settled here.
+      description: >-
+        Start a multipart upload. This request sets the metadata, ACL, tags, storage class and checksum algorithm.
       parameters:
         - {$ref: '#/components/parameters/CacheControl'}
         - {$ref: '#/components/parameters/ContentDisposition'}
@@ -1203,7 +1228,7 @@ paths:
       tags: [Access]
       summary: GetBucketAbac
       x-iam-action: s3:GetBucketAbac
-      description: Whether policies may ask for the bucket's tags.
+      description: Return whether policy conditions may use the bucket's tags.
       responses:
         '200':
           description: The configuration.
@@ -1216,7 +1241,7 @@ paths:
       tags: [Access]
       summary: PutBucketAbac
       x-iam-action: s3:PutBucketAbac
-      description: Let policies ask for the bucket's tags.
+      description: Set whether policy conditions may use the bucket's tags.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/AbacStatus'}}}
@@ -1236,7 +1261,7 @@ paths:
       tags: [Buckets]
       summary: GetBucketAccelerateConfiguration
       x-iam-action: s3:GetAccelerateConfiguration
-      description: What PutBucketAccelerateConfiguration has stored.
+      description: Return the status that PutBucketAccelerateConfiguration stored.
       responses:
         '200':
           description: The configuration.
@@ -1249,7 +1274,7 @@ paths:
       tags: [Buckets]
       summary: PutBucketAccelerateConfiguration
       x-iam-action: s3:PutAccelerateConfiguration
-      description: Store the status. This server has no accelerated address.
+      description: Store the transfer acceleration status. This server has no accelerated endpoint.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/AccelerateConfiguration'}}}
@@ -1270,7 +1295,7 @@ paths:
       summary: GetBucketAnalyticsConfiguration
       x-iam-action: s3:GetAnalyticsConfiguration
       x-status: unconfigured
-      description: 'None is configured: an empty list. With an id NoSuchConfiguration.'
+      description: Not supported. Returns an empty list, or NoSuchConfiguration if an id is given.
       parameters:
         - {$ref: '#/components/parameters/ConfigurationId'}
         - {$ref: '#/components/parameters/ContinuationToken'}
@@ -1289,7 +1314,7 @@ paths:
       summary: PutBucketAnalyticsConfiguration
       x-iam-action: s3:PutAnalyticsConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       parameters: [{$ref: '#/components/parameters/ConfigurationId'}]
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
@@ -1321,7 +1346,7 @@ paths:
       tags: [Archives]
       summary: DownloadObjects
       x-iam-action: s3:ListBucket
-      description: Everything below a prefix as one archive. This is not an operation of AWS's.
+      description: Download all objects under a prefix as one archive. This is a BleepStore extension.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/Prefix'}
@@ -1336,7 +1361,7 @@ paths:
       tags: [Archives]
       summary: DownloadListedObjects
       x-iam-action: s3:GetObject
-      description: The objects of a list, in its order, as one archive. This is not an operation of AWS's.
+      description: Download the listed objects as one archive, in the order of the list. This is a BleepStore extension.
       security: [{signature: []}, {presigned: []}, {}]
       requestBody:
         required: true
@@ -1357,7 +1382,7 @@ paths:
       tags: [CORS]
       summary: GetBucketCors
       x-iam-action: s3:GetBucketCORS
-      description: Which pages of other origins may use the bucket.
+      description: Return the CORS rules, which say which other origins may access the bucket.
       responses:
         '200':
           description: The configuration.
@@ -1370,7 +1395,7 @@ paths:
       tags: [CORS]
       summary: PutBucketCors
       x-iam-action: s3:PutBucketCORS
-      description: Allow pages of other origins to use the bucket.
+      description: Set the CORS rules, which allow pages from other origins to access the bucket.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/CORSConfiguration'}}}
@@ -1385,7 +1410,7 @@ paths:
       tags: [CORS]
       summary: DeleteBucketCors
       x-iam-action: s3:PutBucketCORS
-      description: Delete the configuration; an absent one is no error.
+      description: Delete the configuration. Succeeds even if there is none.
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -1401,7 +1426,7 @@ paths:
       tags: [Encryption]
       summary: GetBucketEncryption
       x-iam-action: s3:GetEncryptionConfiguration
-      description: How new objects are encrypted by default.
+      description: Return the default encryption for new objects.
       responses:
         '200':
           description: The configuration.
@@ -1414,7 +1439,9 @@ paths:
       tags: [Encryption]
       summary: PutBucketEncryption
       x-iam-action: s3:PutEncryptionConfiguration
-      description: Encrypt new objects by default, and refuse kinds of encryption. Objects that exist stay as they are.
+      description: >-
+        Set the default encryption for new objects, and the kinds of encryption to reject. Existing objects do not
+        change.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/ServerSideEncryptionConfiguration'}}}
@@ -1431,7 +1458,7 @@ paths:
       tags: [Encryption]
       summary: DeleteBucketEncryption
       x-iam-action: s3:PutEncryptionConfiguration
-      description: Delete the configuration; an absent one is no error.
+      description: Delete the configuration. Succeeds even if there is none.
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -1448,7 +1475,7 @@ paths:
       summary: GetBucketIntelligentTieringConfiguration
       x-iam-action: s3:GetIntelligentTieringConfiguration
       x-status: unconfigured
-      description: 'None is configured: an empty list. With an id NoSuchConfiguration.'
+      description: Not supported. Returns an empty list, or NoSuchConfiguration if an id is given.
       parameters:
         - {$ref: '#/components/parameters/ConfigurationId'}
         - {$ref: '#/components/parameters/ContinuationToken'}
@@ -1467,7 +1494,7 @@ paths:
       summary: PutBucketIntelligentTieringConfiguration
       x-iam-action: s3:PutIntelligentTieringConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       parameters: [{$ref: '#/components/parameters/ConfigurationId'}]
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
@@ -1498,7 +1525,7 @@ paths:
       summary: GetBucketInventoryConfiguration
       x-iam-action: s3:GetInventoryConfiguration
       x-status: unconfigured
-      description: 'None is configured: an empty list. With an id NoSuchConfiguration.'
+      description: Not supported. Returns an empty list, or NoSuchConfiguration if an id is given.
       parameters:
         - {$ref: '#/components/parameters/ConfigurationId'}
         - {$ref: '#/components/parameters/ContinuationToken'}
@@ -1516,7 +1543,7 @@ paths:
       summary: PutBucketInventoryConfiguration
       x-iam-action: s3:PutInventoryConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       parameters: [{$ref: '#/components/parameters/ConfigurationId'}]
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
@@ -1546,7 +1573,7 @@ paths:
       tags: [Lifecycle]
       summary: GetBucketLifecycleConfiguration
       x-iam-action: s3:GetLifecycleConfiguration
-      description: The rules as they were put.
+      description: Return the lifecycle rules as they were stored.
       responses:
         '200':
           description: The rules.
@@ -1560,7 +1587,9 @@ paths:
       tags: [Lifecycle]
       summary: PutBucketLifecycleConfiguration
       x-iam-action: s3:PutLifecycleConfiguration
-      description: 'Replace the rules: at most 1,000. An unknown element in a rule is NotImplemented.'
+      description: >-
+        Replace the lifecycle rules. A bucket can have at most 1,000. An unknown element in a rule is rejected with
+        NotImplemented.
       parameters:
         - {$ref: '#/components/parameters/SmallObjects'}
       requestBody:
@@ -1581,7 +1610,7 @@ paths:
       tags: [Lifecycle]
       summary: DeleteBucketLifecycle
       x-iam-action: s3:PutLifecycleConfiguration
-      description: Delete the rules; absent ones are no error.
+      description: Delete the lifecycle rules. Succeeds even if there are none.
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -1597,7 +1626,7 @@ paths:
       tags: [Access logs]
       summary: GetBucketLogging
       x-iam-action: s3:GetBucketLogging
-      description: Where requests to the bucket are logged; empty if nowhere.
+      description: Return the target of the bucket's access logs. The document is empty if logging is off.
       responses:
         '200':
           description: The configuration.
@@ -1610,7 +1639,7 @@ paths:
       tags: [Access logs]
       summary: PutBucketLogging
       x-iam-action: s3:PutBucketLogging
-      description: Log requests to the bucket as objects of another one. An empty document ends it.
+      description: Log requests to this bucket as objects in another bucket. An empty document turns logging off.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/BucketLoggingStatus'}}}
@@ -1631,7 +1660,7 @@ paths:
       summary: UpdateBucketMetadataAnnotationTableConfiguration
       x-iam-action: s3:UpdateBucketMetadataAnnotationTableConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         '501': {$ref: '#/components/responses/NotImplemented'}
@@ -1648,7 +1677,7 @@ paths:
       summary: GetBucketMetadataConfiguration
       x-iam-action: s3:GetBucketMetadataTableConfiguration
       x-status: unconfigured
-      description: 'Nothing is configured: MetadataConfigurationNotFound.'
+      description: Not supported. Returns MetadataConfigurationNotFound.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         default: {$ref: '#/components/responses/Error'}
@@ -1659,7 +1688,7 @@ paths:
       summary: CreateBucketMetadataConfiguration
       x-iam-action: s3:CreateBucketMetadataTableConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         '501': {$ref: '#/components/responses/NotImplemented'}
@@ -1688,7 +1717,7 @@ paths:
       summary: UpdateBucketMetadataInventoryTableConfiguration
       x-iam-action: s3:UpdateBucketMetadataInventoryTableConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         '501': {$ref: '#/components/responses/NotImplemented'}
@@ -1705,7 +1734,7 @@ paths:
       summary: UpdateBucketMetadataJournalTableConfiguration
       x-iam-action: s3:UpdateBucketMetadataJournalTableConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         '501': {$ref: '#/components/responses/NotImplemented'}
@@ -1722,7 +1751,7 @@ paths:
       summary: GetBucketMetadataTableConfiguration
       x-iam-action: s3:GetBucketMetadataTableConfiguration
       x-status: unconfigured
-      description: 'Nothing is configured: MetadataConfigurationNotFound.'
+      description: Not supported. Returns MetadataConfigurationNotFound.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         default: {$ref: '#/components/responses/Error'}
@@ -1733,7 +1762,7 @@ paths:
       summary: CreateBucketMetadataTableConfiguration
       x-iam-action: s3:CreateBucketMetadataTableConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         '501': {$ref: '#/components/responses/NotImplemented'}
@@ -1762,7 +1791,7 @@ paths:
       summary: GetBucketMetricsConfiguration
       x-iam-action: s3:GetMetricsConfiguration
       x-status: unconfigured
-      description: 'None is configured: an empty list. With an id NoSuchConfiguration.'
+      description: Not supported. Returns an empty list, or NoSuchConfiguration if an id is given.
       parameters:
         - {$ref: '#/components/parameters/ConfigurationId'}
         - {$ref: '#/components/parameters/ContinuationToken'}
@@ -1780,7 +1809,7 @@ paths:
       summary: PutBucketMetricsConfiguration
       x-iam-action: s3:PutMetricsConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       parameters: [{$ref: '#/components/parameters/ConfigurationId'}]
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
@@ -1811,7 +1840,7 @@ paths:
       summary: GetBucketNotificationConfiguration
       x-iam-action: s3:GetBucketNotification
       x-status: unconfigured
-      description: 'Nothing is configured: the default.'
+      description: Not supported. Returns the default configuration.
       responses:
         '200':
           description: The default.
@@ -1826,7 +1855,7 @@ paths:
       summary: PutBucketNotificationConfiguration
       x-iam-action: s3:PutBucketNotification
       x-status: unconfigured
-      description: An empty configuration is accepted. Any other is NotImplemented.
+      description: An empty configuration is accepted. Any other is rejected with NotImplemented.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/NotificationConfiguration'}}}
@@ -1848,10 +1877,10 @@ paths:
       tags: [Object lock]
       summary: GetObjectLockConfiguration
       x-iam-action: s3:GetBucketObjectLockConfiguration
-      description: Whether the bucket has object lock, and its default retention.
+      description: Return whether the bucket has object lock, and its default retention.
       responses:
         '200':
-          description: It is there.
+          description: The requested setting.
           content: {application/xml: {schema: {$ref: '#/components/schemas/ObjectLockConfiguration'}}}
         '404': {$ref: '#/components/responses/NotFound'}
         default: {$ref: '#/components/responses/Error'}
@@ -1861,7 +1890,7 @@ paths:
       tags: [Object lock]
       summary: PutObjectLockConfiguration
       x-iam-action: s3:PutBucketObjectLockConfiguration
-      description: Enable object lock, or replace the default retention. The bucket needs versioning.
+      description: Enable object lock, or replace the default retention. Versioning must be enabled on the bucket.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/ObjectLockConfiguration'}}}
@@ -1884,7 +1913,7 @@ paths:
       tags: [Access]
       summary: GetBucketPolicy
       x-iam-action: s3:GetBucketPolicy
-      description: The policy as it was put.
+      description: Return the bucket policy as it was stored.
       responses:
         '200':
           description: The policy.
@@ -1897,7 +1926,9 @@ paths:
       tags: [Access]
       summary: PutBucketPolicy
       x-iam-action: s3:PutBucketPolicy
-      description: 'Replace the policy: at most 20,480 bytes, and nothing in it that is not understood.'
+      description: >-
+        Replace the bucket policy. It may have at most 20,480 bytes, and must not contain anything that the server does
+        not understand.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/Policy'}}}
@@ -1913,7 +1944,7 @@ paths:
       tags: [Access]
       summary: DeleteBucketPolicy
       x-iam-action: s3:DeleteBucketPolicy
-      description: Delete the policy; an absent one is no error.
+      description: Delete the bucket policy. Succeeds even if there is none.
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -1929,7 +1960,7 @@ paths:
       tags: [Access]
       summary: GetBucketPolicyStatus
       x-iam-action: s3:GetBucketPolicyStatus
-      description: Whether the policy gives something to everybody.
+      description: Return whether the bucket policy grants public access.
       responses:
         '200':
           description: The status.
@@ -1947,7 +1978,7 @@ paths:
       tags: [Access]
       summary: GetPublicAccessBlock
       x-iam-action: s3:GetBucketPublicAccessBlock
-      description: What the bucket refuses to the public.
+      description: Return the bucket's public access block.
       responses:
         '200':
           description: The configuration.
@@ -1960,7 +1991,8 @@ paths:
       tags: [Access]
       summary: PutPublicAccessBlock
       x-iam-action: s3:PutBucketPublicAccessBlock
-      description: Refuse or ignore what would open the bucket to the public.
+      description: >-
+        Set the public access block, which rejects or ignores ACLs and policies that would make the bucket public.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/PublicAccessBlockConfiguration'}}}
@@ -1975,7 +2007,7 @@ paths:
       tags: [Access]
       summary: DeletePublicAccessBlock
       x-iam-action: s3:PutBucketPublicAccessBlock
-      description: Delete the configuration; an absent one is no error.
+      description: Delete the configuration. Succeeds even if there is none.
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -1992,7 +2024,7 @@ paths:
       summary: GetBucketReplication
       x-iam-action: s3:GetReplicationConfiguration
       x-status: unconfigured
-      description: 'Nothing is configured: ReplicationConfigurationNotFoundError.'
+      description: Not supported. Returns ReplicationConfigurationNotFoundError.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         default: {$ref: '#/components/responses/Error'}
@@ -2003,7 +2035,7 @@ paths:
       summary: PutBucketReplication
       x-iam-action: s3:PutReplicationConfiguration
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         '501': {$ref: '#/components/responses/NotImplemented'}
@@ -2031,7 +2063,7 @@ paths:
       tags: [Buckets]
       summary: GetBucketRequestPayment
       x-iam-action: s3:GetBucketRequestPayment
-      description: Who pays for requests.
+      description: Return who pays for requests.
       responses:
         '200':
           description: The configuration.
@@ -2044,7 +2076,8 @@ paths:
       tags: [Buckets]
       summary: PutBucketRequestPayment
       x-iam-action: s3:PutBucketRequestPayment
-      description: With Requester, others than the owner must send x-amz-request-payer.
+      description: >-
+        Set who pays for requests. With Requester, callers other than the owner must send x-amz-request-payer.
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/RequestPaymentConfiguration'}}}
@@ -2064,7 +2097,7 @@ paths:
       tags: [Websites]
       summary: GetBucketWebsite
       x-iam-action: s3:GetBucketWebsite
-      description: How the bucket is served as a website.
+      description: Return the bucket's website configuration.
       responses:
         '200':
           description: The configuration.
@@ -2092,7 +2125,7 @@ paths:
       tags: [Websites]
       summary: DeleteBucketWebsite
       x-iam-action: s3:DeleteBucketWebsite
-      description: Delete the configuration; an absent one is no error.
+      description: Delete the configuration. Succeeds even if there is none.
       responses:
         '204': {$ref: '#/components/responses/NoContent'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -2109,7 +2142,7 @@ paths:
       tags: [Annotations]
       summary: GetObjectAnnotation
       x-iam-action: s3:GetObjectAnnotation
-      description: The text of one annotation, or without a name a list of all (ListObjectAnnotations).
+      description: Return the text of one annotation. Without a name, list all annotations (ListObjectAnnotations).
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
         - {$ref: '#/components/parameters/AnnotationName'}
@@ -2140,7 +2173,7 @@ paths:
       tags: [Annotations]
       summary: PutObjectAnnotation
       x-iam-action: s3:PutObjectAnnotation
-      description: Attach a named text to a version, or replace it. The object stays as it is.
+      description: Attach a named text to a version, or replace that text. The object itself does not change.
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
         - {$ref: '#/components/parameters/AnnotationName'}
@@ -2150,7 +2183,7 @@ paths:
         content: {text/plain: {schema: {type: string, minLength: 1, maxLength: 1048576}}}
       responses:
         '200':
-          description: It is stored.
+          description: The annotation was stored.
           headers:
             ETag: {$ref: '#/components/headers/ETag'}
             x-amz-object-version-id: {$ref: '#/components/headers/VersionId'}
@@ -2170,7 +2203,7 @@ paths:
       tags: [Annotations]
       summary: DeleteObjectAnnotation
       x-iam-action: s3:DeleteObjectAnnotation
-      description: Delete an annotation; an absent one is no error.
+      description: Delete an annotation. Succeeds even if it does not exist.
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
         - {$ref: '#/components/parameters/AnnotationName'}
@@ -2178,7 +2211,7 @@ paths:
         - {$ref: '#/components/parameters/BypassGovernanceRetention'}
       responses:
         '204':
-          description: It is not there any more.
+          description: The annotation no longer exists.
           headers:
             x-amz-object-version-id: {$ref: '#/components/headers/VersionId'}
         '400': {$ref: '#/components/responses/BadRequest'}
@@ -2201,7 +2234,7 @@ paths:
       summary: UpdateObjectEncryption
       x-iam-action: s3:UpdateObjectEncryption
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       parameters: [{$ref: '#/components/parameters/VersionIdQuery'}]
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
@@ -2219,12 +2252,12 @@ paths:
       tags: [Object lock]
       summary: GetObjectLegalHold
       x-iam-action: s3:GetObjectLegalHold
-      description: The version's legal hold.
+      description: Return the version's legal hold.
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
       responses:
         '200':
-          description: It is there.
+          description: The requested setting.
           content: {application/xml: {schema: {$ref: '#/components/schemas/LegalHold'}}}
         '404': {$ref: '#/components/responses/NotFound'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
@@ -2235,7 +2268,7 @@ paths:
       tags: [Object lock]
       summary: PutObjectLegalHold
       x-iam-action: s3:PutObjectLegalHold
-      description: Keep the version from being deleted until the hold is off.
+      description: Turn the legal hold on or off. The version cannot be deleted while the hold is on.
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
       requestBody:
@@ -2261,7 +2294,9 @@ paths:
       tags: [Objects]
       summary: RenameObject
       x-iam-action: s3:PutObject
-      description: Give an object of the same bucket this key, in one step and without copying its bytes. Needs GetObject and DeleteObject of the source too.
+      description: >-
+        Rename an object of the same bucket to this key, atomically and without copying its bytes. Also requires
+        GetObject and DeleteObject on the source.
       security: [{signature: []}, {presigned: []}, {}]
       parameters:
         - {$ref: '#/components/parameters/RenameSource'}
@@ -2291,14 +2326,14 @@ paths:
       tags: [Lifecycle]
       summary: RestoreObject
       x-iam-action: s3:RestoreObject
-      description: Bring the bytes of an object whose storage class has its own back end back to that of its bucket, for some days.
+      description: Restore an object from its storage class's backend to its bucket's backend, for a number of days.
       parameters: [{$ref: '#/components/parameters/VersionIdQuery'}]
       requestBody:
         required: true
         content: {application/xml: {schema: {$ref: '#/components/schemas/RestoreRequest'}}}
       responses:
-        '200': {description: 'They are there already, and stay for these days.'}
-        '202': {description: They are being brought back.}
+        '200': {description: "The object is already restored, and stays restored for the given number of days."}
+        '202': {description: The object is being restored.}
         '400': {$ref: '#/components/responses/BadRequest'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -2319,12 +2354,12 @@ paths:
       tags: [Object lock]
       summary: GetObjectRetention
       x-iam-action: s3:GetObjectRetention
-      description: How long the version is kept.
+      description: Return the version's retention.
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
       responses:
         '200':
-          description: It is there.
+          description: The requested setting.
           content: {application/xml: {schema: {$ref: '#/components/schemas/Retention'}}}
         '404': {$ref: '#/components/responses/NotFound'}
         '405': {$ref: '#/components/responses/MethodNotAllowed'}
@@ -2335,7 +2370,7 @@ paths:
       tags: [Object lock]
       summary: PutObjectRetention
       x-iam-action: s3:PutObjectRetention
-      description: Keep the version until a date. An empty document removes a retention, if that may be.
+      description: Retain the version until a date. An empty document removes the retention, if that is permitted.
       parameters:
         - {$ref: '#/components/parameters/VersionIdQuery'}
         - {$ref: '#/components/parameters/BypassGovernanceRetention'}
@@ -2364,7 +2399,7 @@ paths:
       summary: SelectObjectContent
       x-iam-action: s3:GetObject
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       parameters: [{$ref: '#/components/parameters/SelectType'}]
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
@@ -2384,7 +2419,7 @@ paths:
       x-iam-action: s3:GetObjectTorrent
       security: [{signature: []}, {presigned: []}, {}]
       x-status: unconfigured
-      description: NotImplemented, after authorisation and without reading the body.
+      description: Not supported. Returns NotImplemented after authorisation, without reading the body.
       responses:
         '404': {$ref: '#/components/responses/NotFound'}
         '501': {$ref: '#/components/responses/NotImplemented'}
@@ -2404,32 +2439,35 @@ components:
       type: apiKey
       in: query
       name: X-Amz-Signature
-      description: 'The same in the query: X-Amz-Algorithm, X-Amz-Credential, X-Amz-Date, X-Amz-Expires (1 to 604,800 s),
-        X-Amz-SignedHeaders and X-Amz-Signature.'
+      description: >-
+        AWS Signature Version 4 in the query: X-Amz-Algorithm, X-Amz-Credential, X-Amz-Date, X-Amz-Expires (1 to 604,800
+        s), X-Amz-SignedHeaders and X-Amz-Signature.
 
   parameters:
     Bucket:
       name: bucket
       in: path
       required: true
-      description: 3 to 63 of a-z, 0-9, "." and "-"; checked when a bucket is created.
+      description: >-
+        The bucket name: 3 to 63 characters from a-z, 0-9, "." and "-". It is validated when the bucket is created.
       schema: {type: string}
     Key:
       name: key
       in: path
       required: true
-      description: 'Everything behind the bucket''s slash, slashes included: 1 to 1,024 bytes of UTF-8, percent-encoded.
-        Opaque: nothing in it is resolved or merged.'
+      description: >-
+        The object key: everything after the slash that follows the bucket name, including further slashes. It has 1 to
+        1,024 bytes of UTF-8 and is percent-encoded. Keys are opaque, and are never normalised as paths.
       schema: {type: string, minLength: 1}
     VersionIdQuery:
       name: versionId
       in: query
-      description: The version that is meant; "null" is the one from before versioning.
+      description: The version id. "null" is the version from before versioning was enabled.
       schema: {type: string}
     PartNumberQuery:
       name: partNumber
       in: query
-      description: The part to read, numbered as it was uploaded. Not together with Range.
+      description: The part to read, by the number with which it was uploaded. Cannot be combined with Range.
       schema: {type: integer, minimum: 1, maximum: 10000}
     RequiredPartNumber:
       name: partNumber
@@ -2441,72 +2479,74 @@ components:
       name: uploadId
       in: query
       required: true
-      description: The upload, as CreateMultipartUpload named it.
+      description: The upload id that CreateMultipartUpload returned.
       schema: {type: string}
     Prefix:
       name: prefix
       in: query
-      description: Only names that begin so.
+      description: Return only names that begin with this prefix.
       schema: {type: string}
     Delimiter:
       name: delimiter
       in: query
-      description: Keys that hold this text behind the prefix are rolled up into one common prefix.
+      description: Keys that contain this string after the prefix are rolled up into a common prefix.
       schema: {type: string}
     OptionalAttributes:
       name: x-amz-optional-object-attributes
       in: header
-      description: 'RestoreStatus: tell which objects RestoreObject has brought back, and until when.'
+      description: With RestoreStatus, the listing shows which objects have been restored, and until when.
       schema: {type: string, enum: [RestoreStatus]}
     EncodingType:
       name: encoding-type
       in: query
-      description: Percent-encode the names in the answer, but no tokens and ids.
+      description: Percent-encode the names in the response. Tokens and ids are not encoded.
       schema: {type: string, enum: [url]}
     MaxKeys:
       name: max-keys
       in: query
-      description: At most so many keys, markers and common prefixes; more than 1,000 means 1,000.
+      description: The maximum number of keys, delete markers and common prefixes to return. It is capped at 1,000.
       schema: {type: integer, minimum: 0, maximum: 2147483647, default: 1000}
     MaxUploads:
       name: max-uploads
       in: query
-      description: At most so many uploads and common prefixes; more than 1,000 means 1,000.
+      description: The maximum number of uploads and common prefixes to return. It is capped at 1,000.
       schema: {type: integer, minimum: 0, maximum: 2147483647, default: 1000}
     MaxParts:
       name: max-parts
       in: query
-      description: At most so many parts; more than 1,000 means 1,000.
+      description: The maximum number of parts to return. It is capped at 1,000.
       schema: {type: integer, minimum: 0, maximum: 2147483647, default: 1000}
     MaxBuckets:
       name: max-buckets
       in: query
-      description: At most so many buckets.
+      description: The maximum number of buckets to return.
       schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}
     Marker:
       name: marker
       in: query
-      description: Only keys behind this one.
+      description: Return only keys after this one.
       schema: {type: string}
     KeyMarker:
       name: key-marker
       in: query
-      description: Only keys behind this one, or the rest of this one with the marker of an id.
+      description: >-
+        Return only keys after this one. With a version or upload id marker, also return this key's remaining entries.
       schema: {type: string}
     VersionIdMarker:
       name: version-id-marker
       in: query
-      description: Go on behind this version of key-marker, without which it is InvalidArgument.
+      description: >-
+        Continue after this version of key-marker. Without key-marker, the request is rejected with InvalidArgument.
       schema: {type: string}
     UploadIdMarker:
       name: upload-id-marker
       in: query
-      description: Go on behind this upload of key-marker, without which it is ignored.
+      description: Continue after this upload of key-marker. Ignored without key-marker.
       schema: {type: string}
     PartNumberMarker:
       name: part-number-marker
       in: query
-      description: Only parts with a higher number.
+      description: Return only parts with a higher number.
       schema: {type: integer, minimum: 0, default: 0}
     ListType:
       name: list-type
@@ -2517,59 +2557,60 @@ components:
     ContinuationToken:
       name: continuation-token
       in: query
-      description: The token of the page before; opaque. It goes before start-after.
+      description: The opaque token from the previous page. It takes precedence over start-after.
       schema: {type: string}
     StartAfter:
       name: start-after
       in: query
-      description: Only keys behind this one.
+      description: Return only keys after this one.
       schema: {type: string}
     FetchOwner:
       name: fetch-owner
       in: query
-      description: '"true" to be told the owners.'
+      description: Set to "true" to include each object's owner.
       schema: {type: string, enum: ['true', 'false'], default: 'false'}
     BucketRegion:
       name: bucket-region
       in: query
-      description: Only buckets of this region.
+      description: Return only buckets in this region.
       schema: {type: string}
     ConfigurationId:
       name: id
       in: query
-      description: The configuration that is meant.
+      description: The id of the configuration.
       schema: {type: string}
     SelectType:
       name: select-type
       in: query
-      description: AWS knows 2 only.
+      description: AWS supports only the value 2.
       schema: {type: string}
     ArchiveKind:
       name: bleepstore-archive
       in: query
       required: true
-      description: The archive's form. Samples for training are read fastest from a tar.
+      description: The archive format. Training samples are read fastest from a tar.
       schema: {type: string, enum: [tar, zip]}
     Unreadable:
       name: unreadable
       in: query
-      description: What becomes of objects that are absent or that the caller may not read.
+      description: How to handle objects that do not exist or that the caller may not read.
       schema: {type: string, enum: [fail, skip], default: fail}
     RenameSource:
       name: x-amz-rename-source
       in: header
       required: true
-      description: The key that the object has now, URL-encoded.
+      description: The object's current key, URL-encoded.
       schema: {type: string}
     RenameSourceConditions:
       name: x-amz-rename-source-if-*
       in: header
-      description: Conditions on the object that is renamed, as if-match, if-none-match, if-modified-since and if-unmodified-since.
+      description: >-
+        Conditions on the source object, like if-match, if-none-match, if-modified-since and if-unmodified-since.
       schema: {type: string}
     ClientToken:
       name: x-amz-client-token
       in: header
-      description: A request that is repeated with its token is done once.
+      description: An idempotency token. A request that is repeated with the same token takes effect only once.
       schema: {type: string, maxLength: 64}
     ObjectIfMatch:
       name: x-amz-object-if-match
@@ -2579,62 +2620,62 @@ components:
     AnnotationName:
       name: annotationName
       in: query
-      description: The annotation that is meant.
+      description: The name of the annotation.
       schema: {type: string}
     AnnotationPrefix:
       name: annotation-prefix
       in: query
-      description: Only annotations whose names begin so.
+      description: Return only annotations whose names begin with this prefix.
       schema: {type: string}
     MaxAnnotationResults:
       name: max-annotation-results
       in: query
-      description: At most so many annotations.
+      description: The maximum number of annotations to return.
       schema: {type: integer}
     ResponseCacheControl:
       name: response-cache-control
       in: query
-      description: Cache-Control of the answer in place of the stored one. Signed requests only.
+      description: Overrides the stored Cache-Control in the response. Signed requests only.
       schema: {type: string}
     ResponseContentDisposition:
       name: response-content-disposition
       in: query
-      description: Content-Disposition of the answer in place of the stored one. Signed requests only.
+      description: Overrides the stored Content-Disposition in the response. Signed requests only.
       schema: {type: string}
     ResponseContentEncoding:
       name: response-content-encoding
       in: query
-      description: Content-Encoding of the answer in place of the stored one. Signed requests only.
+      description: Overrides the stored Content-Encoding in the response. Signed requests only.
       schema: {type: string}
     ResponseContentLanguage:
       name: response-content-language
       in: query
-      description: Content-Language of the answer in place of the stored one. Signed requests only.
+      description: Overrides the stored Content-Language in the response. Signed requests only.
       schema: {type: string}
     ResponseContentType:
       name: response-content-type
       in: query
-      description: Content-Type of the answer in place of the stored one. Signed requests only.
+      description: Overrides the stored Content-Type in the response. Signed requests only.
       schema: {type: string}
     ResponseExpires:
       name: response-expires
       in: query
-      description: Expires of the answer in place of the stored one. Signed requests only.
+      description: Overrides the stored Expires in the response. Signed requests only.
       schema: {type: string}
     ExpectedBucketOwner:
       name: x-amz-expected-bucket-owner
       in: header
-      description: The canonical id of the bucket's owner, or the account id that STS reports. Any other is 403.
+      description: The canonical id of the bucket owner, or the account id that STS reports. Any other value gets 403.
       schema: {type: string}
     SourceExpectedBucketOwner:
       name: x-amz-source-expected-bucket-owner
       in: header
-      description: The same for the source's bucket.
+      description: Like x-amz-expected-bucket-owner, but for the source bucket.
       schema: {type: string}
     CannedAcl:
       name: x-amz-acl
       in: header
-      description: A canned ACL. Not together with x-amz-grant-*.
+      description: A canned ACL. Cannot be combined with x-amz-grant-*.
       schema:
         type: string
         enum: [private, public-read, public-read-write, authenticated-read, aws-exec-read, log-delivery-write, bucket-owner-read,
@@ -2642,8 +2683,9 @@ components:
     GrantHeaders:
       name: x-amz-grant-*
       in: header
-      description: 'full-control, read, read-acp, write or write-acp: grantees as id="…" or uri="…", separated by commas.
-        emailAddress="…" is refused.'
+      description: >-
+        The suffix is full-control, read, read-acp, write or write-acp. The value is a comma-separated list of grantees,
+        each as id="…" or uri="…". emailAddress="…" is rejected.
       schema: {type: string}
     ObjectOwnership:
       name: x-amz-object-ownership
@@ -2653,62 +2695,62 @@ components:
     BucketObjectLockEnabled:
       name: x-amz-bucket-object-lock-enabled
       in: header
-      description: '"true": the bucket gets object lock and versioning.'
+      description: Set to "true" to enable object lock and versioning on the bucket.
       schema: {type: string}
     BucketNamespace:
       name: x-amz-bucket-namespace
       in: header
-      description: Anything but "global" is NotImplemented.
+      description: Any value other than "global" is rejected with NotImplemented.
       schema: {type: string}
     CacheControl:
       name: Cache-Control
       in: header
-      description: Stored and given back.
+      description: Stored with the object and returned on reads.
       schema: {type: string}
     ContentDisposition:
       name: Content-Disposition
       in: header
-      description: Stored and given back.
+      description: Stored with the object and returned on reads.
       schema: {type: string}
     ContentEncoding:
       name: Content-Encoding
       in: header
-      description: Stored and given back, without the token aws-chunked.
+      description: Stored with the object and returned on reads, without the token aws-chunked.
       schema: {type: string}
     ContentLanguage:
       name: Content-Language
       in: header
-      description: Stored and given back.
+      description: Stored with the object and returned on reads.
       schema: {type: string}
     Expires:
       name: Expires
       in: header
-      description: Stored and given back as it was, date or not.
+      description: Stored with the object and returned unchanged, even if it is not a valid date.
       schema: {type: string}
     UserMetadata:
       name: x-amz-meta-*
       in: header
-      description: 'User metadata: names and values together at most 2,048 bytes, given back exactly.'
+      description: User metadata, which is returned unchanged. Names and values may total at most 2,048 bytes.
       schema: {type: string}
     StorageClass:
       name: x-amz-storage-class
       in: header
-      description: A label.
+      description: The object's storage class. It is only a label unless the class has its own backend.
       schema: {$ref: '#/components/schemas/StorageClassName'}
     WebsiteRedirect:
       name: x-amz-website-redirect-location
       in: header
-      description: Stored and given back; begins with "/", "http://" or "https://".
+      description: Stored with the object and returned on reads. Must begin with "/", "http://" or "https://".
       schema: {type: string}
     Tagging:
       name: x-amz-tagging
       in: header
-      description: 'Tags as a URL''s query: a=b&c=d. At most 10.'
+      description: "At most 10 tags, encoded like a URL query: a=b&c=d."
       schema: {type: string}
     ObjectLockMode:
       name: x-amz-object-lock-mode
       in: header
-      description: How the version is retained, together with the date.
+      description: The version's retention mode. Send it together with the retain-until date.
       schema: {type: string, enum: [GOVERNANCE, COMPLIANCE]}
     ObjectLockUntil:
       name: x-amz-object-lock-retain-until-date
@@ -2722,13 +2764,14 @@ components:
     SmallObjects:
       name: x-amz-transition-default-minimum-object-size
       in: header
-      description: Whether objects below 128 KiB are moved to archives by transitions that name no size.
+      description: Whether transitions without a size filter also archive objects smaller than 128 KiB.
       schema: {type: string, enum: [all_storage_classes_128K, varies_by_storage_class], default: all_storage_classes_128K}
     ServerSideEncryption:
       name: x-amz-server-side-encryption
       in: header
-      description: How the object is encrypted. NotImplemented on a server without master keys, unless the operator declares
-        storage.encrypted_at_rest; then AES256 is accepted.
+      description: >-
+        How the object is encrypted. A server without master keys returns NotImplemented, except that it accepts AES256
+        if storage.encrypted_at_rest is set.
       schema: {type: string, enum: [AES256, 'aws:kms']}
     KmsKeyId:
       name: x-amz-server-side-encryption-aws-kms-key-id
@@ -2738,17 +2781,17 @@ components:
     KmsContext:
       name: x-amz-server-side-encryption-context
       in: header
-      description: Additional data for the key management service, base64 of a JSON object.
+      description: The encryption context for the key management service, as a base64-encoded JSON object.
       schema: {type: string}
     CustomerAlgorithm:
       name: x-amz-server-side-encryption-customer-algorithm
       in: header
-      description: The object has a key that only the customer keeps.
+      description: The algorithm for encryption with a customer-provided key (SSE-C), which only the customer keeps.
       schema: {type: string, enum: [AES256]}
     CustomerKey:
       name: x-amz-server-side-encryption-customer-key
       in: header
-      description: The key, 32 bytes in base64. Over TLS, or from this machine.
+      description: The customer-provided key, 32 bytes in base64. Accepted only over TLS or from the local machine.
       schema: {type: string}
     CustomerKeyMd5:
       name: x-amz-server-side-encryption-customer-key-MD5
@@ -2757,62 +2800,68 @@ components:
     SourceCustomerKey:
       name: x-amz-copy-source-server-side-encryption-customer-*
       in: header
-      description: 'algorithm, key, key-MD5: the customer''s key of the source.'
+      description: The customer-provided key of the copy source. The suffix is algorithm, key or key-MD5.
       schema: {type: string}
     IfMatch:
       name: If-Match
       in: header
-      description: 'ETags, or *: 412 unless the object''s is one of them.'
+      description: A list of ETags, or *. Returns 412 unless the object's ETag matches.
       schema: {type: string}
     IfNoneMatch:
       name: If-None-Match
       in: header
-      description: 'ETags, or *: 304 if the object''s is one of them.'
+      description: A list of ETags, or *. Returns 304 if the object's ETag matches.
       schema: {type: string}
     IfModifiedSince:
       name: If-Modified-Since
       in: header
-      description: 304 unless modified since; If-None-Match goes before it.
+      description: Returns 304 unless the object was modified after this time. If-None-Match takes precedence.
       schema: {type: string}
     IfUnmodifiedSince:
       name: If-Unmodified-Since
       in: header
-      description: 412 if modified since; If-Match goes before it.
+      description: Returns 412 if the object was modified after this time. If-Match takes precedence.
       schema: {type: string}
     Range:
       name: Range
       in: header
-      description: 'One range: bytes=a-b, bytes=a- or bytes=-n. Others are ignored.'
+      description: "A single range: bytes=a-b, bytes=a- or bytes=-n. Other forms are ignored."
       schema: {type: string}
     ChecksumMode:
       name: x-amz-checksum-mode
       in: header
-      description: 'ENABLED: send the checksum, but with a Range only if that is exactly one part.'
+      description: Set to ENABLED to get the checksum. With Range, it is returned only if the range is exactly one part.
       schema: {type: string}
     WriteIfMatch:
       name: If-Match
       in: header
-      description: Write only over an object with one of these ETags, or over any with *. Decided inside the commit.
+      description: >-
+        Write only if an object with one of these ETags exists, or any object with *. Checked atomically with the write.
       schema: {type: string}
     WriteIfNoneMatch:
       name: If-None-Match
       in: header
-      description: '* writes only where there is no object; ETags, only over an object that has none of them. Decided inside the commit.'
+      description: >-
+        With *, write only if no object exists. With ETags, write only over an object that has none of them. Checked
+        atomically with the write.
       schema: {type: string}
     WriteIfUnmodifiedSince:
       name: If-Unmodified-Since
       in: header
-      description: Only if the object has not been written since; If-Match goes before it. Decided inside the commit.
+      description: >-
+        Write only if the object has not been written after this time. If-Match takes precedence. Checked atomically
+        with the write.
       schema: {type: string}
     WriteOffset:
       name: x-amz-write-offset-bytes
       in: header
-      description: Append the body to the object, which must have just so many bytes. 0 also makes a new object.
+      description: >-
+        Append the body to the object, whose size must be exactly this number of bytes. 0 can also create a new object.
       schema: {type: integer}
     Unpack:
       name: x-amz-meta-snowball-auto-extract
       in: header
-      description: 'true: the body is a tar, and each file in it becomes an object.'
+      description: If true, the body is a tar file, and each file in it becomes an object.
       schema: {type: string}
     AnnotationDirective:
       name: x-amz-object-annotation-directive
@@ -2822,7 +2871,9 @@ components:
     DeleteIfMatch:
       name: If-Match
       in: header
-      description: Delete only an object with one of these ETags, or any with *. With versionId it is about that version.
+      description: >-
+        Delete only an object with one of these ETags, or any object with *. With versionId, the condition applies to
+        that version.
       schema: {type: string}
     IfMatchSize:
       name: x-amz-if-match-size
@@ -2832,12 +2883,14 @@ components:
     IfMatchLastModified:
       name: x-amz-if-match-last-modified-time
       in: header
-      description: Delete only an object that was modified at this second.
+      description: Delete only an object whose modification time is this time, to the second.
       schema: {type: string}
     BypassGovernanceRetention:
       name: x-amz-bypass-governance-retention
       in: header
-      description: '"true": delete or change what governance mode protects. Needs s3:BypassGovernanceRetention.'
+      description: >-
+        Set to "true" to delete or change a version that governance mode protects. Requires
+        s3:BypassGovernanceRetention.
       schema: {type: string}
     ContentMd5:
       name: Content-MD5
@@ -2847,14 +2900,16 @@ components:
     ContentSha256:
       name: x-amz-content-sha256
       in: header
-      description: Hexadecimal SHA-256 of the body, UNSIGNED-PAYLOAD, or a STREAMING-… name. Required where Authorization
-        is used.
+      description: >-
+        The body's SHA-256 in hexadecimal, UNSIGNED-PAYLOAD, or a STREAMING-… value. Required with an Authorization
+        header.
       schema: {type: string}
     Checksum:
       name: x-amz-checksum-*
       in: header
-      description: 'Base64 of the body''s checksum by one algorithm, or x-amz-checksum-type and -algorithm. Algorithms:
-        crc32, crc32c, crc64nvme, sha1, sha256, sha512, md5, xxhash64, xxhash3, xxhash128.'
+      description: >-
+        The body's checksum in base64, with one algorithm as the suffix: crc32, crc32c, crc64nvme, sha1, sha256, sha512,
+        md5, xxhash64, xxhash3 or xxhash128. The pattern also covers x-amz-checksum-type and x-amz-checksum-algorithm.
       schema: {type: string}
     ObjectChecksum:
       name: x-amz-checksum-*
@@ -2874,7 +2929,7 @@ components:
     DecodedContentLength:
       name: x-amz-decoded-content-length
       in: header
-      description: Bytes of an aws-chunked body without its framing.
+      description: The length of an aws-chunked body in bytes, without its framing.
       schema: {type: integer}
     ChecksumAlgorithm:
       name: x-amz-checksum-algorithm
@@ -2884,53 +2939,53 @@ components:
     ChecksumType:
       name: x-amz-checksum-type
       in: header
-      description: Of the object's checksum.
+      description: The type of the object's checksum.
       schema: {$ref: '#/components/schemas/ChecksumTypeName'}
     MpObjectSize:
       name: x-amz-mp-object-size
       in: header
-      description: The size in bytes that the parts must come to.
+      description: The expected total size of the parts, in bytes.
       schema: {type: integer}
     CopySource:
       name: x-amz-copy-source
       in: header
       required: true
-      description: bucket/key, percent-encoded, with ?versionId=… for a version.
+      description: The source as bucket/key, percent-encoded. Append ?versionId=… to copy a version.
       schema: {type: string}
     CopySourceRange:
       name: x-amz-copy-source-range
       in: header
-      description: bytes=first-last of the source.
+      description: The range of the source to copy, as bytes=first-last.
       schema: {type: string}
     CopySourceIfMatch:
       name: x-amz-copy-source-if-match
       in: header
-      description: 412 unless the source's ETag is one of these.
+      description: Returns 412 unless the source's ETag is one of these.
       schema: {type: string}
     CopySourceIfNoneMatch:
       name: x-amz-copy-source-if-none-match
       in: header
-      description: 412 if the source's ETag is one of these.
+      description: Returns 412 if the source's ETag is one of these.
       schema: {type: string}
     CopySourceIfModifiedSince:
       name: x-amz-copy-source-if-modified-since
       in: header
-      description: 412 unless the source was modified since.
+      description: Returns 412 unless the source was modified after this time.
       schema: {type: string}
     CopySourceIfUnmodifiedSince:
       name: x-amz-copy-source-if-unmodified-since
       in: header
-      description: 412 if the source was modified since.
+      description: Returns 412 if the source was modified after this time.
       schema: {type: string}
     MetadataDirective:
       name: x-amz-metadata-directive
       in: header
-      description: COPY the source's headers and metadata, or REPLACE them by this request's.
+      description: COPY the source's headers and metadata, or REPLACE them with those of this request.
       schema: {type: string, enum: [COPY, REPLACE], default: COPY}
     TaggingDirective:
       name: x-amz-tagging-directive
       in: header
-      description: COPY the source's tags, or REPLACE them by this request's.
+      description: COPY the source's tags, or REPLACE them with those of this request.
       schema: {type: string, enum: [COPY, REPLACE], default: COPY}
     ObjectAttributes:
       name: x-amz-object-attributes
@@ -2941,107 +2996,112 @@ components:
     MaxPartsHeader:
       name: x-amz-max-parts
       in: header
-      description: At most so many parts; more than 1,000 means 1,000.
+      description: The maximum number of parts to return. It is capped at 1,000.
       schema: {type: integer, minimum: 0, maximum: 2147483647, default: 1000}
     PartNumberMarkerHeader:
       name: x-amz-part-number-marker
       in: header
-      description: Only parts with a higher number.
+      description: Return only parts with a higher number.
       schema: {type: integer, minimum: 0, default: 0}
 
   headers:
     EncryptionKey:
-      description: 'aws-kms-key-id: the master key. bucket-key-enabled: true if the object has a bucket key. context,
-        customer-algorithm and customer-key-MD5: those of the request.'
+      description: >-
+        aws-kms-key-id names the master key. bucket-key-enabled is true if the object has a bucket key. context,
+        customer-algorithm and customer-key-MD5 echo the request.
       schema: {type: string}
     ObjectLock:
-      description: The version's object lock, for callers who may read it.
+      description: The version's object lock settings. Returned only to callers who may read them.
       schema: {type: string}
     Expiration:
-      description: When a lifecycle rule deletes the object, and which one.
+      description: When a lifecycle rule will delete the object, and which rule.
       schema: {type: string}
     Restore:
-      description: 'Whether a restore is under way, or when it ends: ongoing-request="false", expiry-date="…"'
+      description: >-
+        Whether a restore is in progress, or when the restored copy expires: ongoing-request="false", expiry-date="…"
       schema: {type: string}
     AbortDate:
-      description: When a lifecycle rule aborts the upload.
+      description: When a lifecycle rule will abort the upload.
       schema: {type: string}
     AbortRuleId:
-      description: The ID of that rule, percent-encoded.
+      description: The ID of the lifecycle rule that will abort the upload, percent-encoded.
       schema: {type: string}
     SmallObjects:
-      description: Whether objects below 128 KiB are moved to archives by transitions that name no size.
+      description: Whether transitions without a size filter also archive objects smaller than 128 KiB.
       schema: {type: string}
     RequestId:
-      description: 'Names this request in answers and logs: 16 hexadecimal digits.'
+      description: Identifies this request in responses and logs. It has 16 hexadecimal digits.
       schema: {type: string}
-    HostId: {description: Names the server., schema: {type: string}}
+    HostId: {description: Identifies the server., schema: {type: string}}
     Location: {description: The bucket's path., schema: {type: string}}
     ETag:
-      description: 'In double quotes: hexadecimal MD5, or "…-N" of an object made of N parts.'
+      description: In double quotes, the hexadecimal MD5, or "…-N" for an object with N parts.
       schema: {type: string}
     LastModified: {description: An HTTP date., schema: {type: string}}
     AcceptRanges: {description: bytes, schema: {type: string}}
-    ContentType: {description: As stored; application/xml of documents., schema: {type: string}}
+    ContentType: {description: "The stored content type, or application/xml for XML responses.", schema: {type: string}}
     ContentLength:
-      description: Of the bytes that are, or with GET would be, sent.
+      description: The length of the body. For HEAD, the length that GET would return.
       schema: {type: integer}
     ContentRange:
-      description: bytes first-last/size; bytes */size with 416.
+      description: bytes first-last/size, or bytes */size in a 416 response.
       schema: {type: string}
-    Stored: {description: As stored., schema: {type: string}}
-    UserMetadata: {description: 'As stored, names in lower case.', schema: {type: string}}
+    Stored: {description: The value stored with the object., schema: {type: string}}
+    UserMetadata: {description: "The stored user metadata, with names in lower case.", schema: {type: string}}
     VersionId:
-      description: The version read, written or removed. Never of a bucket without versioning; writes to a suspended one
-        send none.
+      description: >-
+        The version that was read, written or deleted. Omitted for unversioned buckets, and for writes while versioning
+        is suspended.
       schema: {type: string}
     DeleteMarker:
-      description: 'true: a delete marker was met, added or removed.'
+      description: true if the request found, added or removed a delete marker.
       schema: {type: string}
     StorageClass:
-      description: Unless STANDARD.
+      description: The object's storage class. Omitted for STANDARD.
       schema: {$ref: '#/components/schemas/StorageClassName'}
-    AppendedSize: {description: 'After an append: the size of the whole object.', schema: {type: integer}}
-    Unpacked: {description: 'After an archive was unpacked: objects-stored and files-left-out.', schema: {type: integer}}
-    WebsiteRedirect: {description: As stored., schema: {type: string}}
-    TaggingCount: {description: 'The number of tags, unless 0.', schema: {type: integer}}
+    AppendedSize: {description: The size of the whole object after an append., schema: {type: integer}}
+    Unpacked: {description: "The counts objects-stored and files-left-out, after an archive was unpacked.", schema: {type: integer}}
+    WebsiteRedirect: {description: The value stored with the object., schema: {type: string}}
+    TaggingCount: {description: The number of tags. Omitted if there are none., schema: {type: integer}}
     PartsCount:
-      description: The number of the object's parts; with partNumber.
+      description: The number of parts in the object. Returned if the request has partNumber.
       schema: {type: integer}
     Checksum:
-      description: 'Base64, composite ones with -N. Writes echo it; reads send it with x-amz-checksum-mode: ENABLED, never
-        with a range, and with partNumber the part''s own.'
+      description: >-
+        The checksum in base64, followed by -N if it is composite. Writes echo it. Reads return it with
+        x-amz-checksum-mode: ENABLED. With partNumber, or with a range that is exactly one part, it is the part's
+        checksum. Other ranges have none.
       schema: {type: string}
     ChecksumType:
-      description: Of the checksum.
+      description: The type of the checksum.
       schema: {$ref: '#/components/schemas/ChecksumTypeName'}
     ChecksumAlgorithm:
-      description: Of the upload, where one was chosen.
+      description: The upload's checksum algorithm, if one was chosen.
       schema: {$ref: '#/components/schemas/ChecksumAlgorithmName'}
     BucketRegion:
-      description: The region to sign for. Errors have it too where the bucket exists.
+      description: The region to sign requests for. Error responses include it too if the bucket exists.
       schema: {type: string}
     CopySourceVersionId:
-      description: The version that was copied, where the source's bucket is or was versioned.
+      description: The version that was copied, if the source bucket is or was versioned.
       schema: {type: string}
     ServerSideEncryption:
-      description: AES256, where the operator declares storage.encrypted_at_rest.
+      description: AES256 if storage.encrypted_at_rest is set.
       schema: {type: string}
-    Allow: {description: The methods that the resource has., schema: {type: string}}
+    Allow: {description: The methods that the resource supports., schema: {type: string}}
 
   responses:
     Done:
-      description: Done; no content.
+      description: Success, with no content.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
     NoContent:
-      description: Done; no content.
+      description: Success, with no content.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
     NotModified:
-      description: What the client has is current. No body, but the headers of a 200.
+      description: The client's copy is current. The response has the headers of a 200, but no body.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
@@ -3074,21 +3134,21 @@ components:
         application/x-tar: {schema: {type: string, format: binary}}
         application/zip: {schema: {type: string, format: binary}}
     BadRequest:
-      description: The request is wrong in itself.
+      description: The request is invalid.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
         x-amz-bucket-region: {$ref: '#/components/headers/BucketRegion'}
       content: {application/xml: {schema: {$ref: '#/components/schemas/Error'}}}
     Forbidden:
-      description: Refused, for example because a lock protects the version.
+      description: The request was denied, for example because a lock protects the version.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
         x-amz-bucket-region: {$ref: '#/components/headers/BucketRegion'}
       content: {application/xml: {schema: {$ref: '#/components/schemas/Error'}}}
     NotFound:
-      description: There is no such thing, and the caller may know it.
+      description: The resource does not exist, and the caller is allowed to know that.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
@@ -3097,7 +3157,7 @@ components:
         x-amz-version-id: {$ref: '#/components/headers/VersionId'}
       content: {application/xml: {schema: {$ref: '#/components/schemas/Error'}}}
     MethodNotAllowed:
-      description: The resource does not have this method; a delete marker cannot be read.
+      description: The resource does not support this method. For example, a delete marker cannot be read.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
@@ -3108,7 +3168,7 @@ components:
         Allow: {$ref: '#/components/headers/Allow'}
       content: {application/xml: {schema: {$ref: '#/components/schemas/Error'}}}
     Conflict:
-      description: The state of things does not allow it.
+      description: The request conflicts with the current state of the resource.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
@@ -3122,7 +3182,7 @@ components:
         x-amz-bucket-region: {$ref: '#/components/headers/BucketRegion'}
       content: {application/xml: {schema: {$ref: '#/components/schemas/Error'}}}
     PreconditionFailed:
-      description: A condition of the request does not hold.
+      description: A condition of the request is not met.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
@@ -3131,7 +3191,7 @@ components:
         Last-Modified: {$ref: '#/components/headers/LastModified'}
       content: {application/xml: {schema: {$ref: '#/components/schemas/Error'}}}
     RangeNotSatisfiable:
-      description: There are no such bytes, or no such part.
+      description: The requested range or part does not exist.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
@@ -3139,7 +3199,7 @@ components:
         Content-Range: {$ref: '#/components/headers/ContentRange'}
       content: {application/xml: {schema: {$ref: '#/components/schemas/Error'}}}
     NotImplemented:
-      description: 'Nothing was done: this server cannot.'
+      description: This server does not support the request. Nothing was changed.
       headers:
         x-amz-request-id: {$ref: '#/components/headers/RequestId'}
         x-amz-id-2: {$ref: '#/components/headers/HostId'}
@@ -3155,8 +3215,9 @@ components:
 
   schemas:
     Error:
-      description: 'The one root without a namespace. Further elements say what it is about: BucketName, Key, ArgumentName,
-        …'
+      description: >-
+        The only root element without a namespace. Additional elements identify the subject of the error: BucketName,
+        Key, ArgumentName, …
       type: object
       xml: {name: Error}
       required: [Code, Message, Resource, RequestId, HostId]
@@ -3178,12 +3239,12 @@ components:
       type: string
       enum: [BucketOwnerEnforced, BucketOwnerPreferred, ObjectWriter]
     Person:
-      description: A canonical user id of 64 hexadecimal digits, and the name where there is one.
+      description: A canonical user id of 64 hexadecimal digits, and the user's name if there is one.
       type: object
       properties: {ID: {type: string}, DisplayName: {type: string}}
     CommonPrefix: {type: object, properties: {Prefix: {type: string}}}
     PartChecksum:
-      description: One of them.
+      description: One of these checksums.
       type: object
       properties:
         ChecksumCRC32: {type: string}
@@ -3394,13 +3455,13 @@ components:
       type: object
       xml: {name: GetObjectAttributesResponse, namespace: 'http://s3.amazonaws.com/doc/2006-03-01/'}
       properties:
-        ETag: {type: string, description: 'Without quotes, here only.'}
+        ETag: {type: string, description: "The ETag. Unlike everywhere else, it has no quotes."}
         Checksum: {$ref: '#/components/schemas/ObjectChecksum'}
         ObjectParts: {$ref: '#/components/schemas/ObjectParts'}
         StorageClass: {$ref: '#/components/schemas/StorageClassName'}
         ObjectSize: {type: integer}
     ObjectParts:
-      description: Of objects made of parts.
+      description: Present for multipart objects.
       type: object
       properties:
         PartsCount: {type: integer}
@@ -3428,7 +3489,7 @@ components:
         Grantee: {$ref: '#/components/schemas/Grantee'}
         Permission: {type: string, enum: [FULL_CONTROL, READ, WRITE, READ_ACP, WRITE_ACP]}
     Grantee:
-      description: Its xsi:type says whether ID or URI is there.
+      description: The xsi:type attribute says whether the grantee has an ID or a URI.
       type: object
       properties:
         Type:
@@ -3496,7 +3557,9 @@ components:
         Rule: {type: array, minItems: 1, maxItems: 1000, items: {$ref: '#/components/schemas/LifecycleRule'}}
     LifecycleRule:
       type: object
-      description: With at least one action. Older documents have Prefix in place of Filter. With neither, it is for all objects.
+      description: >-
+        A rule needs at least one action. Older documents have Prefix instead of Filter. A rule with neither applies to
+        all objects.
       required: [Status]
       properties:
         ID: {type: string, maxLength: 255}
@@ -3505,20 +3568,20 @@ components:
         Prefix: {type: string}
         Expiration:
           type: object
-          description: One of the three.
+          description: One of the three elements.
           properties:
             Days: {type: integer, minimum: 1}
-            Date: {type: string, format: date-time, description: A midnight in UTC.}
+            Date: {type: string, format: date-time, description: Must be midnight UTC.}
             ExpiredObjectDeleteMarker: {type: boolean}
         Transition:
           type: array
           items:
             type: object
-            description: With Days or Date. StorageClass is one with a back end of its own.
+            description: Requires Days or Date. StorageClass must be a class that has its own backend.
             required: [StorageClass]
             properties:
               Days: {type: integer, minimum: 0}
-              Date: {type: string, format: date-time, description: A midnight in UTC.}
+              Date: {type: string, format: date-time, description: Must be midnight UTC.}
               StorageClass: {type: string}
         NoncurrentVersionTransition:
           type: array
@@ -3541,7 +3604,7 @@ components:
           properties: {DaysAfterInitiation: {type: integer, minimum: 1}}
     RestoreRequest:
       type: object
-      description: Other elements, such as the tier, change nothing here.
+      description: Other elements, such as the tier, have no effect.
       xml: {name: RestoreRequest, namespace: 'http://s3.amazonaws.com/doc/2006-03-01/'}
       required: [Days]
       properties:
@@ -3572,7 +3635,7 @@ components:
           properties:
             DefaultRetention:
               type: object
-              description: With Days or with Years.
+              description: Requires either Days or Years.
               required: [Mode]
               properties:
                 Mode: {type: string, enum: [GOVERNANCE, COMPLIANCE]}
@@ -3594,7 +3657,7 @@ components:
       properties:
         Rule:
           type: object
-          description: Exactly one.
+          description: Exactly one rule.
           properties:
             ApplyServerSideEncryptionByDefault:
               type: object
