@@ -1,68 +1,71 @@
-# Every value with its default. README.md has them as a table; a name that is not here is refused.
+# Every value with its default. README.md shows them as a table. Names that are not listed here are rejected.
 
-mode: embedded # embedded: one pod, bytes on its volume; gateway: bytes in a storage service; several pods share a database: metadata.engine
-replicas: 1 # pods; more than one takes mode gateway and a metadata engine that pods may share: postgres, raft, redis, dynamodb
-nameOverride: "" # instead of the chart's name in names and labels
-fullnameOverride: "" # instead of RELEASE-bleepstore as the name of everything
-commonLabels: {} # on every object
-commonAnnotations: {} # on every object
+mode: embedded # embedded: one pod that stores objects on its volume. gateway: objects are in a storage service, and several pods can share a database (metadata.engine)
+replicas: 1 # number of pods. More than one requires gateway mode and a shared metadata engine: postgres, raft, redis or dynamodb
+nameOverride: "" # replaces the chart's name in names and labels
+fullnameOverride: "" # replaces RELEASE-bleepstore in the names of all objects
+commonLabels: {} # added to every object
+commonAnnotations: {} # added to every object
 
 image:
-  registry: "" # host of the registry; global.imageRegistry wins
+  registry: "" # registry host; global.imageRegistry overrides it
   repository: bleepstore
-  tag: "" # empty: the chart's appVersion
-  digest: "" # sha256:…, instead of the tag
+  tag: "" # defaults to the chart's appVersion
+  digest: "" # sha256:…, used instead of the tag
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of Secrets; global.imagePullSecrets are added
 
-# What the server is told beyond the values below: its own settings, as bleepstore.example.yaml has them,
-# such as {server: {region: eu-west-1, workers: 2}}. Those that other values decide are refused here.
+# Additional server settings, in the format of bleepstore.example.yaml, such as {server: {region: eu-west-1, workers:
+# 2}}. Settings that other values determine are rejected here.
 config: {}
-domain: "" # s3.example.com: the name clients use, and bucket.s3.example.com is the bucket; several with commas
+domain: "" # the host name that clients use, such as s3.example.com; bucket.s3.example.com then addresses a bucket. Separate several names with commas
 
 # The root user.
 auth:
   accessKey: bleepstore
-  secretKey: "" # empty: made at the first install and kept at upgrades
-  existingSecret: "" # a Secret that holds both keys instead
-  accessKeyKey: access-key # where they are in it
+  secretKey: "" # if empty, generated at the first install and kept across upgrades
+  existingSecret: "" # an existing Secret with both keys, used instead of the two values above
+  accessKeyKey: access-key # this value and secretKeyKey name the entries in that Secret
   secretKeyKey: secret-key
-  identitySecret: "" # a Secret with the text that encrypts the secret keys of users with a policy; empty: the root user's secret key does
-  identityKeyKey: identity-key # where it is in it
-  formerIdentityKeyKey: "" # where the text is that did so until now, for the first start after a change
+  identitySecret: "" # a Secret with the string that encrypts the secret keys of users with a policy; if empty, the root user's secret key is used
+  identityKeyKey: identity-key # the entry in identitySecret that holds the string
+  formerIdentityKeyKey: "" # the entry that holds the previous string, needed for the first start after a change
 
 encryption:
-  existingSecret: "" # a Secret with the master keys, NAME:BASE64 on a line each; config.encryption says when they are used
-  keysKey: master-keys # where they are in it
+  existingSecret: "" # a Secret with the master keys, one NAME:BASE64 per line; config.encryption determines when they are used
+  keysKey: master-keys # the entry in that Secret that holds the master keys
 
-# Made at a start where they are not there: {name: photos, policy: none, versioning: true}. Nothing is ever removed.
+# Buckets to create at startup if they do not exist: {name: photos, policy: none, versioning: true}. Buckets are never
+# removed.
 buckets: []
-# Further users: {accessKey: ann, secretKey: …}, or {accessKey: ann, existingSecret: …, existingSecretKey: …}. One with a policy may do what that allows; one without owns the buckets that it creates, and no others.
+# Additional users: {accessKey: ann, secretKey: …}, or {accessKey: ann, existingSecret: …, existingSecretKey: …}. A user
+# with a policy may do what the policy allows. A user without one owns only the buckets that they create.
 users: []
 policies: [] # {name: photos, statements: [{resources: ["arn:aws:s3:::photos/*"], actions: ["s3:GetObject"]}]}; optional: effect, conditions
-svcaccts: [] # further keys of users with a policy: {accessKey: …, secretKey: …, user: ann}, or with existingSecret; policy: {statements: […]} narrows what a key may do
-# The Job that gives policies, users with a policy and svcaccts to the server, after each install and upgrade. It removes nobody.
+svcaccts: [] # additional access keys for users with a policy: {accessKey: …, secretKey: …, user: ann}, or with existingSecret; policy: {statements: […]} narrows a key's permissions
+# The Job that applies policies, users with a policy and svcaccts to the server after each install and upgrade. It never
+# removes identities.
 identitiesJob:
   resources: {}
   podAnnotations: {}
 
 metadata:
-  engine: sqlite # sqlite, local, and rocksdb in an image that has it: on the pod's volume; postgres, raft, redis, dynamodb, firestore, cosmos: services, set up in config.metadata; memory forgets everything at a restart; with plugin.enabled the name of the plug-in's
-  # An engine that a package in an image of your own brings (entry point bleepstore.metadata); it is told what it needs by extraEnv.
+  engine: sqlite # sqlite, local and rocksdb (if the image includes it) use the pod's volume. postgres, raft, redis, dynamodb, firestore and cosmos are services, configured in config.metadata. memory loses everything on restart. With plugin.enabled, use the name of the plug-in's engine
+  # An engine provided by a package in your own image (entry point bleepstore.metadata). Configure it through extraEnv.
   plugin:
     enabled: false
-    shared: false # several pods may use it at once: allows replicas and autoscaling in mode gateway
+    shared: false # whether several pods may use the engine at once, which allows replicas and autoscaling in gateway mode
 
-# Where objects above storage.inline_max_bytes are; smaller ones are in the metadata.
+# Where objects larger than storage.inline_max_bytes are stored. Smaller objects are stored in the metadata.
 storage:
-  backend: local # mode embedded: local, sqlite, memory; mode gateway: aws, gcp, azure
+  backend: local # local, sqlite or memory in embedded mode; aws, gcp or azure in gateway mode
   aws:
     bucket: ""
     prefix: ""
     region: ""
-    endpointUrl: "" # another service that speaks S3
+    endpointUrl: "" # the URL of another S3-compatible service
     usePathStyle: false
-    existingSecret: "" # a Secret with a pair of keys; empty: what the pod's identity gives (serviceAccount.annotations)
+    existingSecret: "" # a Secret with an access key pair; if empty, the pod's identity is used (serviceAccount.annotations)
     accessKeyIdKey: access-key-id
     secretAccessKeyKey: secret-access-key
   gcp:
@@ -70,28 +73,29 @@ storage:
     prefix: ""
     project: ""
     endpointUrl: ""
-    existingSecret: "" # a Secret with a service account's JSON file; empty: the pod's identity
+    existingSecret: "" # a Secret with a service account's JSON file; if empty, the pod's identity is used
     credentialsKey: credentials.json
   azure:
     container: ""
     prefix: ""
     account: ""
     endpointUrl: ""
-    useManagedIdentity: false # the pod's identity instead of a connection string
+    useManagedIdentity: false # use the pod's identity instead of a connection string
     existingSecret: "" # a Secret with a connection string
     connectionStringKey: connection-string
 
-# The volume of /data: metadata, and in mode embedded the bytes. It must be a disk: SQLite is unsafe on a network file system.
+# The volume for /data, which holds the metadata and, in embedded mode, the objects. It must be a disk, because SQLite
+# is unsafe on a network file system.
 persistence:
-  enabled: true # false: what is written is lost with the pod
+  enabled: true # if false, the data is lost when the pod is deleted
   existingClaim: ""
-  storageClass: "" # empty: global.storageClass, else the cluster's default; "-": none
+  storageClass: "" # defaults to global.storageClass, then to the cluster's default; "-" means no storage class
   accessModes: [ReadWriteOnce]
   size: 10Gi
   annotations: {}
   labels: {}
   selector: {}
-  retention: # of the claim, when the release is removed or scaled to none: Retain or Delete
+  retention: # what happens to the claim when the release is removed or scaled to zero: Retain or Delete
     whenDeleted: Retain
     whenScaled: Retain
 
@@ -106,42 +110,44 @@ service:
   ipFamilyPolicy: ""
   annotations: {}
   labels: {}
-  listenAddress: 0.0.0.0 # "::" in clusters with IPv6
+  listenAddress: 0.0.0.0 # use "::" in clusters with IPv6
 
-# The server speaks TLS itself.
+# TLS termination in the server itself.
 tls:
   enabled: false
-  existingSecret: "" # of type kubernetes.io/tls; empty: that of certificate
+  existingSecret: "" # a Secret of type kubernetes.io/tls; defaults to the Secret of `certificate`
   certKey: tls.crt
   keyKey: tls.key
 
-# A port for people: the API's description and the health. There is no web console yet.
+# A port for browsers, with the API description and the health status. There is no web console yet.
 console:
   enabled: false
   port: 9001
-  hosts: [] # where Ingress and HTTPRoute lead to it, those that are enabled
+  hosts: [] # host names that the Ingress and HTTPRoute, if enabled, route to this port
 
-# The administration API for the cluster, on a port and service of its own. In the pod `bleepstore admin` works without it.
+# Exposes the administration API to the cluster, on its own port and Service. Inside the pod, `bleepstore admin` works
+# without this.
 admin:
   enabled: false
   port: 9002
-  existingSecret: "" # a Secret with the token for programs that do not sign requests; empty: one is made and kept at upgrades
-  tokenKey: token # where it is in it
+  existingSecret: "" # a Secret with the token for programs that do not sign requests; if empty, a token is generated and kept across upgrades
+  tokenKey: token # the entry in that Secret that holds the token
 
-# Buckets as websites, on a port of their own.
+# Serves buckets as websites, on a separate port.
 website:
   enabled: false
   port: 8080
-  domain: "" # web.example.com: bucket.web.example.com is the bucket's website; several with commas
-  hosts: [] # websites by a name of their own, which is the bucket's too: www.example.com
+  domain: "" # with web.example.com, a bucket's website is at bucket.web.example.com. Separate several names with commas
+  hosts: [] # websites with their own host name, such as www.example.com; the bucket must have the same name
 
-# A Certificate of cert-manager for the domain, *.domain, the hosts of console and websites, and the service's names; used by tls, ingress and nothing else.
+# A cert-manager Certificate for the domain, *.domain, the console and website hosts, and the Service's names. Only tls
+# and ingress use it.
 certificate:
   enabled: false
   issuerRef: {} # {name: letsencrypt, kind: ClusterIssuer}
-  secretName: "" # empty: RELEASE-bleepstore-tls
-  clusterNames: true # the service's names in the cluster too; public authorities do not sign these
-  dnsNames: [] # further ones
+  secretName: "" # defaults to RELEASE-bleepstore-tls
+  clusterNames: true # include the Service's in-cluster names, which public certificate authorities do not sign
+  dnsNames: [] # additional names
   duration: ""
   renewBefore: ""
   privateKey: {rotationPolicy: Always}
@@ -149,37 +155,37 @@ certificate:
 ingress:
   enabled: false
   className: ""
-  annotations: {} # large uploads need the controller's limit of bodies lifted
-  hosts: [] # empty: domain
-  wildcard: true # *.HOST too, for buckets in the host name
-  tls: false # with the Secret of tlsSecret, or of certificate
+  annotations: {} # for large uploads, raise the controller's limit on body size here
+  hosts: [] # defaults to `domain`
+  wildcard: true # also route *.HOST, for virtual-hosted buckets
+  tls: false # uses the Secret in tlsSecret, or the Secret of `certificate`
   tlsSecret: ""
 
 # Gateway API.
 httpRoute:
   enabled: false
   parentRefs: [] # [{name: my-gateway, sectionName: https}]
-  hosts: [] # empty: domain
-  wildcard: true # *.HOST too
+  hosts: [] # defaults to `domain`
+  wildcard: true # also route *.HOST
   annotations: {}
 
 networkPolicy:
   enabled: false
-  from: [] # who may reach the S3 port (NetworkPolicyPeer); empty: everybody. The release's own pods always may
-  metricsFrom: [] # who may reach the metrics' own port
+  from: [] # who may reach the S3 port (NetworkPolicyPeer); if empty, everybody. The release's own pods are always allowed
+  metricsFrom: [] # who may reach the separate metrics port
   adminFrom: [] # who may reach the administration API besides the release's own pods
-  egress: [] # further rules; mode embedded has no others, mode gateway may reach everything unless some are given
+  egress: [] # additional egress rules. Embedded mode has no others; gateway mode allows all egress unless rules are given
 
 serviceAccount:
   create: true
-  name: "" # empty: the full name; without create: default
+  name: "" # defaults to the full name, or to "default" if create is false
   annotations: {}
   automountToken: false
 
 resources:
   requests: {cpu: 100m, memory: 256Mi}
   limits: {memory: 1Gi}
-podSecurityContext: # null or "" takes one out: OpenShift chooses runAsUser, runAsGroup and fsGroup itself
+podSecurityContext: # set a field to null or "" to omit it. OpenShift assigns runAsUser, runAsGroup and fsGroup itself
   runAsNonRoot: true
   runAsUser: 10001
   runAsGroup: 10001
@@ -194,61 +200,61 @@ containerSecurityContext:
   capabilities: {drop: [ALL]}
   seccompProfile: {type: RuntimeDefault}
 
-# Paths and scheme are the chart's; these are times in seconds and counts.
-startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 300} # a migration of a large database takes minutes
+# The chart sets each probe's path and scheme. These values are times in seconds, and counts.
+startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 300} # Migrating a large database takes minutes
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 readinessProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3}
 shutdown:
-  drainSeconds: 5 # between the pod's removal from its service and SIGTERM
-  timeoutSeconds: 30 # then requests under way may take so long
-tmpSize: 8Gi # of /tmp, where a gateway keeps what waits to be sent, up to 32 MiB an upload; over it the pod is evicted; "": no limit
+  drainSeconds: 5 # delay between the pod's removal from its Service and SIGTERM
+  timeoutSeconds: 30 # how long requests in progress may take after SIGTERM
+tmpSize: 8Gi # size limit of /tmp, where a gateway buffers up to 32 MiB per upload. The pod is evicted if it exceeds the limit; "" means no limit
 
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}
-topologySpreadConstraints: [] # without a labelSelector of their own they get the pods'
+topologySpreadConstraints: [] # constraints without a labelSelector get the pods' selector
 priorityClassName: ""
 runtimeClassName: ""
-updateStrategy: {} # of the StatefulSet, or of the Deployment where pods share an engine
-extraArgs: [] # behind `serve`
-extraEnv: [] # of the server
+updateStrategy: {} # for the StatefulSet, or for the Deployment if pods share an engine
+extraArgs: [] # appended after `serve`
+extraEnv: [] # for the server's container
 extraEnvFrom: []
 extraVolumes: []
-extraVolumeMounts: [] # of the server
+extraVolumeMounts: [] # for the server's container
 initContainers: []
 sidecars: []
-extraManifests: [] # further objects; texts in them are templates
+extraManifests: [] # additional objects; strings in them are rendered as templates
 
-# Only in mode gateway, and only with a metadata engine that pods share.
+# Requires gateway mode and a shared metadata engine.
 autoscaling:
   enabled: false
   minReplicas: 2
   maxReplicas: 5
-  targetCPUUtilizationPercentage: 70 # 0: not by this
+  targetCPUUtilizationPercentage: 70 # 0 disables this target
   targetMemoryUtilizationPercentage: 0
-  metrics: [] # further ones
+  metrics: [] # additional metrics
   behavior: {}
 
 podDisruptionBudget:
   enabled: false
-  minAvailable: null # instead of maxUnavailable; with one pod, 1 keeps nodes from being drained
+  minAvailable: null # used instead of maxUnavailable; with a single pod, 1 prevents its node from being drained
   maxUnavailable: 1
 
 metrics:
   enabled: true
-  port: 9100 # of their own, which no Ingress leads to; probes ask there too; 0: the S3 port
-  existingSecret: "" # a Secret with the token that whoever scrapes must have; empty: none
+  port: 9100 # a separate port for metrics and probes, which no Ingress exposes; 0 uses the S3 port
+  existingSecret: "" # a Secret with the token that scrapers must send; if empty, no token is required
   tokenKey: token
-  serviceMonitor: # of the Prometheus operator; or podMonitor, not both
+  serviceMonitor: # for the Prometheus operator; enable this or podMonitor, not both
     enabled: false
     interval: 30s
     scrapeTimeout: ""
     labels: {}
-    namespace: "" # empty: the release's
+    namespace: "" # defaults to the release's namespace
     metricRelabelings: []
-    tlsConfig: {insecureSkipVerify: true} # where the server speaks TLS
+    tlsConfig: {insecureSkipVerify: true} # used if the server has TLS enabled
   podMonitor:
     enabled: false
     interval: 30s
@@ -257,40 +263,41 @@ metrics:
     namespace: ""
     metricRelabelings: []
     tlsConfig: {insecureSkipVerify: true}
-  prometheusRule: # alerts
+  prometheusRule: # alert rules
     enabled: false
     labels: {}
     namespace: ""
     extraGroups: []
-  dashboard: # a ConfigMap that Grafana's sidecar finds
+  dashboard: # a ConfigMap that Grafana's sidecar discovers
     enabled: false
     labels: {grafana_dashboard: "1"}
     annotations: {}
     namespace: ""
 
-# The pods of `helm test`, which put, get, presign and list.
+# The `helm test` pods, which upload, download, presign and list objects.
 tests:
   enabled: true
-  bucket: helm-test # the beginning of a name; made and removed
+  bucket: helm-test # name prefix of the bucket that the test creates and removes
   resources: {}
 
-# A Job that puts load on the release: loadtests/ of the project, by Locust. Every install and upgrade with it runs it once.
+# A Job that load-tests the release with the project's Locust scenarios (loadtests/). If enabled, it runs once on every
+# install and upgrade.
 loadtest:
   enabled: false
-  image: {registry: "", repository: locustio/locust, tag: "2.47.0", digest: "", pullPolicy: IfNotPresent} # any that has Locust
+  image: {registry: "", repository: locustio/locust, tag: "2.47.0", digest: "", pullPolicy: IfNotPresent} # any image that has Locust
   scenarios: [Mixed] # Mixed, ReadHeavy, WriteHeavy, ListHeavy, Multipart, Presigned, MLShuffle, Checkpoint, Backup
   users: 16
   spawnRate: 16
   runTime: 1m
-  host: "" # empty: the release's service
-  bucket: locust # made if it is not there, and then removed
+  host: "" # defaults to the release's Service
+  bucket: locust # if it does not exist, it is created and removed afterwards
   extraArgs: [] # such as [--keys, "10000", --object-size, 64KiB]
   resources:
     requests: {cpu: 500m, memory: 256Mi}
   ttlSecondsAfterFinished: 86400
   annotations: {}
 
-global: # of a parent chart
+global: # values from a parent chart
   imageRegistry: ""
   imagePullSecrets: []
   storageClass: ""

@@ -1,4 +1,4 @@
-{{/* What cannot work is refused here, before anything is installed, with the reason. */}}
+{{/* Rejects values that cannot work, with the reason, before anything is installed. */}}
 {{- define "bleepstore.check" -}}
 {{- include "bleepstore.checkMode" . -}}
 {{- include "bleepstore.checkReplicas" . -}}
@@ -118,7 +118,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Policies, users with a policy and service accounts. The server would refuse these too, but only after the installation. */}}
+{{/* Checks policies, users with a policy and service accounts. The server would reject them too, but only after installation. */}}
 {{- define "bleepstore.checkIdentities" -}}
 {{- $names := list -}}
 {{- range .Values.policies -}}
@@ -165,7 +165,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Of (list place entry): keys that the server keeps have a least length. */}}
+{{/* Takes (list place entry). Checks the minimum length of keys that the server stores. */}}
 {{- define "bleepstore.checkKey" -}}
 {{- $place := index . 0 -}}{{- $entry := index . 1 -}}
 {{- if lt (len $entry.accessKey) 3 }}{{ fail (printf "%s.accessKey: %s is too short; it has 3 characters or more" $place $entry.accessKey) }}{{ end -}}

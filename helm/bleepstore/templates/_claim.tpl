@@ -1,4 +1,4 @@
-{{/* What the StatefulSet says of its volume. Kubernetes refuses changes of it but for the retention. */}}
+{{/* The StatefulSet's volume settings. Kubernetes rejects changes to them, except to the retention policy. */}}
 {{- define "bleepstore.claim" -}}
 {{- with .Values.persistence -}}
 persistentVolumeClaimRetentionPolicy:

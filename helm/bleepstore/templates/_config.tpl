@@ -1,4 +1,4 @@
-{{/* bleepstore.yaml: what `config` says, and above it what other values decide. No secret is in it. */}}
+{{/* bleepstore.yaml: the settings in `config`, overridden by those that other values determine. It contains no secrets. */}}
 {{- define "bleepstore.config" -}}
 {{- $server := dict
   "port" 9000
@@ -53,7 +53,7 @@
 {{- toYaml (mergeOverwrite (deepCopy .Values.config) $own) -}}
 {{- end -}}
 
-{{/* An IPv6 address in front of a port stands in brackets. */}}
+{{/* An IPv6 address needs brackets when a port follows it. */}}
 {{- define "bleepstore.bindHost" -}}
 {{- ternary (printf "[%s]" .Values.service.listenAddress) .Values.service.listenAddress (contains ":" .Values.service.listenAddress) -}}
 {{- end -}}
@@ -62,7 +62,7 @@
 {{- if and .Values.metrics.enabled (gt (int .Values.metrics.port) 0) -}}true{{- end -}}
 {{- end -}}
 
-{{/* JSON: "NAME:versioned:public" for each of buckets. */}}
+{{/* JSON: "NAME:versioned:public" for each entry of `buckets`. */}}
 {{- define "bleepstore.defaultBuckets" -}}
 {{- $all := list -}}
 {{- range .Values.buckets -}}
@@ -87,7 +87,7 @@
 {{- toJson $all -}}
 {{- end -}}
 
-{{/* JSON: the chosen service's section, without what is secret or said nothing about. */}}
+{{/* JSON: the selected storage service's section, without secrets and unset values. */}}
 {{- define "bleepstore.remoteStorage" -}}
 {{- $section := dict -}}
 {{- range $name, $value := index .Values.storage .Values.storage.backend -}}
@@ -101,7 +101,7 @@
 {{- toJson $section -}}
 {{- end -}}
 
-{{/* What the server gets by variables: where it finds its files, and what it does not take from one. */}}
+{{/* The server's environment: the locations of its files, and the settings that it does not read from a file. */}}
 {{- define "bleepstore.environment" -}}
 - name: BLEEPSTORE_CONFIG
   value: /etc/bleepstore/config/bleepstore.yaml
@@ -109,7 +109,7 @@
   value: /data
 - name: BLEEPSTORE_SERVER_HOST
   value: {{ .Values.service.listenAddress | quote }}
-{{- /* auto: for `bleepstore admin` in the pod itself. */}}
+{{- /* "auto" lets `bleepstore admin` work inside the pod. */}}
 - name: BLEEPSTORE_SERVER_ADMIN_BIND
   value: {{ ternary (printf "%s:%s" (include "bleepstore.bindHost" .) (include "bleepstore.adminPort" .)) "auto" (ne (include "bleepstore.hasAdmin" .) "") | quote }}
 {{- if eq .Values.storage.backend "aws" }}

@@ -1,4 +1,4 @@
-{{/* The administration API, and what the Job of identities.yaml gives to `bleepstore admin apply`. */}}
+{{/* Helpers for the administration API, and for the input that the Job in identities.yaml passes to `bleepstore admin apply`. */}}
 
 {{/* "true" if there are policies, users with a policy or service accounts. The server keeps these in its metadata. */}}
 {{- define "bleepstore.hasIdentities" -}}
@@ -7,7 +7,7 @@
 {{- if $found -}}true{{- end -}}
 {{- end -}}
 
-{{/* "true" if other pods reach the administration API. The Job has to. */}}
+{{/* "true" if other pods can reach the administration API. The Job needs that. */}}
 {{- define "bleepstore.hasAdmin" -}}
 {{- if or (.Values.admin).enabled (include "bleepstore.hasIdentities" .) -}}true{{- end -}}
 {{- end -}}
@@ -18,13 +18,13 @@
 {{ include "bleepstore.scheme" . }}://{{ include "bleepstore.adminService" . }}.{{ .Release.Namespace }}.svc:{{ include "bleepstore.adminPort" . }}
 {{- end -}}
 
-{{/* The Secret with the token; "" if there is none, for the Job signs with the root user's keys. */}}
+{{/* The Secret that holds the admin token, or "" if there is none. The Job needs no token: it signs with the root user's keys. */}}
 {{- define "bleepstore.adminSecret" -}}
 {{- if (.Values.admin).enabled -}}{{ default (include "bleepstore.adminService" .) .Values.admin.existingSecret }}{{- end -}}
 {{- end -}}
 {{- define "bleepstore.adminTokenKey" -}}{{ ternary .Values.admin.tokenKey "token" (ne .Values.admin.existingSecret "") }}{{- end -}}
 
-{{/* JSON: the users of the configuration, each with its place in the values. Without a policy, a user is an account of its own. */}}
+{{/* JSON: the users without a policy, each with its position in the values. They go into the configuration as separate accounts. */}}
 {{- define "bleepstore.ownUsers" -}}
 {{- $all := list -}}
 {{- range $at, $user := .Values.users -}}
@@ -33,7 +33,7 @@
 {{- toJson $all -}}
 {{- end -}}
 
-{{/* JSON: all access keys of the Job. `file` is where it finds the secret key, also by this name in our Secret. */}}
+{{/* JSON: all access keys that the Job creates. `file` names the secret key's file, which is also its key in the chart's Secret. */}}
 {{- define "bleepstore.identityKeys" -}}
 {{- $all := list -}}
 {{- range $at, $user := .Values.users -}}
@@ -47,7 +47,7 @@
 {{- toJson $all -}}
 {{- end -}}
 
-{{/* Of (list $ user): the name of the user who is named by that or, as in MinIO's values, by the access key. */}}
+{{/* Takes (list $ user). Returns the user's name, given either that name or, as in MinIO's values, the access key. */}}
 {{- define "bleepstore.ownerOf" -}}
 {{- $root := index . 0 -}}{{- $owner := index . 1 -}}
 {{- range $root.Values.users -}}{{- if eq .accessKey (index $ 1) -}}{{- $owner = default .accessKey .name -}}{{- end -}}{{- end -}}
@@ -55,7 +55,7 @@
 {{- $owner -}}
 {{- end -}}
 
-{{/* What `bleepstore admin apply` reads. No secret is in it. */}}
+{{/* The input of `bleepstore admin apply`. It contains no secrets. */}}
 {{- define "bleepstore.identities" -}}
 {{- $policies := list -}}
 {{- range $at, $policy := .Values.policies -}}
@@ -76,7 +76,7 @@
 {{- dict "policies" $policies "users" $users "keys" $keys | toPrettyJson -}}
 {{- end -}}
 
-{{/* JSON, of (list place policy): a policy as AWS has it. Each condition is written as an object, or as in MinIO's values as text. */}}
+{{/* Takes (list place policy). Returns the policy as JSON in AWS's format. A condition may be an object or, as in MinIO's values, a string. */}}
 {{- define "bleepstore.policy" -}}
 {{- $place := index . 0 -}}
 {{- $statements := list -}}

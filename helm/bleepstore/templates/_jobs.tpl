@@ -1,4 +1,4 @@
-{{/* What pods beside the server have in common with it: who they are, and where they may run. */}}
+{{/* The settings that auxiliary pods share with the server: their identity, and where they may be scheduled. */}}
 {{- define "bleepstore.jobPod" -}}
 restartPolicy: Never
 automountServiceAccountToken: false
@@ -20,7 +20,7 @@ securityContext:
 {{- end }}
 {{- end -}}
 
-{{/* Of (list $ resources): no rights, and nothing writable but what is mounted. */}}
+{{/* Takes (list $ resources). Returns the settings of an unprivileged container that can write only to its mounts. */}}
 {{- define "bleepstore.jobContainer" -}}
 {{- with index . 1 -}}
 resources:
@@ -32,7 +32,7 @@ securityContext:
 {{- end -}}
 {{- end -}}
 
-{{/* Of (list $ prefix): the root user's keys, as variables. */}}
+{{/* Takes (list $ prefix). Returns the root user's keys as environment variables. */}}
 {{- define "bleepstore.keyVariables" -}}
 {{- $root := index . 0 -}}{{- $prefix := index . 1 -}}
 - name: {{ $prefix }}ACCESS_KEY{{ ternary "_ID" "" (eq $prefix "AWS_") }}
@@ -43,5 +43,5 @@ securityContext:
     secretKeyRef: {name: {{ include "bleepstore.authSecret" $root | quote }}, key: {{ include "bleepstore.secretKeyKey" $root | quote }}}
 {{- end -}}
 
-{{/* The region that signatures name; the server takes any where its own is empty. */}}
+{{/* The region to sign requests for. If the server's region is empty, it accepts any. */}}
 {{- define "bleepstore.region" -}}{{ default "us-east-1" (dig "server" "region" "" .Values.config) }}{{- end -}}

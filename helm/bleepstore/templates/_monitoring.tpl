@@ -1,11 +1,11 @@
-{{/* Of (list $ path): a file of the chart. */}}
+{{/* Takes (list $ path). Returns the content of a file in the chart. */}}
 {{- define "bleepstore.file" -}}
 {{- $text := (index . 0).Files.Get (index . 1) -}}
 {{- if not $text }}{{ fail (printf "%s is not in this chart" (index . 1)) }}{{ end -}}
 {{- $text -}}
 {{- end -}}
 
-{{/* Of (list $ monitor): how each pod's metrics are got. */}}
+{{/* Takes (list $ monitor). Returns the settings for scraping each pod's metrics. */}}
 {{- define "bleepstore.scrape" -}}
 {{- $root := index . 0 -}}
 {{- $monitor := index . 1 -}}

@@ -2,7 +2,7 @@
 {{- default .Chart.Name .Values.nameOverride | trunc 50 | trimSuffix "-" -}}
 {{- end -}}
 
-{{/* Short enough for what is put behind it, such as "-headless" and the number of a pod. */}}
+{{/* The name is truncated to leave room for suffixes such as "-headless" and a pod's ordinal. */}}
 {{- define "bleepstore.fullname" -}}
 {{- if .Values.fullnameOverride -}}
 {{- .Values.fullnameOverride | trunc 45 | trimSuffix "-" -}}
@@ -13,7 +13,7 @@
 {{- end -}}
 {{- end -}}
 
-{{/* Of (list $ component): which pods are meant. */}}
+{{/* Takes (list $ component). Returns the labels that select the component's pods. */}}
 {{- define "bleepstore.selector" -}}
 {{- $root := index . 0 -}}
 app.kubernetes.io/name: {{ include "bleepstore.name" $root }}
@@ -21,7 +21,7 @@ app.kubernetes.io/instance: {{ $root.Release.Name }}
 app.kubernetes.io/component: {{ index . 1 }}
 {{- end -}}
 
-{{/* Of (list $ component) or (list $ component labels): all labels of an object. Its own win over the common ones. */}}
+{{/* Takes (list $ component) or (list $ component labels). Returns all labels of an object. Its own override the common ones. */}}
 {{- define "bleepstore.labels" -}}
 {{- $root := index . 0 -}}
 {{- $own := ternary (last .) (dict) (gt (len .) 2) -}}
@@ -34,7 +34,7 @@ app.kubernetes.io/component: {{ index . 1 }}
 {{- toYaml (merge $always (deepCopy $own) (deepCopy $root.Values.commonLabels)) -}}
 {{- end -}}
 
-{{/* Of (list $ annotations): "annotations:" and what is below it, or nothing. */}}
+{{/* Takes (list $ annotations). Returns an "annotations:" block, or nothing if there are none. */}}
 {{- define "bleepstore.annotations" -}}
 {{- with merge (deepCopy (index . 1)) (deepCopy (index . 0).Values.commonAnnotations) -}}
 annotations:
@@ -44,7 +44,7 @@ annotations:
 
 {{- define "bleepstore.headless" -}}{{ include "bleepstore.fullname" . }}-headless{{- end -}}
 
-{{/* Of (list $ image): registry/repository@digest, or :tag. */}}
+{{/* Takes (list $ image). Returns registry/repository@digest or registry/repository:tag. */}}
 {{- define "bleepstore.imageOf" -}}
 {{- $root := index . 0 -}}{{- $image := index . 1 -}}
 {{- $registry := default $image.registry $root.Values.global.imageRegistry -}}
@@ -54,7 +54,7 @@ annotations:
 
 {{- define "bleepstore.image" -}}{{ include "bleepstore.imageOf" (list . .Values.image) }}{{- end -}}
 
-{{/* A parent's are names, or the objects that a pod has; ours are names. */}}
+{{/* A parent chart may list pull secrets as names or as objects, as in a pod spec. This chart's values are names. */}}
 {{- define "bleepstore.pullSecrets" -}}
 {{- $names := list -}}
 {{- range concat (default (list) .Values.global.imagePullSecrets) .Values.image.pullSecrets -}}
@@ -74,7 +74,7 @@ imagePullSecrets:
 {{- default (printf "%s-auth" (include "bleepstore.fullname" .)) .Values.auth.existingSecret -}}
 {{- end -}}
 
-{{/* The keys inside that Secret: in ours they have the names that the values have by default. */}}
+{{/* The keys inside that Secret. The chart's own Secret uses the default names from values.yaml. */}}
 {{- define "bleepstore.accessKeyKey" -}}{{ ternary .Values.auth.accessKeyKey "access-key" (ne .Values.auth.existingSecret "") }}{{- end -}}
 {{- define "bleepstore.secretKeyKey" -}}{{ ternary .Values.auth.secretKeyKey "secret-key" (ne .Values.auth.existingSecret "") }}{{- end -}}
 
@@ -82,7 +82,7 @@ imagePullSecrets:
 {{- default (printf "%s-tls" (include "bleepstore.fullname" .)) .Values.certificate.secretName -}}
 {{- end -}}
 
-{{/* "" where there is none. */}}
+{{/* The name of the TLS Secret, or "" if there is none. */}}
 {{- define "bleepstore.tlsSecret" -}}
 {{- if .Values.tls.existingSecret }}{{ .Values.tls.existingSecret }}{{ else if .Values.certificate.enabled }}{{ include "bleepstore.certificateSecret" . }}{{ end -}}
 {{- end -}}
@@ -94,17 +94,17 @@ imagePullSecrets:
 {{- define "bleepstore.scheme" -}}{{ ternary "https" "http" .Values.tls.enabled }}{{- end -}}
 {{- define "bleepstore.metricsPort" -}}{{ ternary "metrics" "s3" (ne (include "bleepstore.hasMetricsPort" .) "") }}{{- end -}}
 
-{{/* Where pods of the cluster reach the release. */}}
+{{/* The URL at which pods in the cluster reach the release. */}}
 {{- define "bleepstore.endpoint" -}}
 {{ include "bleepstore.scheme" . }}://{{ include "bleepstore.fullname" . }}.{{ .Release.Namespace }}.svc:{{ int .Values.service.port }}
 {{- end -}}
 
-{{/* JSON: the domain's names, without blanks. */}}
+{{/* JSON: the names in `domain`, without whitespace. */}}
 {{- define "bleepstore.domains" -}}
 {{- include "bleepstore.namesIn" .Values.domain -}}
 {{- end -}}
 
-{{/* JSON: the names in a text that separates them with commas. */}}
+{{/* JSON: the names in a comma-separated string. */}}
 {{- define "bleepstore.namesIn" -}}
 {{- $names := list -}}
 {{- range splitList "," . -}}{{- with trim . -}}{{- $names = append $names . -}}{{- end -}}{{- end -}}
@@ -118,7 +118,7 @@ imagePullSecrets:
 {{- toJson (concat $names (.Values.website).hosts) -}}
 {{- end -}}
 
-{{/* JSON, of (list $ hosts wildcard): these or else the domain's, each with its wildcard where that is wanted. */}}
+{{/* Takes (list $ hosts wildcard). Returns JSON: these hosts, or those in `domain` if there are none, with wildcards if requested. */}}
 {{- define "bleepstore.hosts" -}}
 {{- $names := list -}}
 {{- range default (include "bleepstore.domains" (index . 0) | fromJsonArray) (index . 1) -}}

@@ -1,13 +1,13 @@
-{{/* The pod, as the StatefulSet and the Deployment have it. */}}
+{{/* The pod template of both the StatefulSet and the Deployment. */}}
 {{- define "bleepstore.pod" -}}
-{{- /* Azure's workload identity looks at pods that have this label. podLabels win. */}}
+{{- /* Azure workload identity applies only to pods with this label. podLabels can override it. */}}
 {{- $identity := ternary (dict "azure.workload.identity/use" "true") (dict) (and (eq .Values.storage.backend "azure") .Values.storage.azure.useManagedIdentity) }}
 metadata:
   labels:
     {{- include "bleepstore.labels" (list . "server" (merge (deepCopy .Values.podLabels) $identity)) | nindent 4 }}
   annotations:
     checksum/config: {{ include "bleepstore.config" . | sha256sum }}
-    {{- /* So short that nobody finds a secret by trying. */}}
+    {{- /* The checksum is truncated so that it cannot be used to find a secret by brute force. */}}
     checksum/secrets: {{ list .Values.auth (include "bleepstore.ownUsers" .) | toJson | sha256sum | trunc 8 | quote }}
     {{- with merge (deepCopy .Values.podAnnotations) (deepCopy .Values.commonAnnotations) }}
     {{- toYaml . | nindent 4 }}
@@ -38,7 +38,7 @@ spec:
     {{- include "bleepstore.volumes" . | nindent 4 }}
 {{- end -}}
 
-{{/* Without what was taken out, by null or by "": Helm 4 does not hear the null of a parent chart's values. */}}
+{{/* Omits fields that are set to null or "". Helm 4 ignores a null in a parent chart's values, so "" is accepted too. */}}
 {{- define "bleepstore.securityContext" -}}
 {{- $kept := dict -}}
 {{- range $name, $value := . -}}
@@ -112,7 +112,7 @@ runtimeClassName: {{ . | quote }}
   {{- with int .Values.shutdown.drainSeconds }}
   lifecycle:
     preStop:
-      {{- /* The server takes connections until SIGTERM; the wait lets every proxy hear first that this pod goes. */}}
+      {{- /* The server accepts connections until SIGTERM. The wait gives every proxy time to learn that this pod is terminating. */}}
       {{- if semverCompare ">=1.30.0-0" $.Capabilities.KubeVersion.Version }}
       sleep: {seconds: {{ . }}}
       {{- else }}
@@ -143,7 +143,7 @@ runtimeClassName: {{ . | quote }}
     {{- end }}
 {{- end -}}
 
-{{/* Of (list $ times path). The metrics' port answers even when the other is full of clients. */}}
+{{/* Takes (list $ times path). The metrics port responds even when the S3 port is saturated with clients. */}}
 {{- define "bleepstore.probe" -}}
 {{- $root := index . 0 -}}
 {{- $get := dict "path" (index . 2) "port" (include "bleepstore.metricsPort" $root) "scheme" (include "bleepstore.scheme" $root | upper) -}}

@@ -2,7 +2,7 @@
 {{- $name := include "bleepstore.authSecret" . }}
 {{- $key := b64enc .Values.auth.secretKey }}
 {{- if not $key }}
-{{- /* Once made, it stays. Where the cluster is not asked, lookup finds nothing. */}}
+{{- /* A generated key is kept across upgrades. Without access to a cluster, lookup finds nothing. */}}
 {{- $key = dig "data" "secret-key" (randAlphaNum 40 | b64enc) (default (dict) (lookup "v1" "Secret" .Release.Namespace $name)) }}
 {{- end }}
 apiVersion: v1

@@ -1,2 +1,2 @@
-# As it is installed without any values.
+# An installation without any values.
 {}

@@ -1,4 +1,4 @@
-# One pod that the world reaches by an Ingress, with users, buckets, a certificate and walls around it.
+# One pod exposed through an Ingress, with users, buckets, a certificate and a network policy.
 fullnameOverride: objects
 commonLabels: {team: storage}
 commonAnnotations: {example.com/owner: storage}

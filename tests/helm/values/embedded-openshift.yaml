@@ -1,4 +1,4 @@
-# A cluster that chooses users itself, with an image by digest, keys and volume that are there already.
+# A cluster that assigns user ids itself, with an image pinned by digest, and existing keys and volume.
 image: {registry: registry.example.com, digest: "sha256:0000000000000000000000000000000000000000000000000000000000000000", pullSecrets: [registry]}
 auth: {existingSecret: root-keys, accessKeyKey: rootUser, secretKeyKey: rootPassword}
 persistence: {existingClaim: objects}

@@ -1,4 +1,4 @@
-# The server speaks TLS itself, and a Gateway leads to it.
+# The server terminates TLS itself, behind a Gateway.
 domain: s3.example.com, objects.example.com
 tls: {enabled: true}
 certificate: {enabled: true, issuerRef: {name: ca, kind: Issuer, group: cert-manager.io}, dnsNames: [s3.internal], duration: 2160h, renewBefore: 360h}

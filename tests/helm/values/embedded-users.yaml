@@ -1,4 +1,4 @@
-# Users with policies, by MinIO's values as its chart documents them, and administration from other pods.
+# Users with policies, in the format that MinIO's chart documents, and administration from other pods.
 auth: {accessKey: admin, secretKey: a-long-random-text, identitySecret: identity, formerIdentityKeyKey: former}
 admin: {enabled: true}
 config:

@@ -1,4 +1,4 @@
-# Bytes in another service that speaks S3, metadata on the pod's volume.
+# Object data in another S3-compatible service, and metadata on the pod's volume.
 mode: gateway
 storage:
   backend: aws

@@ -1,4 +1,4 @@
-# The pod's identity.
+# Azure Storage, accessed with the pod's identity.
 mode: gateway
 storage:
   backend: azure

@@ -1,4 +1,4 @@
-# A service account's file, and who may leave the pod for where is said.
+# Google Cloud Storage, accessed with a service account's key file, and explicit egress rules.
 mode: gateway
 storage:
   backend: gcp

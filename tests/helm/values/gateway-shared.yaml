@@ -1,4 +1,4 @@
-# Several pods over an engine that a plug-in brings.
+# Several pods that share an engine from a plug-in.
 mode: gateway
 metadata: {engine: example-sql, plugin: {enabled: true, shared: true}}
 storage:

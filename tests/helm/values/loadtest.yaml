@@ -1,4 +1,4 @@
-# With load on it.
+# The load test is enabled.
 auth: {accessKey: admin, secretKey: a-long-random-text}
 loadtest:
   enabled: true

@@ -1,4 +1,4 @@
-# Scraped through the operator by whoever has the token, with alerts and a dashboard.
+# Metrics scraped through the Prometheus operator with a token, with alerts and a dashboard.
 metrics:
   existingSecret: scraper
   serviceMonitor: {enabled: true, interval: 15s, scrapeTimeout: 10s, labels: {release: prometheus}, metricRelabelings: [{sourceLabels: [bucket], regex: tmp-.*, action: drop}]}
