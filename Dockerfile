@@ -1,4 +1,4 @@
-# BleepStore with all its storage back ends. `docker build -t bleepstore .`
+# BleepStore with all its storage backends. Build it with `docker build -t bleepstore .`
 #
 #   docker run -p 9000:9000 -v bleepstore:/data -e BLEEPSTORE_AUTH_ACCESS_KEY=admin -e BLEEPSTORE_AUTH_SECRET_KEY=… bleepstore
 
@@ -13,7 +13,8 @@ RUN python -m venv --without-pip /opt/bleepstore \
 COPY . .
 RUN python -m pip --python /opt/bleepstore/bin/python install --no-deps --no-compile . \
  && rm -rf /opt/bleepstore/include
-# What nothing here uses: descriptions of all of AWS but a few services, other ways to wait, what only builds need, symbols, sources, tests.
+# Remove unused files: botocore's models for all but a few AWS services, alternative async and event loop
+# implementations, build-only packages, symbols, C sources and tests.
 RUN apt-get update -q && apt-get install -q -y --no-install-recommends binutils \
  && cd /opt/bleepstore/lib/python3*/site-packages \
  && find botocore/data -mindepth 1 -maxdepth 1 -type d ! -name s3 ! -name dynamodb ! -name kms ! -name sts ! -name sso ! -name sso-oidc ! -name signin -exec rm -rf {} + \
@@ -39,16 +40,17 @@ LABEL org.opencontainers.image.title="BleepStore" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
 COPY --from=build /opt/bleepstore /opt/bleepstore
-# What entrypoints and health checks for MinIO's image call; last on the PATH.
+# Stand-ins for the programs that entrypoints and health checks written for MinIO's image call. They are last on PATH.
 COPY app/bleepstore/container /opt/bleepstore/container
-# Any uid may write there: a volume that is made for it takes these permissions over.
+# /data is writable by any uid, because a new volume inherits these permissions.
 RUN mkdir -m 0777 /data && ln -s /opt/bleepstore/container/minio /usr/bin/minio && ln -s minio /usr/bin/docker-entrypoint.sh
 # With --cap-drop ALL, root can become user 10001 only through a set-user-ID program. No other user can reach it.
 RUN mkdir -m 0700 /opt/bleepstore/root-only && install -o 10001 -m 4555 /usr/bin/setpriv /opt/bleepstore/root-only/
 ENV PATH=/opt/bleepstore/bin:$PATH:/opt/bleepstore/container \
     PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 \
     BLEEPSTORE_SERVER_HOST=0.0.0.0 BLEEPSTORE_SERVER_ADMIN_BIND=auto BLEEPSTORE_DATA_DIR=/data
-# There is no USER: every command starts as root, prepares a volume that is root's, and then becomes this user (cli/privileges.py).
+# There is no USER instruction. Every command starts as root, prepares the volume if root owns it, and then switches to
+# this user (cli/privileges.py).
 ENV BLEEPSTORE_RUN_AS=10001:0
 WORKDIR /data
 VOLUME ["/data"]

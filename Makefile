@@ -1,5 +1,5 @@
-# Every target makes the environment that it needs: .venv, kept until a lock file changes. Nothing is taken from outside
-# but a Python (3.11 or newer) and its packages; uv is used where it is there, because it is quicker.
+# Every target creates the environment that it needs in .venv, which is reused until a lock file changes. The only
+# external requirements are Python 3.11 or newer and its packages. uv is used if it is installed, because it is faster.
 
 SHELL := /bin/sh
 .SHELLFLAGS := -eu -c
@@ -12,22 +12,23 @@ FIND_PYTHON := for name in python3 python3.11 python3.12 python3.13 python3.14; 
 PYTHON ?= $(shell $(FIND_PYTHON))
 UV ?= $(shell uv --version >/dev/null 2>&1 && echo uv)
 
-# Trust the certificates that the machine trusts, as pip does where it is configured so; the older name is for older uv.
+# Make uv trust the system's certificates, as pip can be configured to. UV_NATIVE_TLS is the name in older uv versions.
 export UV_SYSTEM_CERTS := true
 export UV_NATIVE_TLS := true
 
-# Further arguments: make run ARGS="--port 9001", make test ARGS="-k listing"
+# Extra arguments: make run ARGS="--port 9001", make test ARGS="-k listing"
 ARGS ?=
 
-# tests/groups.py runs the tests. JOBS is the number of processes (0 for a debugger), and SEED repeats a run with random examples.
-# GROUPS chooses groups of `make test-full`, and BACKENDS the back ends and engines of `make test-backends`.
+# tests/groups.py runs the tests. JOBS is the number of processes (0 for a debugger), and SEED reproduces a run with
+# random examples. GROUPS selects groups for `make test-full`, and BACKENDS selects backends and engines for `make
+# test-backends`.
 RUN_GROUPS = exec $(BIN)/python -m tests.groups $(if $(JOBS),--jobs $(JOBS)) $(if $(SEED),--seed $(SEED))
 
 .PHONY: help
-help: ## Say what can be made
+help: ## List the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 16
 
-# The administration API gets an address, unless the variable or a configuration file has the say.
+# Give the administration API an address, unless the variable is set or a configuration file is used.
 RUN_ADMIN = $(if $(findstring --config,$(ARGS))$(BLEEPSTORE_CONFIG),,BLEEPSTORE_SERVER_ADMIN_BIND="$${BLEEPSTORE_SERVER_ADMIN_BIND-auto}")
 
 .PHONY: run
@@ -40,25 +41,25 @@ test: $(VENV)/.test ## Run the tests that need nothing but Python
 	@$(RUN_GROUPS) quick -- $(ARGS)
 
 .PHONY: test-full
-test-full: $(VENV)/.dev ## Run all tests, with every engine, back end and client, or some groups: GROUPS="clients helm"
+test-full: $(VENV)/.dev ## Run all tests with every engine, backend and client, or some groups: GROUPS="clients helm"
 	@PYTHON="$(PYTHON)" sh tests/install-components.sh || echo "Tests that need what was not installed will fail."
 	@export BLEEPSTORE_REQUIRE_COMPONENTS="$${BLEEPSTORE_REQUIRE_COMPONENTS:-1}"; $(RUN_GROUPS) $(GROUPS) -- $(ARGS)
 
 .PHONY: test-endpoint
-test-endpoint: $(VENV)/.test ## Run the tests of S3 against the server at BLEEPSTORE_ENDPOINT
+test-endpoint: $(VENV)/.test ## Run the S3 tests against the server at BLEEPSTORE_ENDPOINT
 	@if [ -z "$${BLEEPSTORE_ENDPOINT:-}" ]; then echo "Set BLEEPSTORE_ENDPOINT and the keys: see tests/README.md." >&2; exit 1; fi
 	@$(RUN_GROUPS) endpoint -- $(ARGS)
 
 .PHONY: test-long-way
-test-long-way: $(VENV)/.dev ## Run the tests of S3 with server.short_way off
+test-long-way: $(VENV)/.dev ## Run the S3 tests without the fast path (server.short_way off)
 	@$(RUN_GROUPS) long-way -- $(ARGS)
 
 .PHONY: test-backends
-test-backends: $(VENV)/.dev ## Run the tests of S3 on each storage back end, or on some: BACKENDS="aws metadata-redis"
+test-backends: $(VENV)/.dev ## Run the S3 tests on every storage backend, or on some: BACKENDS="aws metadata-redis"
 	@$(RUN_GROUPS) $(if $(BACKENDS),$(BACKENDS:%=on-%),backends) -- $(ARGS)
 
 .PHONY: test-image
-test-image: $(VENV)/.dev ## Build the container image and run it, with the engine that DOCKER_HOST leads to
+test-image: $(VENV)/.dev ## Build and test the container image, using the container engine at DOCKER_HOST
 	@$(RUN_GROUPS) image -- $(ARGS)
 
 .PHONY: test-nightly
@@ -66,11 +67,11 @@ test-nightly: $(VENV)/.dev ## Run the tests that take hours, and property tests 
 	@$(RUN_GROUPS) nightly -- $(ARGS)
 
 .PHONY: bench-limits
-bench-limits: $(VENV)/.dev ## Measure every bound on time, rate, memory and size; leave the machine idle
+bench-limits: $(VENV)/.dev ## Check every limit on time, rate, memory and size (needs an idle machine)
 	@$(RUN_GROUPS) limits -- $(ARGS)
 
 .PHONY: check
-check: $(VENV)/.dev ## Lint, check the format and the types
+check: $(VENV)/.dev ## Run the linter, the format check and the type checker
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
 	@$(BIN)/mypy
@@ -81,11 +82,11 @@ format: $(VENV)/.dev ## Format the code
 	@$(BIN)/ruff format .
 
 .PHONY: bench
-bench: $(VENV)/.dev ## Measure the server with a few sizes and operations
+bench: $(VENV)/.dev ## Benchmark the server with a few object sizes and operations
 	@exec $(BIN)/python -m loadtests.bench $(ARGS)
 
 .PHONY: compare
-compare: $(VENV)/.dev ## Measure the server and its peers in turn: MINIO_BIN, GARAGE_BIN, or any URL
+compare: $(VENV)/.dev ## Benchmark the server against other stores: MINIO_BIN, GARAGE_BIN, or any URL
 	@exec $(BIN)/python -m loadtests.compare $(ARGS)
 
 .PHONY: growth
@@ -93,15 +94,15 @@ growth: $(VENV)/.dev ## Measure how cost grows with keys, buckets, users and cli
 	@exec $(BIN)/python -m loadtests.growth $(ARGS)
 
 .PHONY: soak
-soak: $(VENV)/.dev ## Load the server for two hours and watch its memory
+soak: $(VENV)/.dev ## Run a two-hour load test and monitor the server's memory
 	@exec $(BIN)/python -m loadtests.soak $(ARGS)
 
 .PHONY: locust
-locust: $(VENV)/.dev ## Load a running server: Locust's web UI on 127.0.0.1:8089
+locust: $(VENV)/.dev ## Load-test a running server from Locust's web UI on 127.0.0.1:8089
 	@exec $(BIN)/locust -f loadtests/locustfile.py --host http://127.0.0.1:9000 --web-host 127.0.0.1 --class-picker $(ARGS)
 
 .PHONY: chart
-chart: $(VENV)/.dev ## Write what the Helm chart has from elsewhere: its README's table, its schema, the load tests
+chart: $(VENV)/.dev ## Regenerate the Helm chart's README table, schema, dashboard and load tests
 	@exec $(BIN)/python -m helm.generate $(ARGS)
 
 .PHONY: test-deps
@@ -116,7 +117,7 @@ version: ## Copy the version in app/bleepstore/version.py into the chart, the sc
 		helm/bleepstore/Chart.yaml helm/bleepstore/README.md docs/install.md schemas/*.openapi.yaml
 
 .PHONY: lock
-lock: ## Choose the packages' versions anew
+lock: ## Upgrade the dependencies and regenerate the lock files
 	@uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --upgrade \
 		--custom-compile-command "make lock" --output-file requirements.lock pyproject.toml
 	@uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --upgrade \
@@ -134,7 +135,7 @@ sbom: $(VENV)/.run ## Write sbom.json, the bill of materials (CycloneDX) of the 
 	@$(BIN)/python -m tests.support.sbom requirements-image.lock > sbom.json
 
 .PHONY: clean
-clean: ## Remove the environment and what tools left; ./data stays
+clean: ## Remove the environment, caches and build output, but keep ./data
 	@rm -rf $(VENV) .venv-test .pytest_cache .mypy_cache .ruff_cache .hypothesis build dist tests/clients/node_modules
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
@@ -149,14 +150,14 @@ $(VENV)/.run: requirements.lock | $(VENV)/bin/python
 	$(call install,requirements.lock)
 	@touch $@
 
-# The command itself, which runs this checkout's code. As an installed package it also takes its extras: .venv/bin/pip install
-# 'bleepstore[aws]'.
+# The bleepstore command, as an editable install of this checkout. Extras can be added with `.venv/bin/pip install
+# 'bleepstore[aws]'`.
 $(BIN)/bleepstore: requirements.lock app/bleepstore/version.py app/_bleepstore_former_name.py | $(VENV)/.run
 	@if [ -n "$(UV)" ]; then $(UV) pip install --quiet --python $(BIN)/python --no-deps --editable .; \
 	else $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --editable .; fi
 	@touch $@
 
-# Each set holds the one before it, at the same versions.
+# Each set of packages includes the previous one, at the same versions.
 $(VENV)/.test: requirements-test.lock | $(VENV)/bin/python
 	@echo "Installing what make test needs …"
 	$(call install,requirements-test.lock)

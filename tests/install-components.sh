@@ -1,6 +1,7 @@
 #!/bin/sh
-# Installs the programs that tests need, at pinned versions: sh tests/install-components.sh [NAME…]. Without names it
-# installs all of them. What is there already stays. Debian's packages need root; all else goes into .tools.
+# Installs the programs that tests need, at pinned versions: sh tests/install-components.sh [NAME…]. Without names, it
+# installs all of them. Programs that are already installed are kept. Debian packages need root, and everything else
+# goes into .tools.
 set -eu
 cd "$(dirname "$0")/.."
 umask 022
@@ -45,7 +46,7 @@ debian() {
   apt install -y --no-install-recommends "$2"
 }
 
-# apt ARGUMENT…: runs apt-get. If that fails, its lists of packages may be missing or old.
+# apt ARGUMENT…: runs apt-get. If that fails, it updates the package lists, which may be missing or stale, and retries.
 apt() {
   export DEBIAN_FRONTEND=noninteractive
   apt-get -qq "$@" >/dev/null 2>&1 || { apt-get -qq update && apt-get -qq "$@" >/dev/null; }
@@ -61,7 +62,7 @@ unpacked() {
   (cd ".tools/$1" && apt download "$1" && dpkg-deb --extract "$1"_*.deb . && rm "$1"_*.deb)
 }
 
-# is_current NAME WHAT: whether .tools/NAME was installed to the end, and from WHAT. If not, its remains are removed.
+# is_current NAME WHAT: succeeds if .tools/NAME was completely installed from WHAT. Otherwise it removes the leftovers.
 is_current() {
   if [ "$(cat ".tools/$1/.installed" 2>/dev/null)" = "$2" ]; then return; fi
   echo "Installing $1"
@@ -71,7 +72,8 @@ is_current() {
 
 installed() { echo "$2" >".tools/$1/.installed"; }
 
-# conda NAME PACKAGE…: installs packages of conda-forge into .tools/NAME. With `outside` set, that is a link into /var/tmp.
+# conda NAME PACKAGE…: installs conda-forge packages into .tools/NAME. If `outside` is set, .tools/NAME is a link into
+# /var/tmp.
 conda() {
   name=$1
   shift
@@ -90,13 +92,14 @@ conda() {
   fi
 }
 
-# Root's tests run PostgreSQL as the user nobody, who may be unable to enter the checkout. It cannot be moved once installed.
+# When the tests run as root, PostgreSQL runs as the user nobody, who may be unable to enter the checkout. PostgreSQL
+# cannot be moved after installation, so it is then installed outside the checkout.
 postgres() {
   if [ "$(id -u)" -eq 0 ] && ! setpriv --reuid 65534 --regid 65534 --clear-groups test -x "$PWD/.tools"; then outside=1; fi
   conda postgres postgresql=17.10
 }
 
-# Debian's package redis-server would start a server. Its program is that of redis-tools, under another name.
+# Debian's redis-server package would start a server. The same binary is in redis-tools, under another name.
 redis() {
   if has redis-server; then return; fi
   debian redis-check-rdb redis-tools
@@ -104,7 +107,7 @@ redis() {
   ln -sf "$(command -v redis-check-rdb)" .tools/redis/bin/redis-server
 }
 
-# The AWS CLI pins its own botocore, so it gets its own environment. With awscrt it has every checksum.
+# The AWS CLI pins its own botocore, so it gets its own environment. With awscrt it supports every checksum algorithm.
 aws_cli() {
   version=awscli==1.46.3
   if is_current aws "$version"; then return; fi
@@ -113,7 +116,7 @@ aws_cli() {
   installed aws "$version"
 }
 
-# npm_packages FROM TO: installs what FROM/package-lock.json names into TO/node_modules.
+# npm_packages FROM TO: installs the packages in FROM/package-lock.json into TO/node_modules.
 npm_packages() {
   if cmp -s "$1/package-lock.json" "$2/node_modules/.installed-lock.json"; then return; fi
   debian node nodejs
@@ -130,8 +133,8 @@ rqlite() {
   go_program rqlite -C tests/rqlite install github.com/rqlite/rqlite/v8/cmd/rqlited
 }
 
-# go_program NAME ARGUMENT…: builds a program that no package has into .tools/NAME/bin. Go 1.21 and later fetch the release
-# of Go that a module asks for.
+# go_program NAME ARGUMENT…: builds an unpackaged Go program into .tools/NAME/bin. Go 1.21 and later download the Go
+# release that a module requires.
 go_program() {
   program=$1
   shift
@@ -146,7 +149,7 @@ go_program() {
     echo "$program was not built: that takes Go 1.21 or newer. Its tests are skipped." >&2
     return
   fi
-  # Nobody debugs these programs, and the compiler may take more memory: both save time.
+  # To build faster, omit debug information and let the compiler use more memory.
   GOFLAGS="${GOFLAGS:-} -gcflags=all=-dwarf=false -ldflags=-w" GOGC=400 CC=gcc CGO_ENABLED=1 CGO_CFLAGS=-O2 \
     GOTOOLCHAIN=auto GOBIN="$PWD/.tools/$program/bin" "$go" "$@"
   installed "$program" "$source"
@@ -155,7 +158,8 @@ go_program() {
 mkdir -p .tools
 # shellcheck disable=SC2086  # a list of words
 [ $# -gt 0 ] || set -- $ALL
-# One failure does not keep the others from being installed. In a list with ||, the subshell would ignore set -e.
+# One failure does not stop the other installations. Each runs as a background job, because a subshell in a || list
+# would ignore set -e.
 status=0
 for component in "$@"; do
   (install "$component") &

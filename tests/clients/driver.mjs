@@ -1,8 +1,8 @@
-// Plays requests from standard input through the AWS SDK for JavaScript: one JSON object a line, one answer a line.
+// Sends requests from standard input through the AWS SDK for JavaScript. Each request and reply is one line of JSON.
 //   {operation, parameters}          an operation of the S3 client
 //   {upload: parameters, options}    Upload of lib-storage
 //   {presign: operation, parameters, options}   a URL of s3-request-presigner
-// {"$bytes": base64} and {"$date": text} stand for what JSON has not.
+// {"$bytes": base64} and {"$date": text} represent the types that JSON lacks.
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import * as s3 from "@aws-sdk/client-s3";
