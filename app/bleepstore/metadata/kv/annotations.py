@@ -1,7 +1,8 @@
-"""Object annotations in a key-value store. They are rows in the scope of the version's bucket (layout.py: j, n, y).
+"""Object annotations in a key-value store. They are stored in the bucket's scope (rows j, n and y in layout.py).
 
-A version can have more annotations than one commit can delete, so they outlive the version. `drop_annotations` deletes
-them later, after a grace period during which a copy may still be reading them.
+A version can have more annotations than one commit can delete, so deleting a version leaves its annotations behind.
+`drop_annotations` deletes them later. It first waits for a grace period, because a request that is copying the version
+may still be reading them.
 """
 
 from __future__ import annotations
@@ -73,7 +74,8 @@ class KeyedAnnotations(Feed, Annotations):
                 return _annotation(value), b"".join(found)
             if value == missing:
                 raise InternalError("The text of the annotation is lost.")
-            missing = value  # the annotation was probably replaced after its row was read, so read it again
+            # A chunk is missing, probably because the annotation was replaced during the read, so start again.
+            missing = value
         return None
 
     def annotations(self, version: Version, prefix: str, after: str, limit: int) -> Sequence[Annotation]:
@@ -125,9 +127,9 @@ class KeyedAnnotations(Feed, Annotations):
         return published
 
     def _copy_annotations(self, source: Version, copy: Version) -> None:
-        """Copy the annotations of `source` to `copy`, which is already published.
+        """Copy the annotations of the version `source` to the version `copy`, which is already published.
 
-        Stops without an error if `copy` has been replaced in the meantime. Raises: OutcomeUnknown.
+        If `copy` has been replaced in the meantime, stop without an error. Raises: OutcomeUnknown.
         """
         with after_commit(), suppress(NoSuchVersion):
             for each in self.annotations(source, "", "", COUNT_MAX):

@@ -56,14 +56,17 @@ class Appends(Renames):
         return Published(version.version_id, version.sequence, version.modified_ms, row.bucket.versioning)
 
     def _add_part(self, tx: Transaction, append: Append) -> None:
-        """Add the appended part to the object's upload. Raises: ConditionalRequestConflict."""
+        """Add the appended part to the multipart upload that stores the object's data.
+
+        Raises: ConditionalRequestConflict.
+        """
         upload_id, number = append.manifest.upload_id, append.part.number
         row_key = layout.UPLOAD + upload_id.encode()
         value = tx.get(row_key)
         row = load_upload(value, append.bucket) if value else None
         if row is None or row.is_aborted or row.upload.completed is not None:
             raise ConditionalRequestConflict
-        # Every append writes the upload's row and this commit checks it, so no part can be added after this scan.
+        # Every append rewrites the upload's row. If another append adds a part after this scan, this commit conflicts.
         if tx.scan(*layout.parts_between(upload_id, number, layout.PART_NUMBER_MAX), 1):
             raise ConditionalRequestConflict
         upload = row.upload

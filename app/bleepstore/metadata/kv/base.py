@@ -1,4 +1,7 @@
-"""Shared code of the key-value store: retries, bucket lookup, sequence numbers, reference counts and the outbox."""
+"""The base class of the key-value store, with the code that its mixins share.
+
+It provides retries, bucket lookup, sequence numbers, reference counts, and writes to the change feed's outbox.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +36,8 @@ from bleepstore.metadata.kv.rows import (
 ATTEMPTS_MAX = 100  # attempts at one change before the client gets SlowDown
 PAUSE_MIN_S, PAUSE_MAX_S = 0.0005, 0.5  # Bounds of the pause between two attempts. The pause grows with each attempt.
 SEQUENCE_BLOCK = 256
-# How long a process may use a reserved block of sequence numbers when other processes share the data. It must be
-# shorter than a lifecycle day, even in tests.
+# How long a process may use a reserved block of sequence numbers when other processes share the database. This must be
+# shorter than a day as lifecycle rules count it, even in tests, which shorten that day.
 SEQUENCES_S = 0.5
 SCAN_PAGE = 1_000
 KNOWN_IDS_MAX = 10_000
@@ -45,8 +48,8 @@ T = TypeVar("T")
 class _Block(NamedTuple):
     """A block of unused sequence numbers, [first, end), that this process has reserved and may use until `until_s`.
 
-    `owner` is the bucket's name and creation time. The bucket id alone is not enough, because ids are reused after the
-    metadata is rolled back.
+    `owner` identifies the block's bucket by name and creation time. The bucket id is not enough: if the metadata is
+    restored to an earlier state, the same id can be assigned to a different bucket.
     """
 
     first: int
@@ -74,7 +77,7 @@ class KeyValueBase:
         self._sleep = sleep
         self._blocks: dict[int, _Block] = {}  # by bucket id
         self._blocks_lock = threading.Lock()
-        self._known_ids: dict[str, int] = {}  # cache of bucket ids, by name
+        self._known_ids: dict[str, int] = {}  # cache: bucket name -> bucket id
         self._identities_generation = 0
         self._identities_lock = threading.Lock()
 
@@ -124,10 +127,10 @@ class KeyValueBase:
         return id_
 
     def _bucket_ids(self, name: str) -> Iterator[int]:
-        """Yield the cached id of the bucket `name`, if any, and then its current id. Raises: NoSuchBucket.
+        """Yield the ids to try for the bucket `name`: first the cached id, if any, and then the id in the catalogue.
 
-        Callers must check the name of the bucket that they find, because ids are reused after the metadata is rolled
-        back.
+        If the metadata has been restored to an earlier state, the cached id may belong to a different bucket. Callers
+        must therefore check the name in the bucket record that they read. Raises: NoSuchBucket.
         """
         known = self._known_ids.get(name)
         if known is not None:
@@ -140,7 +143,7 @@ class KeyValueBase:
         yield id_
 
     def _read_bucket(self, name: str) -> tuple[BucketRow, Entry]:
-        """Return a bucket's record and the entry that stores it. Raises: NoSuchBucket."""
+        """Return a bucket's record, both decoded and as the raw key-value entry. Raises: NoSuchBucket."""
         for id_ in self._bucket_ids(name):
             entry = self._keyspace.get(layout.bucket_scope(id_), layout.BUCKET)
             row = load_bucket(entry.value) if entry else None
@@ -149,10 +152,12 @@ class KeyValueBase:
         raise NoSuchBucket(BucketName=name)
 
     def _change_in(self, name: str, ahead: Sequence[bytes] = ()) -> tuple[Transaction, BucketRow]:
-        """Begin a transaction in a bucket's scope, and return it with the bucket's record. Prefetch the keys `ahead`.
+        """Begin a transaction in a bucket's scope. Return the transaction and the bucket's record.
 
-        The commit fails if the bucket's record changes in the meantime. If DeleteBucket has fenced the bucket to check
-        whether it is empty, the transaction lifts the fence. Raises: NoSuchBucket.
+        The row keys in `ahead` are prefetched. The commit fails if the bucket's record changes in the meantime.
+
+        DeleteBucket sets `is_fenced` in the record while it checks that the bucket is empty. If that flag is set, this
+        transaction clears it, which forces DeleteBucket to check again. Raises: NoSuchBucket.
         """
         for id_ in self._bucket_ids(name):
             tx = self._in(layout.bucket_scope(id_))
@@ -178,11 +183,14 @@ class KeyValueBase:
     # -- sequences -----------------------------------------------------------------------------------------------
 
     def _sequence(self, bucket: Bucket, above: int = 0) -> int:
-        """Return a new sequence number greater than `above`. Garbage ids come from the same series.
+        """Return a new sequence number greater than `above`. These numbers also serve as the ids of garbage items.
 
-        When processes share the data, their blocks of numbers interleave. A process discards a block SEQUENCES_S after
-        reserving it. A smaller number can therefore be issued after a greater one, but by at most SEQUENCES_S plus the
-        duration of the commits. Lifecycle rules rely on this bound (lifecycle.py). Raises: SlowDown.
+        Each process reserves numbers in blocks. When several processes share the database, one of them can therefore
+        issue a smaller number after another has issued a greater one. A block is discarded after SEQUENCES_S, so a
+        number is late by at most SEQUENCES_S plus the duration of the commits. Lifecycle rules rely on this bound
+        (lifecycle.py).
+
+        Raises: SlowDown.
         """
         # If another thread of this process wins the race to reserve a block, the retry takes a number from that block.
         return self._take(bucket, above) or self._retried(
@@ -201,7 +209,10 @@ class KeyValueBase:
         return None
 
     def _reserve(self, bucket: Bucket, above: int) -> int:
-        """Reserve a block of sequence numbers and return the first, even if reserving was slow. Raises: Conflict."""
+        """Reserve a new block of sequence numbers, and return its first number.
+
+        That number is returned however long the reservation took. Raises: Conflict.
+        """
         tx = self._in(layout.bucket_scope(bucket.id))
         value = tx.get(layout.NEXT_SEQUENCE)
         first: int = max(load(value) if value else (bucket.id << layout.SEQUENCE_BITS) + 1, above + 1)
@@ -216,11 +227,10 @@ class KeyValueBase:
     # -- reference counts and garbage ----------------------------------------------------------------------------
 
     def _register(self, content: bytes, bucket_id: int, *, home: int | None = None) -> None:
-        """Add a bucket to the holders in a content's record.
+        """Record that a bucket may refer to a content (a blob, or an upload's parts).
 
-        Call this before a row of the bucket refers to the content.
-
-        Pass `home` only for a new upload (see ContentRow). Raises: BlobCondemned.
+        This adds the bucket to `ContentRow.holders`. Call it before committing a row that refers to the content. Pass
+        `home`, the id of the bucket that stores the parts, only for a new upload. Raises: BlobCondemned.
         """
 
         def attempt() -> None:
@@ -238,9 +248,12 @@ class KeyValueBase:
         self._retried(attempt)
 
     def _count(self, tx: Transaction, bucket: Bucket, deltas: Mapping[bytes, int], released_ms: int) -> None:
-        """Add `deltas` to the bucket's reference counts. A content whose count drops to zero becomes garbage.
+        """Add `deltas` to the bucket's reference counts, and create a garbage item for each count that drops to zero.
 
-        Raises: BlobCondemned if a fenced content would gain a reference; Conflict.
+        `deltas` has one entry per content (a blob, or an upload's parts).
+
+        Raises: BlobCondemned if a content would gain a reference after the sweep has blocked (fenced) new ones;
+        Conflict.
         """
         for content, delta in deltas.items():
             ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
@@ -279,12 +292,12 @@ class KeyValueBase:
     # -- the outbox ----------------------------------------------------------------------------------------------
 
     def _log(self, tx: Transaction, row: BucketRow, op_id: str, kind: str, key: str = "", version_id: str = "") -> None:
-        """Add a change to the bucket's outbox if the feed has consumers."""
+        """Record a change in the bucket's outbox, its queue for the change feed. Do nothing if there is no consumer."""
         if not row.feeds:
             return
         value = tx.get(layout.OUTBOX_HEAD)
         head, last_ms = load(value) if value else (0, 0)
-        # The log is sorted by time, so a bucket's timestamps must not decrease, even if the clock is set back.
+        # The outboxes are merged by time, so a bucket's timestamps must not decrease, even if the clock is set back.
         now_ms = max(self._clock_ms(), last_ms)
         tx.put(layout.OUTBOX_HEAD, dump([head + 1, now_ms]))
         tx.put(layout.OUTBOX + layout.number(head + 1), dump([op_id, kind, row.bucket.name, key, version_id, now_ms]))

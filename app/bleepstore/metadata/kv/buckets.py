@@ -24,7 +24,8 @@ class Buckets(Feed):
 
     def _create_bucket(self, new: NewBucket, op_id: str) -> Bucket:
         if load_feed(self._value(layout.CATALOGUE, layout.FEED)).consumers:
-            self._collect()  # changes to an earlier, deleted bucket of this name must enter the log first
+            # A deleted bucket may have had this name. Its changes must enter the change feed before this creation does.
+            self._collect()
         tx = self._in(layout.CATALOGUE)
         self._check_name_is_free(tx, new)
         # Reserve the id first, then write the scope. The bucket becomes visible last, when its name is written.
@@ -71,7 +72,7 @@ class Buckets(Feed):
         raise BucketAlreadyExists(BucketName=new.name)
 
     def _abandon(self, bucket_id: int) -> None:
-        """Delete the scope of a new bucket whose name could not be registered."""
+        """Undo a failed bucket creation: delete the new bucket's scope, because its name could not be registered."""
         scope = self._in(layout.bucket_scope(bucket_id))
         scope.delete(layout.BUCKET)
         scope.commit()

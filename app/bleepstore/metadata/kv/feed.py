@@ -1,7 +1,7 @@
 """The change feed of a key-value store.
 
-Each commit records its change in the bucket's outbox. Reading the feed moves the changes from all outboxes to a single
-log. layout.py describes the protocol.
+Each commit records its change in a per-bucket queue, the *outbox*. When a consumer reads the feed, the changes are
+first moved from all outboxes to a single log. layout.py describes the protocol.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import BATCH_MAX, Transaction
 from bleepstore.metadata.kv.rows import FeedRow, dump, dump_bucket, dump_feed, load, load_bucket, load_feed
 
-MOVE_MAX = 40  # changes that one commit moves or trims
-ROUNDS_MAX = 1_000  # rounds of moving or trimming in one call
+MOVE_MAX = 40  # the most changes that one commit moves to the log or deletes from it
+ROUNDS_MAX = 1_000  # the most rounds of such commits in one call of `_collect` or `_trim`
 
 
 class Feed(KeyValueBase):
@@ -74,9 +74,9 @@ class Feed(KeyValueBase):
         self._trim()
 
     def _update_feed_flags(self) -> None:
-        """Set `feeds` in every bucket's record to whether the change feed has consumers.
+        """Update the `feeds` flag in every bucket's record: true if the change feed has consumers, and otherwise false.
 
-        Transactions that have already read the record will conflict and retry.
+        Changing the flag makes any running transaction in that bucket conflict, so it retries with the new value.
         """
 
         def attempt(bucket_id: int) -> None:
@@ -122,7 +122,8 @@ class Feed(KeyValueBase):
             if bucket_id not in moved:
                 value = tx.get(layout.CURSOR + layout.number(bucket_id))
                 moved[bucket_id] = load(value) if value else 0
-            if number > moved[bucket_id]:  # otherwise an earlier call moved this change but did not delete it
+            # A lower or equal number is already in the log, but was not yet deleted from the outbox.
+            if number > moved[bucket_id]:
                 moved[bucket_id] = number
                 new_changes.append(change)
         if new_changes and feed.consumers:
@@ -165,7 +166,10 @@ class Feed(KeyValueBase):
     # -- scopes that are no longer needed ------------------------------------------------------------------------
 
     def _retire(self, bucket_id: int) -> None:
-        """Delete the scope of a deleted bucket once no garbage, uploads, annotations or unread changes are left."""
+        """Remove the remaining rows of a deleted bucket.
+
+        Do nothing while the bucket still has garbage, uploads, annotations, or changes in its outbox.
+        """
         tx = self._in(layout.bucket_scope(bucket_id))
         value = tx.get(layout.BUCKET)
         if value is None or not load_bucket(value).is_deleted:

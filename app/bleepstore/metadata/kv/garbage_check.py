@@ -1,11 +1,11 @@
-"""A safety check that compares garbage with the live rows of a key-value store before the sweep condemns it.
+"""A safety check that runs before the sweep condemns garbage: does any version or part still refer to it?
 
 The sweep trusts the reference counts, so a count that is too low would lose data. No index leads from a blob to the
 rows that refer to it, so this check has to scan for them. It reads a *sample* of a bucket: up to SAMPLE_ROWS_MAX
 versions and as many parts. The sample is reused for all garbage during the next SAMPLE_S seconds.
 
 A sample covers the whole of a small bucket. In a larger bucket, each sample continues where the previous one ended. A
-sample only identifies suspect rows, which are read again before a reference count is changed.
+sample can be out of date, so the rows found in it are read again before a reference count is corrected.
 """
 
 from __future__ import annotations
@@ -26,13 +26,14 @@ from bleepstore.metadata.kv.shared_blobs import SharedBlobs
 SAMPLE_ROWS_MAX = 1_000
 SAMPLE_S = 30.0
 SAMPLED_ROWS_MAX = 10_000  # no new sample is taken while the cached samples total this many rows
-MANIFESTS_MAX = 100  # how many versions of an upload's key are checked for references to its unlisted parts
+MANIFESTS_MAX = 100  # the most versions that one lookup in `_uses_unlisted` inspects
 
 
 class Sample(NamedTuple):
-    """A cached scan of some of a bucket's rows.
+    """A cached scan of some of a bucket's versions and parts.
 
-    `rows` maps each content to the keys of the rows that refer to it. `read` counts all rows that were scanned.
+    `rows` maps each content (a blob, or an upload's parts) to the keys of the rows that refer to it. The field `read`
+    is the number of rows that were scanned.
     """
 
     until_s: float
@@ -41,14 +42,17 @@ class Sample(NamedTuple):
 
 
 class GarbageCheck(SharedBlobs):
-    # Several threads may sweep, so these mappings are replaced and never modified. A lost update costs one sample.
+    # Several threads may sweep at once, so these dictionaries are replaced and never modified in place. If one thread
+    # overwrites another's update, only one sample is lost.
     _samples: dict[int, Sample] = {}
     _positions: dict[tuple[int, bytes], bytes] = {}
 
     def _spare_content(self, content: bytes, bucket_id: int) -> bool:
-        """Correct any reference count of a content or its parts that is too low. Return whether one was corrected.
+        """Search the sampled rows for references to garbage, and increase any reference count that is too low.
 
-        `bucket_id` is the bucket of the garbage. Other buckets that may refer to the content are checked too.
+        `content` identifies the garbage: a blob, or an upload's parts. For an upload, the count of each part's blob is
+        checked too. The search covers `bucket_id`, which has the garbage item, and every other bucket that may refer to
+        the content. Return whether a count was corrected.
         """
         samples = {holder: self._sample(holder) for holder in {bucket_id, *self._content(content).holders}}
         suspects = [(holder, content) for holder, rows in samples.items() if content in rows]
@@ -67,12 +71,13 @@ class GarbageCheck(SharedBlobs):
         return any(corrected)
 
     def _correct_ref_count(self, bucket_id: int, content: bytes, keys: Sequence[bytes]) -> bool:
-        """Increase a reference count to the number of `keys` whose rows refer to the content.
+        """Correct a reference count that is too low, and return whether it was changed.
 
-        Return whether it changed.
+        `keys` are the rows that referred to the content when they were sampled. They are read again, and the count is
+        increased to the number of rows that still refer to it.
 
-        Every commit that adds or removes a reference writes the count, so this transaction conflicts with such a
-        commit.
+        Every commit that adds or removes a reference also writes the count. A concurrent change therefore makes this
+        transaction conflict.
         """
         tx = self._in(layout.bucket_scope(bucket_id))
         ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
@@ -91,10 +96,10 @@ class GarbageCheck(SharedBlobs):
         return True
 
     def _uses_unlisted(self, upload_id: str, home: int, listed: frozenset[int]) -> bool:
-        """Return whether any version uses a part of the upload that is not in `listed`.
+        """Return whether any version uses a part of the upload whose part number is not in `listed`.
 
-        Appends add versions under the upload's key. The newest versions of that key are therefore always checked, even
-        if the sample does not include them.
+        This checks the sampled versions. It also checks the newest versions of the upload's object key, sampled or not,
+        because appending to an object creates versions there that use further parts.
         """
         scope, content = layout.bucket_scope(home), layout.upload_content(upload_id)
         values = [
@@ -117,7 +122,10 @@ class GarbageCheck(SharedBlobs):
         )
 
     def _sample(self, bucket_id: int) -> dict[bytes, list[bytes]]:
-        """Return `Sample.rows` for a bucket. The result is empty if too many rows have been sampled recently."""
+        """Return the sampled references of a bucket (`Sample.rows`), taking a new sample if none is cached.
+
+        If the cached samples already total SAMPLED_ROWS_MAX rows, take no new sample and return an empty result.
+        """
         now_s = time.monotonic()
         sample = self._samples.get(bucket_id)
         if sample is None or sample.until_s <= now_s:
@@ -144,7 +152,10 @@ class GarbageCheck(SharedBlobs):
 
 
 def _content_in(key: bytes, value: bytes | None) -> bytes | None:
-    """Return the content that a version or part row refers to, or None if it refers to none or does not exist."""
+    """Return the id of the blob or upload that a version row or part row refers to.
+
+    Return None if the row does not exist or refers to neither.
+    """
     if value is None:
         return None
     if key.startswith(layout.PART):

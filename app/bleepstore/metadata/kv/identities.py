@@ -67,7 +67,10 @@ class KeyedIdentities(KeyValueBase, MetadataStore):
         return int(load(value)) if value else 0
 
     def _count_change(self, *, ends: bool) -> None:
-        """Make the generation counter odd before a change and even after it. Thread-safe."""
+        """Advance the identities' generation counter when a change begins or ends. Thread-safe.
+
+        The counter becomes odd when a change begins, and even when it ends.
+        """
         with self._identities_lock:
             self._identities_generation = (self._identities_generation | 1) + ends
 

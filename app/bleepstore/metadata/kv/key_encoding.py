@@ -1,4 +1,7 @@
-"""An order-preserving text encoding of binary keys (I6), for databases that accept only strings as keys."""
+"""A text encoding of binary keys that preserves their sort order, for databases that accept only string keys.
+
+Listings depend on that order (invariant I6 in app/DESIGN.md).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Reading and changing the versions of one object key within a transaction (layout.py: c, m, v, i, q, d)."""
+"""Reading and changing the versions of one object key within a transaction.
+
+The versions are stored in the rows c, m, v, i, q and d, which layout.py describes.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +13,15 @@ from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import BucketRow, dump, dump_version, load, load_version
 from bleepstore.metadata.kv.usage_delta import Tally
 
-NEWER_CHECKED_MAX = 50  # rows that `has_newer` adds to the commit's checks, to stay within BATCH_MAX
+NEWER_CHECKED_MAX = 50  # the most rows that `has_newer` makes the commit check, so that it stays within BATCH_MAX
 
 
 def heads(key: str) -> tuple[bytes, bytes, bytes]:
-    """Return the row keys of an object's current version, its current delete marker and its "null" version's index."""
+    """Return the keys of the three rows that most operations on an object key read first.
+
+    They are the row for the current object, the row for a current delete marker, and the index row for the version id
+    "null".
+    """
     end = layout.ended(key)
     return layout.CURRENT + end, layout.MARKER + end, layout.BY_ID + end + NULL_VERSION.encode()
 
@@ -22,9 +29,11 @@ def heads(key: str) -> tuple[bytes, bytes, bytes]:
 class History:
     """The versions of one object key, as a transaction sees them.
 
-    `head` is the newest version, which may be a delete marker. The commit checks the head like every other row that was
-    read. Any change of the newest version also writes the head, so two such changes to one key always conflict. `tally`
-    accumulates the usage changes for quotas.
+    `head` is the newest version, which may be a delete marker. Every transaction reads the row that stores `head`, and
+    a change to the newest version writes that row. Two concurrent changes to the newest version therefore always
+    conflict.
+
+    `tally` accumulates the usage changes for quotas.
     """
 
     def __init__(self, tx: Transaction, row: BucketRow, key: str) -> None:
@@ -52,16 +61,20 @@ class History:
         return load_version(value, self.row.bucket.name, is_current=False) if value else None
 
     def same(self, version_id: str) -> Version | None:
-        """Return the version that an earlier attempt of the same request added, or None.
+        """Return the version that an earlier attempt of the same request has already added, or None.
 
-        Its id may differ from `version_id`, because `next_id` can advance the timestamp in an id.
+        `version_id` is the id that the request generated. The stored id may differ from it, because `next_id` can
+        advance the timestamp that an id contains.
         """
         if self.head and is_same_version_id(self.head.version_id, version_id):
             return self.head
         return self.named(version_id)
 
     def next_id(self, version_id: str) -> str:
-        """Return the id for a new version, chosen so that a key's ids (except "null") sort in version order."""
+        """Return the id to give a new version: `version_id`, advanced if necessary to sort after the existing ids.
+
+        This keeps the version ids of an object key, except "null", in the order in which the versions were created.
+        """
         newest = self.head
         if newest and newest.version_id == NULL_VERSION:
             newest = self._next(newest.sequence)
@@ -71,10 +84,11 @@ class History:
         return self.tx.get(self._by_sequence(sequence)) is not None
 
     def has_newer(self, sequence: int, count: int) -> bool:
-        """Return whether the key has at least `count` versions newer than `sequence`.
+        """Return whether the object key has at least `count` versions newer than `sequence`.
 
-        The commit checks only NEWER_CHECKED_MAX of them. If an unchecked one is deleted concurrently, the result is the
-        same as if it had been deleted just after the commit.
+        The commit verifies that these versions still exist, but only up to NEWER_CHECKED_MAX of them. That is safe: if
+        one of the others is deleted concurrently, the result is the same as if it had been deleted just after the
+        commit.
         """
         rows = self.tx.scan(layout.VERSION + self._end, self._by_sequence(sequence), count)
         return len(rows) == count and all(self.tx.get(row_key) is not None for row_key, _ in rows[:NEWER_CHECKED_MAX])
@@ -100,7 +114,10 @@ class History:
             self._set_head(version)
 
     def take_over(self, other: History, version: Version) -> None:
-        """Move the only version of another key to this key. It keeps its sequence, and with that its inline bytes."""
+        """Move `version`, the only version of the object key `other`, to this object key.
+
+        The version keeps its sequence number. Inline bytes are stored under that number, so they need not be copied.
+        """
         other.drop(version, keeps_bytes=True)
         self.add(version._replace(key=self.key), None)
 
@@ -117,10 +134,10 @@ class History:
             self._set_head(self._next(version.sequence))
 
     def _next(self, sequence: int) -> Version | None:
-        """Return the next version older than `sequence`, or None.
+        """Return the newest version that is older than `sequence`, or None.
 
-        The commit checks that the returned version is unchanged. No version can be inserted between the two while the
-        head is unchanged.
+        The commit checks that the returned version is unchanged. It need not check for new versions in between, because
+        adding a version always changes `head`, which the commit also checks.
         """
         start = self._by_sequence(sequence) + b"\x00"
         rows = self.tx.scan(start, layout.prefix_end(layout.VERSION + self._end), 1)
@@ -152,7 +169,10 @@ class History:
 
 
 def content_of(content: Content) -> bytes | None:
-    """Return the content id of a version's blob or upload, or None for inline bytes and delete markers."""
+    """Return the id under which a version's blob or upload is reference-counted.
+
+    Return None for inline objects and delete markers, which have neither.
+    """
     if content.blob is not None:
         return layout.blob_content(content.blob)
     return layout.upload_content(content.manifest.upload_id) if content.manifest else None
@@ -173,10 +193,10 @@ def check_condition(condition: Condition | None, head: Version | None) -> None:
 
 
 def check_condition_on_named(condition: Condition | None, version: Version | None) -> None:
-    """Check a request's condition against the version that the request names.
+    """Check a request's condition against the version that the request specifies by id.
 
-    Raises: NoSuchVersion; PreconditionFailed, also if the condition requires an object and the version is a delete
-    marker.
+    Raises: PreconditionFailed if the condition does not hold. A condition that requires an object raises NoSuchVersion
+    if the version is missing, and PreconditionFailed if it is a delete marker.
     """
     if condition is None:
         return
@@ -188,7 +208,10 @@ def check_condition_on_named(condition: Condition | None, version: Version | Non
 
 
 def check_premise(removal: Removal, history: History, row: Version | None) -> None:
-    """Check that `Removal.premise` still holds for the version `row`. Raises: PreconditionFailed."""
+    """Check that the facts on which a lifecycle rule decided to delete the version `row` are still true.
+
+    `Removal.premise` lists those facts. Raises: PreconditionFailed.
+    """
     premise = removal.premise
     if premise is None:
         return

@@ -5,13 +5,15 @@ scope to whatever unit its database changes atomically: a DynamoDB or Cosmos DB 
 children of a Firestore document, or a RocksDB key range. layout.py describes which rows share a scope and how changes
 across scopes stay safe.
 
-If the reply to a commit can be lost, the engine writes a *commit token* with each batch: a random id that expires. When
-no reply arrives, the engine looks up the commit token. If it exists, the batch was applied. If not, the engine writes
-the token's key itself, which prevents the batch from being applied later. The engine raises OutcomeUnknown only if it
-cannot establish either outcome.
+If the database's reply to a commit can be lost, the engine adds a *commit token* to each batch: a record with a random
+id, which expires. When no reply arrives, the engine looks up that record. If it exists, the batch was applied. If not,
+the engine writes a record with the same id, which prevents the batch from being applied later. The engine raises
+OutcomeUnknown only if it cannot establish either outcome.
 
-A commit counts as rejected only if the error is on the engine's list of errors that prove that nothing was written, and
-no earlier attempt is in doubt. That includes the driver's own retries. Any other error is treated as a lost reply (I9).
+An error does not always mean that a commit failed. Each engine therefore lists the errors that prove that nothing was
+written. It reports a commit as rejected only after such an error, and only if no earlier attempt may have been applied,
+including a retry made by the database driver. It treats any other error as a lost reply (invariant I9 in
+app/DESIGN.md).
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ class Conflict(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A stored value with its `token`, which identifies the write. No two writes of a key have the same token."""
+    """A stored value and its `token`, which works like an ETag: no two writes of a key produce the same token."""
 
     value: bytes
     token: int | str
@@ -102,7 +104,7 @@ class Keyspace(ABC):
         """
 
     def check(self) -> Health:
-        """Return whether a commit would be accepted now. Returns within a few seconds, even if the database hangs."""
+        """Report whether the database would accept a commit now. Return within a few seconds, even if it hangs."""
         return Health(ok=True)
 
     def trouble(self) -> str:
@@ -128,10 +130,10 @@ class Transaction:
         self._ahead: dict[bytes, Entry | None] = {}
 
     def read_ahead(self, *keys: bytes) -> bool:
-        """Prefetch keys in one round trip, if the engine supports it.
+        """Prefetch keys in one round trip, if the engine supports it. Return True if so.
 
-        Return whether the keys were read from one snapshot. The commit checks only the keys that are later passed to
-        `get`.
+        Prefetched keys come from one snapshot. Prefetching does not count as a read: the commit checks a key for
+        conflicts only if it is later passed to `get`.
         """
         if self._keyspace.reads_many:
             self._ahead.update(zip(keys, self._keyspace.get_many(self.scope, keys), strict=True))
@@ -157,9 +159,10 @@ class Transaction:
         self._batch.writes.clear()
 
     def scan(self, start: bytes, end: bytes, limit: int) -> Sequence[tuple[bytes, Entry]]:
-        """Return the entries in a range. The commit does not check them, and they exclude this transaction's writes.
+        """Return up to `limit` committed entries with start <= key < end, without this transaction's pending writes.
 
-        A decision that depends on a range needs a fence (layout.py).
+        Unlike with `get`, the commit does not fail if these entries change. A caller that relies on the result must
+        also `get` a row that every change to the range writes. layout.py has examples.
         """
         return self._keyspace.scan(self.scope, start, end, limit)
 
@@ -182,6 +185,6 @@ class Transaction:
             raise Conflict
 
     def commit(self) -> None:
-        """Commit the writes, if there are any. Raises: Conflict."""
+        """Commit the pending writes, if there are any. Raises: Conflict."""
         if self._batch.writes:
             self._keyspace.commit(self.scope, self._batch)

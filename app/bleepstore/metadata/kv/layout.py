@@ -1,8 +1,11 @@
 """The row layout of the key-value engines, and the protocols for changes that involve several scopes.
 
-In this table, `key` is an escaped object key. Numbers are 8 bytes, big-endian, and `~n` is 2^64 - 1 - n. Most values
-are JSON (rows.py). Inline bytes, system properties, and the keys and ids in indexes are stored unencoded. Some values
-are empty.
+A *scope* is a group of rows that one commit can change atomically (keyspace.py). The table below lists each scope,
+followed by the keys of its rows and what they store.
+
+In the table, `key` is an escaped object key. Numbers are 8 bytes, big-endian, and `~n` is 2^64 - 1 - n. Most values are
+JSON (rows.py). Inline bytes, system properties, and the keys and ids in indexes are stored unencoded. Some values are
+empty.
 
     "catalogue"                         one scope
       n <name>                          bucket name -> id, owner, region, creation time
@@ -60,33 +63,35 @@ many scopes may therefore refer to one content, and no single commit can see the
 safe:
 
 * Before a bucket refers to a content, it **registers** by adding its id to the content's record. Registration fails if
-  the content is condemned. The commit in the bucket's scope follows, and increments the reference count. A bucket
-  that registers but never commits does no harm, because it has no reference count.
+  the content is condemned. A second commit, in the bucket's scope, then adds the reference and increments the bucket's
+  reference count. If that commit never happens, the registration does no harm, because nothing has been counted.
 * The commit that deletes a bucket's last reference to a content leaves a count of 0 and a garbage item.
-* To **condemn** a content, the sweep reads its record (with token T) and the reference count in every bucket listed
-  there. If a row refers to the content, or a newer garbage item exists for it, the sweep drops its own item.
-  Otherwise it *fences* each reference count, after which that bucket rejects new references. Finally it marks the
-  record as condemned, provided that the record still has token T, which proves that no other bucket has registered.
+* To **condemn** a content, the sweep reads the content's record and keeps its token, T, which changes with every write.
+  It then reads the reference count in every registered bucket. If a row refers to the content, or a newer garbage item
+  exists for it, the sweep discards the item that it is processing. Otherwise it *fences* each reference count: it sets
+  a flag that makes the bucket reject new references. Finally it marks the record as condemned. That commit requires the
+  record's token to still be T, which proves that no other bucket has registered.
 * An interrupted sweep leaves its fences and its garbage item, and the next sweep continues from there. If the content
-  turns out to be in use, the sweep rewrites the record before it lifts the fences. That invalidates T for any other
-  sweep.
+  turns out to be in use, the sweep rewrites the record before it lifts the fences. The token is then no longer T, so a
+  concurrent sweep that relies on those fences cannot condemn the content.
 * The fences and the record remain after the blob is deleted, until `expire_condemned` removes them.
 
 Other decisions that depend on a range of keys or on several scopes:
 
-* *Is the bucket empty?* DeleteBucket fences the bucket's record, whose token every commit in the scope checks. It then
-  scans for a version, and deletes the bucket only if the fence is still in place. A writer that finds the fence lifts
-  it in its own commit, which makes the deletion conflict.
-* *Who owns a bucket name?* The bucket's scope is written first and its name last. A deleted bucket's name is free.
-* *Are the parts final?* Each new part increments the upload's revision, and CompleteMultipartUpload checks the token
-  of the upload's row.
+* *Is the bucket empty?* DeleteBucket first sets a fence (a flag) in the bucket's record, which every commit in the
+  scope checks. It then scans for a version, and deletes the bucket only if the fence is still in place. A writer that
+  finds the fence lifts it in its own commit, which makes the deletion conflict.
+* *Who owns a bucket name?* CreateBucket writes the bucket's scope first and its name last. A name that still points to
+  a deleted bucket counts as free.
+* *Are an upload's parts final?* Each new part increments the revision in the upload's row. CompleteMultipartUpload
+  commits only if that row is unchanged.
 * *Sequence numbers* are reserved in blocks. A new version takes a number above that of the key's newest version, and
-  its commit checks that no newer version has appeared. The versions of a key are therefore in commit order, even
-  though the blocks of different processes interleave.
+  its commit checks that no newer version has appeared. The versions of a key are therefore in commit order, even though
+  the blocks of different processes interleave.
 * *The change feed.* While there are consumers, `feeds` is set in every bucket's record, and each commit adds a change
-  to its bucket's outbox. This serialises the commits of a bucket. Reading the feed moves changes from the outboxes to
-  the log, and the same commit records the position reached in each outbox. The order is exact within a bucket. Across
-  buckets, changes that are moved together are ordered by timestamp.
+  to a queue in its bucket, the *outbox*. This serialises the commits of a bucket. Reading the feed moves changes from
+  the outboxes to the log, and the same commit records the position reached in each outbox. The order is exact within a
+  bucket. Across buckets, changes that are moved together are ordered by timestamp.
 """
 
 from __future__ import annotations
@@ -94,7 +99,8 @@ from __future__ import annotations
 import hashlib
 
 SHARDS = 16
-SEQUENCE_BITS = 40  # the low bits of a sequence or garbage id; the bits above them are the bucket's id
+# A sequence number or garbage id has a counter in this many low bits, and the bucket's id in the bits above.
+SEQUENCE_BITS = 40
 NUMBER_MAX = (1 << 64) - 1
 PART_NUMBER_MAX = 10_000
 
@@ -146,7 +152,10 @@ def newest_first(sequence: int) -> bytes:
 
 
 def prefix_end(start: bytes) -> bytes:
-    """Return the smallest key above all keys that begin with `start`. It always exists, as keys begin with a letter."""
+    """Return the smallest key that sorts after every key with the prefix `start`.
+
+    Such a key always exists, because row keys begin with a letter and so never consist only of FF bytes.
+    """
     end = start.rstrip(b"\xff")
     return end[:-1] + bytes([end[-1] + 1])
 
@@ -156,7 +165,7 @@ def bucket_scope(bucket_id: int) -> bytes:
 
 
 def bucket_of(sequence: int) -> int:
-    """Return the bucket id that a sequence or garbage id contains."""
+    """Return the bucket id that is stored in the high bits of a sequence number or garbage id."""
     return sequence >> SEQUENCE_BITS
 
 
@@ -177,7 +186,7 @@ def upload_content(upload_id: str) -> bytes:
 
 
 def open_upload(key: str, created_ms: int, upload_id: str) -> tuple[bytes, bytes]:
-    """Return the two index keys of an open upload: by object key, and by age."""
+    """Return the row keys of an open upload's two index entries: one ordered by object key, and one by age."""
     tail = number(created_ms) + upload_id.encode()
     return OPEN_BY_KEY + ended(key) + tail, OPEN_BY_AGE + tail
 

@@ -1,8 +1,11 @@
-"""Lifecycle support in a key-value store: versions by age, and scheduled rechecks (metadata/features/lifecycle.py).
+"""The queries that lifecycle rules need from a key-value store (see metadata/features/lifecycle.py).
 
-Versions are read in sequence order. When several processes share the data, that order can differ from the write order
-by up to SEQUENCES_S (base.py) plus the duration of two commits. Lifecycle rules only consider versions that are at
-least one day old, so they miss none. Tests may shorten a day to one second.
+This module lists versions by age, and stores the object keys that are scheduled for a recheck.
+
+To list versions by age, it reads them in the order of their sequence numbers. When several processes share the
+database, a version can be out of order by up to SEQUENCES_S (base.py) plus the duration of two commits. No version is
+missed as a result, because lifecycle rules consider only versions that are at least one day old. Tests may shorten that
+day to one second.
 """
 
 from __future__ import annotations

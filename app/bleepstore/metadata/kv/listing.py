@@ -25,7 +25,7 @@ from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import Keyspace
 from bleepstore.metadata.kv.rows import UploadRow, load, load_listed, load_upload, load_version
 
-# The size of the first read of a listing with a delimiter. The size doubles with each read until a common prefix is
+# The number of rows in the first read of a listing with a delimiter. It doubles with each read until a common prefix is
 # found.
 CHUNK_FIRST = 8
 CHUNK_MAX = 1_000
@@ -85,11 +85,13 @@ class Listings(KeyValueBase):
         return PageReader(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
 
     def _resume_sequence(self, scope: bytes, key: str, version_id: str) -> int | None:
-        """Return the sequence after which the next page starts, or None to start with the key's newest version.
+        """Find where a version listing resumes within one object key, given the previous page's last `version_id`.
 
-        If `version_id` has been deleted, the page continues after the oldest remaining version that is newer, judged by
-        the timestamps in the version ids. If the deleted id has no timestamp, the page repeats versions rather than
-        omit any.
+        Return the sequence number of the version to continue after, or None to start at the key's newest version.
+
+        That last version may have been deleted since. The listing then continues after the next newer version, which is
+        found by the timestamps in the version ids. If `version_id` contains no timestamp, the result is None, so the
+        listing may repeat versions but omits none.
         """
         ids = layout.BY_ID + layout.ended(key)
         value = self._value(scope, ids + version_id.encode())
@@ -126,7 +128,7 @@ class Listings(KeyValueBase):
         return PageReader(self._keyspace, scope, layout.OPEN_BY_KEY, query).page(start, load_row)
 
     def _start(self, tag: bytes, after: str) -> bytes:
-        """Return the row key at which a listing of the object keys greater than `after` starts."""
+        """Return the row key at which to start a listing, so that it includes only object keys greater than `after`."""
         return layout.prefix_end(tag + layout.ended(after)) if after else tag
 
 
@@ -144,7 +146,8 @@ class PageReader:
     def page(self, start: bytes, load_row: Callable[[bytes, bytes], tuple[T, str | None] | None]) -> Page[T]:
         """Return the page that starts at the row key `start`.
 
-        `load_row` returns an entry and its id, or None to skip the row.
+        The callback `load_row` receives a row's key and value. It returns the listing entry with its version id or
+        upload id, if any. It can also return None to skip the row.
         """
         query = self._query
         entries: list[T] = []

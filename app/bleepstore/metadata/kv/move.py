@@ -1,4 +1,7 @@
-"""Moving blobs between backends: points a version or part in a key-value store at a copy of its blob."""
+"""The metadata changes that move a blob to another backend, for the key-value engines.
+
+After the blob has been copied, its version or part is updated to refer to the copy.
+"""
 
 from __future__ import annotations
 
@@ -99,9 +102,9 @@ class BlobMoves(KeyValueBase):
         return True
 
     def _has_parts(self, tx: Transaction, upload_id: str, *, is_deleted: bool) -> bool:
-        """Return whether the upload's parts can still be used.
+        """Return whether the upload's parts are still needed: it is completed, or it is open and its bucket exists.
 
-        The commit checks the upload's row, so it conflicts with an abort.
+        This reads the upload's row in `tx`, so the commit conflicts if the upload is aborted concurrently.
         """
         value = tx.get(layout.UPLOAD + upload_id.encode())
         upload = load_upload(value, "") if value else None
@@ -112,9 +115,9 @@ class BlobMoves(KeyValueBase):
     def _exchange(
         self, tx: Transaction, old: BlobRef, new: BlobRef, bucket_id: int, sure_until_s: float
     ) -> Counter[bytes]:
-        """Register the bucket as a holder of the new blob, and return the reference count deltas.
+        """Prepare to replace the blob `old` with its copy `new`, and return the changes to their reference counts.
 
-        Raises: BlobCondemned.
+        This also records that the bucket may refer to `new`. Raises: BlobCondemned.
         """
         content = layout.blob_content(new)
         if time.monotonic() >= sure_until_s and not load_ref_count(tx.get(layout.REF_COUNT + content)).count:

@@ -110,9 +110,10 @@ class Objects(KeyedQuotas):
         )  # fmt: skip
 
     def _refer(self, content: Content, bucket_id: int, counts: Counter[bytes]) -> None:
-        """Register the bucket as a holder of the content (layout.py), and add a reference to `counts`.
+        """Prepare a new reference to a version's blob or upload, if it has one.
 
-        Raises: BlobCondemned.
+        Register the bucket in the content's record (layout.py), and add 1 to the content's entry in `counts`. Raises:
+        BlobCondemned.
         """
         id_ = content_of(content)
         if id_ is not None:
@@ -153,9 +154,9 @@ class Objects(KeyedQuotas):
             tx.delete(key)
 
     def _has_unlisted(self, tx: Transaction, new: NewVersion) -> bool:
-        """Return whether the upload may have parts that its manifest does not list.
+        """Return whether the upload may have parts that were left out when it was completed.
 
-        The commit checks the upload's row, so it fails if the parts change after this scan.
+        The result cannot go stale: a new part also changes the upload's row, which makes the commit conflict.
         """
         manifest = new.content.manifest
         if manifest is None:
@@ -244,7 +245,10 @@ class Objects(KeyedQuotas):
         return Removed(versioning, old.version_id, old.is_delete_marker)
 
     def _check_newest(self, removal: Removal, history: History) -> None:
-        """Raise PreconditionFailed if the key's newest version does not satisfy `Removal.newest`."""
+        """Raise PreconditionFailed if the object key has changed since the caller read it.
+
+        `Removal.newest` is the newest version that the caller saw. See `Removal` for the changes that count.
+        """
         if removal.newest is None:
             return
         newest = history.head.sequence if history.head else 0

@@ -1,4 +1,4 @@
-"""System properties (`MetadataStore.note`) and blob sampling in a key-value store."""
+"""System properties (`MetadataStore.note`) in a key-value store, and `some_blobs`, which lists some blobs in use."""
 
 from __future__ import annotations
 
@@ -42,7 +42,8 @@ class KeyedProperties(KeyValueBase, MetadataStore):
     def _blobs(self) -> Iterator[BlobRef]:
         """Yield the blobs that are in use.
 
-        This scans reference counts rather than versions, because most stores have many more versions with inline bytes.
+        This scans the reference counts rather than the versions. In most stores that is much less work, because many
+        versions are inline and have no blob.
         """
         prefix = layout.REF_COUNT + layout.blob_content("")
         for bucket_id in self._scope_ids():

@@ -1,21 +1,23 @@
-"""Quota enforcement in the key-value engines. See layout.py for the rows: `C`, and `l` in the scope "quotas".
+"""Enforcement of bucket quotas and user quotas in the key-value engines.
 
 A write that is subject to a limit reads all the usage counters that the limit applies to (usage.py). Its commit fails
 if the counters in its own bucket have changed since. That makes bucket quotas exact.
 
-A user can write to several buckets, but a commit covers only one. A user with a limit therefore has a *claim* in each
-bucket, which is the highest usage that a commit may leave there. A write takes three steps:
+User quotas are harder, because a user can write to several buckets but a commit covers only one. A user with a limit
+therefore has a *claim* in each bucket: a reservation up to which their usage there may grow. A write takes three steps:
 
- 1. It ensures that the claim in its own bucket is large enough, and makes its commit depend on that claim.
+ 1. It ensures that the claim in its own bucket is large enough. Its commit will fail if that claim changes.
  2. In each of the user's other buckets, it reads first the claim and then the counters.
- 3. It commits if the limit would hold even with all those claims used up. Otherwise it revokes the claims, which fails
-    the commits that depend on them, and decides by the counters alone.
+ 3. It commits if the user would stay within the limit even with all those claims used up. Otherwise it revokes those
+    claims, which fails any commit that depends on them, and checks the limit against the counters alone.
 
-Of two concurrent writes, at least one sees the other's claim or its result. Claims are slightly larger than needed, so
-most writes that are far from the limit neither create nor revoke one.
+If two writes run concurrently, at least one of them sees the other, either as a claim or in the counters. Claims are
+slightly larger than needed, so most writes that are far from the limit neither create nor revoke one.
 
 At the limit, writers could revoke each other's claims forever. To prevent this, the oldest claim that is still waiting
-for its first commit is not revoked. This ordering is the only part of the protocol that depends on clocks.
+for its first commit is not revoked. Choosing that claim is the only part of the protocol that depends on clocks.
+
+In layout.py, the claims are the rows C, and the users' limits are the rows l in the scope "quotas".
 """
 
 from __future__ import annotations
@@ -32,7 +34,7 @@ from bleepstore.metadata.kv.rows import BucketRow, dump, load
 from bleepstore.metadata.kv.usage import Counters, add_to_counters, read_counters
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, Tally, Used, total
 
-HEADROOM_DIVISOR: Final = 256  # a new claim exceeds the needed amount by the limit divided by this number
+HEADROOM_DIVISOR: Final = 256  # a new claim includes headroom of limit / HEADROOM_DIVISOR
 CLAIM_TIMEOUT_MS: Final = 5_000  # if a claim waits this long for its first commit, its writer is presumed dead
 NOT_WAITING: Final = LIMIT_MAX  # `waiting_since_ms` of a claim that is not waiting; later than any real time
 
@@ -47,7 +49,10 @@ class Claim(NamedTuple):
 
 
 class OtherBucket(NamedTuple):
-    """A user's claim and usage in another bucket. `tx` is the transaction that read the claim and can revoke it."""
+    """A user's quota claim and usage in a bucket other than the one being written to.
+
+    `tx` is the transaction that read the claim. It is also used to revoke the claim.
+    """
 
     bucket_id: int
     tx: Transaction
@@ -79,7 +84,7 @@ class KeyedQuotas(Counters):
         return NO_LIMITS if value is None else Limits(*load(value))
 
     def _charge(self, tx: Transaction, row: BucketRow, *tallies: Tally, enforces: bool = True) -> None:
-        """Add changes in usage to the transaction, after checking them against the quotas if `enforces` is set.
+        """Update the usage counters in `tx`. If `enforces` is set, first check that the quotas allow the change.
 
         Raises: QuotaExceeded, Conflict.
         """
@@ -95,7 +100,10 @@ class KeyedQuotas(Counters):
             add_to_counters(tx, tally)
 
     def _admits(self, tx: Transaction, bucket: Bucket, user_id: str, change: Used) -> bool:
-        """Return whether the user's quota, or the bucket's for EVERYBODY, allows a change. Raises: Conflict."""
+        """Return whether a quota allows a change in usage.
+
+        This checks the bucket's quota if `user_id` is EVERYBODY, and otherwise the user's quota. Raises: Conflict.
+        """
         if user_id == EVERYBODY:
             limits = quotas.limits_of(bucket)
             return limits == NO_LIMITS or quotas.admits(limits, read_counters(tx, user_id).limited, change.limited)
@@ -104,7 +112,10 @@ class KeyedQuotas(Counters):
         return limits == NO_LIMITS or self._admits_for_user(tx, bucket.id, user_id, limits, change)
 
     def _admits_for_user(self, tx: Transaction, bucket_id: int, user_id: str, limits: Limits, change: Used) -> bool:
-        """Return whether the user's quota allows a change, using this module's claim protocol. Raises: Conflict."""
+        """Return whether a user's quota, which spans all their buckets, allows a change in usage.
+
+        The module docstring describes the protocol. Raises: Conflict.
+        """
         here = read_counters(tx, user_id)
 
         def fits(elsewhere: Iterable[Used]) -> bool:
@@ -118,7 +129,8 @@ class KeyedQuotas(Counters):
         others = self._other_buckets(user_id, bucket_id)
         if not fits(each.used for each in others):
             if claim.waiting_since_ms != NOT_WAITING:
-                self._replace_claim(tx, user_id, Claim())  # other writers must not wait for a rejected write
+                # Withdraw the claim, so that other writers do not wait for this rejected write.
+                self._replace_claim(tx, user_id, Claim())
             return False
         if not fits(each.at_most for each in others):
             self._revoke(user_id, others, (claim.waiting_since_ms, bucket_id))
@@ -129,7 +141,7 @@ class KeyedQuotas(Counters):
         return True
 
     def _other_buckets(self, user_id: str, except_for: int) -> list[OtherBucket]:
-        """Return a user's claims and usage in all their buckets except `except_for`."""
+        """Return a user's quota claim and usage in each bucket that they have written to, apart from `except_for`."""
         others = []
         for bucket_id in self._buckets_of(user_id):
             if bucket_id != except_for:
@@ -141,16 +153,22 @@ class KeyedQuotas(Counters):
         return others
 
     def _replace_claim(self, tx: Transaction, user_id: str, claim: Claim) -> NoReturn:
-        """Commit a claim instead of the transaction's writes. Always raises Conflict, so that the write is retried."""
+        """Discard the transaction's pending writes, and commit only the user's new quota claim.
+
+        Then raise Conflict, so that the original write is retried with the new claim in place.
+        """
         tx.discard_writes()
         tx.put(_claim_key(user_id), dump(claim))
         tx.commit()
         raise Conflict
 
     def _revoke(self, user_id: str, others: Sequence[OtherBucket], rank: tuple[int, int]) -> None:
-        """Revoke a user's claims in other buckets. `rank` is (`waiting_since_ms`, bucket id) of the caller's own claim.
+        """Revoke a user's quota claims in other buckets.
 
-        Raises: Conflict, if a claim has changed or has been waiting longer than the caller's.
+        Among claims that are waiting for their first commit, the oldest has priority. `rank` is the priority of the
+        caller's own claim, as (`waiting_since_ms`, bucket id).
+
+        Raises: Conflict if another claim has priority, or has changed since it was read.
         """
         for bucket_id, _, claim, _ in others:
             is_alive = abs(self._clock_ms() - claim.waiting_since_ms) < CLAIM_TIMEOUT_MS

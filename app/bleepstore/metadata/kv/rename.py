@@ -103,7 +103,10 @@ class Renames(Objects, KeyedAnnotations):
 
 
 def _token_keys(rename: Rename) -> list[bytes]:
-    """Return the row keys that may store the rename's idempotency token: this hour's and the previous hour's."""
+    """Return the row keys under which the rename's idempotency token may be stored.
+
+    Tokens are grouped by hour, so there is one key for the current hour and one for the previous hour.
+    """
     if rename.token is None:
         return []
     hour = rename.created_ms // TOKEN_WINDOW_MS

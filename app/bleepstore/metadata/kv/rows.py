@@ -1,4 +1,7 @@
-"""JSON encoding of the rows of a key-value store. Field names are short because a listing reads a thousand rows."""
+"""JSON encoding of the rows of a key-value store.
+
+Field names are kept short for speed, because one page of a listing decodes up to a thousand rows.
+"""
 
 from __future__ import annotations
 
@@ -76,9 +79,9 @@ def load_bucket(value: bytes) -> BucketRow:
 
 
 def dump_version(row: Version) -> bytes:
-    """Encode a version, without the fields that are stored elsewhere: inline bytes, the bucket name and `is_current`.
+    """Encode a version as JSON, without its inline bytes, its bucket name and `is_current`.
 
-    The key under which the row is stored determines whether the version is current.
+    Those three are stored elsewhere. In particular, whether a version is current follows from the key of its row.
     """
     content = row.content
     fields: Fields = {
@@ -190,8 +193,8 @@ Age = tuple[int, int]  # (creation time, id) of a garbage item; newer items comp
 class RefCount:
     """The number of rows in one bucket that refer to a content (a blob, or an upload's parts).
 
-    `garbage` identifies the garbage item that is waiting for the sweep, and is set only while `count` is 0. While
-    `is_fenced` is set, no new row may refer to the content.
+    When `count` drops to 0, a garbage item is created for the sweep, and `garbage` identifies that item. It is never
+    set while `count` is above 0. The sweep sets `is_fenced` before it condemns the content, to block new references.
     """
 
     count: int = 0
@@ -216,10 +219,11 @@ def load_ref_count(value: bytes | None) -> RefCount:
 
 @dataclass(frozen=True, slots=True)
 class ContentRow:
-    """The record of a content (a blob, or an upload's parts).
+    """The store-wide record of a content (a blob, or an upload's parts).
 
-    `holders` are the ids of the buckets that may refer to the content. For an upload, `home` is the bucket whose scope
-    contains the parts. `epoch` is incremented whenever fences are lifted.
+    `holders` are the ids of the buckets that may refer to the content. For an upload, `home` is the id of the bucket
+    that stores the parts. `epoch` is incremented whenever the sweep gives up an attempt to condemn the content and
+    allows new references again.
     """
 
     holders: tuple[int, ...] = ()

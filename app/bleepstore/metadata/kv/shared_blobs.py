@@ -1,4 +1,7 @@
-"""Condemning a blob or upload that several buckets may share, although no commit can span buckets (see layout.py)."""
+"""Condemning a blob or upload that several buckets may share.
+
+No commit can span buckets, so this takes several steps, which layout.py describes.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +26,10 @@ class SharedBlobs(Feed):
         return load_content(value) if value else ContentRow()
 
     def _condemn_content(self, content: bytes, age: Age | None, now_ms: int) -> Verdict:
-        """Condemn a content, unless it is in use or gains a reference meanwhile. Safe to repeat after an interruption.
+        """Condemn a content (a blob, or an upload's parts), unless it is in use or gains a reference meanwhile.
 
-        `age` identifies the garbage item that is being swept, and is None for an orphan.
+        `age` is the creation time and id of the garbage item that is being swept, or None for an orphan. The call is
+        safe to repeat after an interruption.
         """
         return self._retried(lambda: self._try_condemn(content, age, now_ms))
 
@@ -62,7 +66,10 @@ class SharedBlobs(Feed):
             tx.commit()
 
     def _lift_fences(self, content: bytes, row: ContentRow) -> None:
-        """Lift the fences of an earlier attempt to condemn that was interrupted or found the content in use."""
+        """Allow new references to a content again, by clearing `is_fenced` in each bucket's reference count.
+
+        Such fences are left by an attempt to condemn the content that was interrupted or found it in use.
+        """
         fenced = [holder for holder in row.holders if self._ref_count(holder, content).is_fenced]
         if not fenced:
             return
@@ -87,9 +94,10 @@ class SharedBlobs(Feed):
 
 
 def _is_used(ref_count: RefCount, age: Age | None) -> bool:
-    """Return whether rows refer to the content, or a garbage item newer than `age` exists for it.
+    """Return whether a bucket's reference count forbids condemning the content.
 
-    If `age` is None (an orphan), any garbage item counts.
+    It does if rows still refer to the content, or if the bucket has a garbage item for it that is newer than `age`, the
+    item being swept. When an orphan is swept, `age` is None, and any garbage item forbids it.
     """
     if ref_count.count or ref_count.garbage is None:
         return bool(ref_count.count)

@@ -96,7 +96,8 @@ class KeyValueStore(
             tx = self._in(layout.CATALOGUE)
             value = tx.get(layout.LEASE + name.encode())
             other, until_ms = load(value) if value else (holder, 0)
-            is_wrong = ttl_ms > 0 and until_ms > now_ms + 2 * ttl_ms  # the lease was written while a clock was wrong
+            # A lease that expires this far in the future was written while a clock was wrong, so it is ignored.
+            is_wrong = ttl_ms > 0 and until_ms > now_ms + 2 * ttl_ms
             if other != holder and now_ms < until_ms and not is_wrong:
                 return False
             tx.put(layout.LEASE + name.encode(), dump([holder, now_ms + ttl_ms]))

@@ -1,6 +1,7 @@
-"""Collecting garbage and orphans in a key-value store. See layout.py for how a content is condemned across scopes.
+"""Garbage collection in a key-value store: condemning garbage and orphans so that the sweep can delete them.
 
-A garbage item with many parts is processed in *slices*: groups of blobs that are small enough for one commit.
+A garbage item with many parts is processed in *slices*: groups of blobs that are small enough for one commit. See
+layout.py for how a blob or upload is condemned when several buckets may share it.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ PARTS_SLICE = min(25, GARBAGE_SLICE_MAX)
 
 @dataclass(frozen=True, slots=True)
 class GarbageItem:
-    """A garbage item. If it covers an upload's parts, `home` is the bucket whose scope contains them."""
+    """A garbage item. If the garbage is an upload's parts, `home` is the id of the bucket that stores them."""
 
     kind: GarbageKind
     ref: str
@@ -106,7 +107,11 @@ class Sweeping(GarbageCheck):
         return []
 
     def _condemn_parts(self, item: GarbageItem, now_ms: int) -> list[BlobRef]:
-        """Condemn and return the next blobs to delete: the current slice, or a new slice of the remaining parts."""
+        """Condemn and return the next slice (group) of part blobs that the sweep should delete.
+
+        An unfinished slice is resumed before a new one is started. When no parts are left, delete the garbage item and
+        return an empty list.
+        """
         while True:
             blobs = self._condemn_slice(item, now_ms)
             if blobs:
@@ -160,9 +165,10 @@ class Sweeping(GarbageCheck):
         return frozenset(n for run in runs for n in range(run.first_number, run.first_number + run.count))
 
     def _start_slice(self, item: GarbageItem, upload_id: str) -> None:
-        """Start a new slice: delete the rows of the next parts, and record their blobs in slice rows.
+        """Start a new slice, which is the next group of part blobs to delete.
 
-        The caller then condemns the blobs one at a time.
+        One commit deletes the parts' rows and records their blobs as members of the slice. The caller then condemns the
+        blobs one at a time.
         """
         tx = self._in(layout.bucket_scope(item.home))
         for key, value in self._parts_left(item, upload_id, PARTS_SLICE):
@@ -192,7 +198,10 @@ class Sweeping(GarbageCheck):
             self._remove_from_slice(item, blob)
 
     def _remove_from_slice(self, item: GarbageItem, ref: str) -> None:
-        """Remove a blob from its slice, because it has been deleted or has turned out to be in use."""
+        """Remove a blob from the current slice (group of blobs to delete).
+
+        Call this when the blob has been deleted or has turned out to be in use.
+        """
 
         def attempt() -> None:
             tx = self._in(layout.bucket_scope(item.home))
@@ -203,7 +212,7 @@ class Sweeping(GarbageCheck):
         self._retried(attempt)
 
     def _finish(self, item: GarbageItem) -> None:
-        """Delete a finished garbage item. Also delete its upload if nothing uses the upload's parts any more."""
+        """Delete a garbage item that needs no more work. If it is an upload whose parts are unused, delete that too."""
 
         def attempt() -> None:
             tx = self._in(layout.bucket_scope(layout.bucket_of(item.id)))
@@ -226,7 +235,10 @@ class Sweeping(GarbageCheck):
         self._retried(lambda: self._retire(bucket_id))
 
     def _clear_garbage(self, tx: Transaction, content: bytes, age: Age) -> None:
-        """Clear `garbage` in the content's reference count if it equals `age`. A newer garbage item is kept."""
+        """Remove the link from a content's reference count to the garbage item `age`.
+
+        If the reference count links to a newer garbage item instead, leave it unchanged.
+        """
         ref_count = load_ref_count(tx.get(layout.REF_COUNT + content))
         if ref_count.garbage == age:
             self._put_ref_count(tx, content, dataclasses.replace(ref_count, garbage=None))

@@ -1,7 +1,9 @@
-"""The usage counters of a key-value store (layout.py: U, and w in the scope "quotas").
+"""The usage counters of a key-value store: bytes, objects and versions, per bucket and per user.
 
-Every commit updates counters in the bucket's scope: one for the bucket, and one for the user who wrote the version.
+Every commit updates two counters in the bucket's scope: one for the bucket, and one for the user who wrote the version.
 Each counter is spread over SHARDS rows by object key, so that writers of different keys seldom conflict.
+
+In layout.py, the counters are the rows U. The rows w in the scope "quotas" list the buckets of each user.
 """
 
 from __future__ import annotations
@@ -19,13 +21,15 @@ from bleepstore.metadata.kv.rows import dump, load, load_bucket, load_version
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, SHARDS, Tally, Used, total
 
 WRITERS_MAX: Final = 10_000  # (user, bucket) pairs that a process caches
-COUNTED_NOTE: Final = "usage"  # the system property that is set once versions stored by earlier releases are counted
+# The name of the system property that records that `migrate` has initialised the counters.
+COUNTED_NOTE: Final = "usage"
 
 
 class Counters(KeyValueBase, MetadataStore):
     def __init__(self, *args: Any, **named: Any) -> None:
         super().__init__(*args, **named)
-        # Cache of the (user id, bucket id) pairs that are registered. A registration lasts as long as the bucket.
+        # Cache of the (user id, bucket id) pairs that `_register_writer` has stored. They stay valid until the bucket
+        # is deleted.
         self._writers: set[tuple[str, int]] = set()
 
     def usage(self, largest: int) -> Usage:
@@ -42,7 +46,7 @@ class Counters(KeyValueBase, MetadataStore):
         )
 
     def migrate(self) -> None:
-        """Initialise the usage counters from the versions that an earlier release stored."""
+        """Initialise the usage counters by counting the existing versions, which an earlier release may have stored."""
         self._keyspace.open()
         try:
             if self.note(COUNTED_NOTE) is None:
@@ -95,7 +99,8 @@ class Counters(KeyValueBase, MetadataStore):
     def _used_by(self, user_id: str, bucket_id: int) -> Used:
         """Return a user's usage in a bucket.
 
-        If the bucket has been deleted, also remove it from the user's buckets. That is safe because ids are not reused.
+        If the bucket has been deleted, also remove it from the list of buckets that the user has written to. That is
+        safe because a new bucket gets a new id, even if it has the same name.
         """
         used = self._used(bucket_id, user_id)
         if used == NOTHING and self._value(layout.bucket_scope(bucket_id), layout.BUCKET) is None:
@@ -148,7 +153,7 @@ def counters_of(new: NewVersion) -> list[bytes]:
 
 
 def read_counters(tx: Transaction, user_id: str) -> Used:
-    """Return a user's usage in the transaction's bucket. The commit checks that it has not changed."""
+    """Return a user's usage in the transaction's bucket. The commit will fail if that usage changes meanwhile."""
     row_keys = [_counter_key(user_id, shard) for shard in range(SHARDS)]
     tx.read_ahead(*row_keys)
     return total(*(_load(tx.get(row_key)) for row_key in row_keys))

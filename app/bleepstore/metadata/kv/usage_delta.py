@@ -13,7 +13,10 @@ EVERYBODY: Final = ""  # the user id under which the bucket's totals are stored
 
 
 class Used(NamedTuple):
-    """Usage: the bytes in all versions, and the numbers of current objects and of versions. Excludes delete markers."""
+    """Storage usage: the total size of all versions, the number of current objects, and the number of versions.
+
+    Delete markers are not counted.
+    """
 
     size_bytes: int = 0
     objects: int = 0
@@ -21,7 +24,7 @@ class Used(NamedTuple):
 
     @property
     def limited(self) -> tuple[int, int]:
-        """The numbers that a quota limits, in the order of `Limits`."""
+        """The two values that quotas apply to, bytes and objects, in the same order as in `Limits`."""
         return self.size_bytes, self.objects
 
 
@@ -29,7 +32,10 @@ NOTHING: Final = Used()
 
 
 class Tally:
-    """The usage changes that a commit makes to one object key, by user. A `sign` of 1 adds and -1 subtracts."""
+    """The changes in usage, per user, that one commit causes by changing one object key.
+
+    The methods take a `sign`: 1 for a version that is added, and -1 for a version that is removed.
+    """
 
     def __init__(self, key: str) -> None:
         self.shard = crc32(key.encode()) % SHARDS
