@@ -1,4 +1,5 @@
 """The metadata engines other than embedded SQLite.
 
-Each implements a `Keyspace` for `metadata.kv`, except rqlite, which runs the statements of `metadata.sql`.
+All but one are key-value engines, which implement the `Keyspace` interface of `metadata.kv`. The exception is rqlite,
+which runs the SQL statements of `metadata.sql`.
 """

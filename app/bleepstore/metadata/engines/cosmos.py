@@ -8,9 +8,10 @@
 A commit is one call of a stored procedure (cosmos.js). The account's default consistency must be Strong. With any other
 level, one server may read data that another has already replaced.
 
-A procedure reads from a snapshot, and conflicts only with procedures that write the same documents. A commit therefore
-writes every key that it checks, even if the value is unchanged. Source: "Stored procedures, triggers, and UDFs" and
-"Transactions and optimistic concurrency control", Azure Cosmos DB documentation.
+A stored procedure reads from a snapshot, and conflicts only with procedures that write the same documents. To detect a
+concurrent change to a key that it only checks, a commit therefore writes that key too, with its value unchanged.
+Source: "Stored procedures, triggers, and UDFs" and "Transactions and optimistic concurrency control", Azure Cosmos DB
+documentation.
 
 After a conflict, the store reads again and retries. A throttled request is retried after the delay that the service
 specifies. Source: "Designing resilient applications with Azure Cosmos DB SDKs".
@@ -68,14 +69,17 @@ CONFLICTS: Final = (409, 412, RETRY_WITH)  # another procedure has written the s
 REJECTIONS: Final = (THROWN, 401, 403, 404, TOO_LARGE, TOO_MANY, RETRY_WITH)
 
 _SCAN: Final = "SELECT TOP {limit} c.k, c.v, c.t FROM c WHERE c.k >= @start AND c.k < @end ORDER BY c.k"
-# Index only the keys, which scans need. Indexing the values would cost as much again as everything else.
+# Index only the keys, which scans need. Indexing the values too would double the cost.
 _INDEXES: Final = {"indexingMode": "consistent", "includedPaths": [{"path": "/k/?"}], "excludedPaths": [{"path": "/*"}]}
 
 T = TypeVar("T")
 
 
 class _Attempts:
-    """Counts the HTTP requests of one call, because the SDK retries by itself after some errors, such as 503."""
+    """Counts the HTTP requests of one SDK call that may have been applied.
+
+    One call can send several requests, because the SDK retries automatically after some errors, such as 503.
+    """
 
     def __init__(self) -> None:
         self.unrejected = 0  # requests that were sent and not rejected
@@ -98,7 +102,7 @@ class CosmosKeyspace(Keyspace):
     value_max_bytes = 1_000_000
 
     def __init__(self, database: str, container: str, endpoint: str = "", connection_string: str = "") -> None:
-        """Use `connection_string` if it is given, and otherwise the Azure identity of the machine or pod."""
+        """Authenticate with `connection_string` if given, and otherwise with the machine's or pod's Azure identity."""
         self._database = database
         self._container = container
         self._endpoint = endpoint
@@ -130,8 +134,8 @@ class CosmosKeyspace(Keyspace):
             try:
                 return _entry(items.read_item(_id(key), scope.hex()))
             except CosmosResourceNotFoundError as error:
-                # The 404 may mean that the container is missing. In that case it has a substatus, or it belongs to the
-                # client's initial request for the container.
+                # A 404 can also mean that the whole container is missing. Such a 404 either has a substatus, or is the
+                # response to the client's initial request for the container rather than for the document.
                 response: Any = error.response
                 if error.sub_status or _id(key) not in response.request.url:
                     raise
@@ -207,10 +211,11 @@ class CosmosKeyspace(Keyspace):
                 container.scripts.create_stored_procedure({"id": PROCEDURE, "body": code})
 
     def _rewrites(self, scope: bytes, batch: Batch) -> Iterator[dict[str, Any]]:
-        """Yield no-op writes for the keys that the batch only checks, so that concurrent writes to them conflict.
+        """Yield writes that change nothing, for the keys that the batch checks but does not write.
 
-        The stored procedure does not do this itself, because an Azure identity cannot install a new version of it.
-        Raises: Conflict.
+        Cosmos DB detects conflicts only between writes, so without these a concurrent change to such a key would go
+        unnoticed. They are added here rather than in the stored procedure, because a server that authenticates with an
+        Azure identity cannot install an updated procedure. Raises: Conflict.
         """
         for key, token in batch.checks.items():
             if token is None and batch.writes.get(key) is None:
@@ -254,7 +259,8 @@ class CosmosKeyspace(Keyspace):
     def _retry_throttled(self, call: Callable[[ContainerProxy], T]) -> T:
         """Run `call`, retrying while the service throttles it. Raises: AzureError.
 
-        The SDK retries a request only twice, and does not recognise throttling inside a stored procedure.
+        The SDK's own retries are not enough: it retries only twice, and does not recognise throttling inside a stored
+        procedure.
         """
         until_s = time.monotonic() + THROTTLED_MAX_S
         with self._client() as client:
@@ -292,7 +298,7 @@ class CosmosKeyspace(Keyspace):
 
     @cached_property
     def _identity(self) -> DefaultAzureCredential:
-        """The Azure credential of the machine or pod. All clients share it, and so its cached access tokens."""
+        """The Azure credential of the machine or pod. All clients share it, so that they share its token cache."""
         from azure.identity import DefaultAzureCredential
 
         return DefaultAzureCredential()
@@ -318,7 +324,10 @@ def _entry(document: dict[str, Any]) -> Entry:
 
 
 def _status(error: CosmosHttpResponseError) -> int | None:
-    """Return the status of a failed request or, if the stored procedure threw, of the operation that failed in it."""
+    """Return the HTTP status of a failed request.
+
+    If the stored procedure threw an error, return the status of the operation that failed inside the procedure.
+    """
     return error.sub_status if error.status_code == THROWN else error.status_code
 
 

@@ -79,7 +79,8 @@ T = TypeVar("T")
 class _Cancelled(Conflict):
     """DynamoDB cancelled a transaction.
 
-    `busy` are the keys that another transaction was using, and `changed` are the keys whose check failed.
+    The attribute `busy` contains the keys that another transaction was using. The attribute `changed` contains the keys
+    whose condition failed.
     """
 
     def __init__(self, keys: Sequence[bytes], error: ClientError) -> None:
@@ -218,7 +219,11 @@ class DynamoKeyspace(Keyspace):
             raise _unavailable(error) from error
 
     def _rewrite_bucket(self, scope: bytes, seen: int | str | None, token: str) -> None:
-        """Rewrite the bucket's record with `token`, if its token is still `seen`. A failure only costs speed."""
+        """Change the token of the bucket's record from `seen` to `token`, to pause or enable its guard items.
+
+        Do nothing if the token is no longer `seen`. Errors are ignored, because guards (dynamodb_guards.py) only
+        improve throughput.
+        """
         with suppress(Conflict, S3Error):
             record = self.get(scope, BUCKET)
             if record is not None and record.token == seen:
@@ -249,7 +254,10 @@ class DynamoKeyspace(Keyspace):
             _resend(send, expected, error)
 
     def _item(self, scope: bytes, key: bytes, batch: Batch, token: str) -> dict[str, Any]:
-        """Return one action that checks a key, writes it, or both. A transaction may name each item only once."""
+        """Return the transaction action for one key: a check, a write, or a conditional write.
+
+        A check and a write must be combined, because DynamoDB allows only one action per item in a transaction.
+        """
         action: dict[str, Any] = {"TableName": self._table}
         if key in batch.checks:
             expected = batch.checks[key]
@@ -269,7 +277,7 @@ class DynamoKeyspace(Keyspace):
 def _check_size(scope: bytes, batch: Batch, token: str) -> None:
     """Raise MetadataTooLarge if the batch exceeds DynamoDB's limits.
 
-    DynamoDB's own error would be reported as a service fault, which clients retry.
+    Without this check, DynamoDB's rejection would reach the S3 client as a server error, which the client would retry.
     """
     shared_bytes = len("skvt") + len(scope) + len(token)  # attribute names count towards the size
     sizes = [shared_bytes + len(key) + len(value) for key, value in batch.writes.items() if value is not None]
@@ -285,13 +293,17 @@ def _check_size(scope: bytes, batch: Batch, token: str) -> None:
 
 
 def _resend(send: Callable[[], object], expected: Sequence[int | str | None], lost: Exception) -> None:
-    """Resend a commit whose response was lost. The client request token ensures that it is applied at most once.
+    """Resend a commit whose response was lost, until its outcome is known. Return normally if it was applied.
 
-    `expected` lists the entry token that each item checks. The first attempt may still be in flight, so only a failed
-    token check proves that the commit will never be applied, since tokens are never reused. A failed "must not exist"
-    check proves nothing, because the key may be deleted again.
+    Resending is safe, because DynamoDB applies a transaction with the same ClientRequestToken at most once.
 
-    Raises: Conflict, OutcomeUnknown.
+    If a condition fails on a resend, the first attempt may still be in flight. `expected` lists the condition on each
+    item, which determines what the failure proves:
+
+      - A token that the item must have. Tokens are never reused, so the first attempt must fail too. Raises Conflict.
+      - None, for "must not exist". The item could be deleted again, so the first attempt could still succeed.
+
+    Raises OutcomeUnknown in the second case, and if the outcome is still unknown after UNKNOWN_MAX_S.
     """
     until_s = time.monotonic() + UNKNOWN_MAX_S
     while time.monotonic() < until_s:

@@ -1,20 +1,23 @@
-"""Guard items, which let commits in one bucket run concurrently in DynamoDB (metadata/kv/layout.py: B <number>).
+"""Guard items, which let commits in one bucket run concurrently in DynamoDB.
 
 DynamoDB cancels a transaction if another running transaction uses one of its items, even if both only check that item.
-Nearly every commit checks the bucket's record. The record therefore has several *guards* (GUARDS): empty items that are
-written and deleted together with it and carry the same token. A commit that only needs to check the record checks one
-guard instead.
+Nearly every commit checks the bucket's record, so concurrent commits would keep cancelling each other. To avoid this,
+the record has several *guards* (GUARDS, the rows "B <number>" in metadata/kv/layout.py). A guard is an empty item that
+is written and deleted together with the record. It has the same token, the value that changes with every write. A
+commit that only needs to check the record checks one guard instead.
 
-The form of the record's token shows whether the guards may be used:
+The format of the record's token shows whether the guards may be used:
 
-    <hex>+          Guarded.
-    <hex>-<time>    Paused. In a busy bucket some guard is always in use, so a commit that writes the record could never
-                    get them all. That commit pauses the guards, and then competes with the others for the record alone.
-                    Its success ends the pause. If it gives up, any commit can end the pause after <time>.
-    <hex>           Written by a release without guards. The first commit that collides on the record adds them.
+    <hex>+          The guards are enabled.
+    <hex>-<time>    The guards are paused, so commits check the record itself.
+    <hex>           An earlier release wrote the record without guards. The first commit that collides on it adds them.
 
-A server running such a release changes the record without updating the guards. A commit that relied on a guard
-therefore reads the record afterwards, and is not acknowledged if an older server has changed it.
+Pausing lets a commit change the record of a busy bucket. Such a commit must write all the guards, but one of them is
+always in use. It therefore pauses the guards, and then competes with other commits only for the record. If it succeeds,
+the pause ends. If it gives up, any commit can end the pause after <time>.
+
+A server that runs a release without guards changes the record but leaves the guards as they are. A commit that relied
+on a guard therefore reads the record afterwards, and is not acknowledged if such a server has changed it.
 
 Source: "Transaction conflict handling in DynamoDB", Amazon DynamoDB developer guide.
 """
@@ -50,9 +53,10 @@ def is_of_earlier_release(token: int | str) -> bool:
 
 
 def with_guards(batch: Batch) -> Batch:
-    """Return the batch adapted for guards.
+    """Return the batch, rewritten to use the guard items that stand in for the bucket's record.
 
-    A write of the bucket's record also writes all guards. A check of a guarded record becomes a check of one guard.
+    If the batch writes the record, it also writes all the guards. If it only checks the record, and the guards are
+    enabled, it checks one guard instead.
     """
     if BUCKET in batch.writes:
         return Batch(batch.checks, batch.writes | dict.fromkeys(GUARDS, None if batch.writes[BUCKET] is None else b""))
@@ -65,15 +69,16 @@ def with_guards(batch: Batch) -> Batch:
 
 
 def next_token(batch: Batch, busy: set[bytes], changed: set[bytes]) -> str | None:
-    """Return the token to give the bucket's record after a batch was cancelled, or None to leave the record alone.
+    """Decide whether to pause or enable a bucket's guard items after DynamoDB has cancelled a batch.
 
-    `busy` are the keys that another transaction was using, and `changed` are the keys whose check failed.
+    Return the new token for the bucket's record, which encodes that state, or None to change nothing. The set `busy`
+    contains the keys that another transaction was using, and `changed` contains the keys whose check failed.
     """
     if BUCKET in batch.writes:
         return paused_token() if BUCKET not in busy | changed and not busy.isdisjoint(GUARDS) else None
     if not changed.isdisjoint(GUARDS):
-        # This takes effect only if the record itself is unchanged, which means that a restored backup has left the
-        # record and its guards inconsistent.
+        # A guard's check failed. If the record itself is unchanged, a restored backup has left the two inconsistent,
+        # and this token repairs them. Otherwise the caller ignores the token.
         return guarded_token()
     _, is_paused, until_s = str(batch.checks.get(BUCKET)).partition("-")
     return guarded_token() if BUCKET in busy and not (is_paused and time.time() < int(until_s)) else None

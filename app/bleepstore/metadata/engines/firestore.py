@@ -3,11 +3,12 @@
     <collection>/<scope>/k/<key>         an entry. v: the value; t: a random string
     <collection>-marks/<commit token>    outcome: "done" or "never"; expires: a timestamp for a TTL policy
 
-An entry's token is the document's update time. Firestore does not advance that time when a write changes nothing, so
-every write also sets `t`.
+Conflicts are detected by comparing a document's update time, which serves as the entry's token. Firestore does not
+advance that time when a write changes nothing, so every write also sets `t` to a new random string.
 
-A commit uses preconditions to check the keys that it writes. Keys that it only checks are read in a transaction, which
-many commits can do concurrently. Source: "Method: projects.databases.documents.commit", Firestore REST reference.
+A commit checks the keys that it writes by using preconditions. It checks its other keys by reading them in a
+transaction, which many commits can do concurrently. Source: "Method: projects.databases.documents.commit", Firestore
+REST reference.
 """
 
 from __future__ import annotations
@@ -153,9 +154,9 @@ class FirestoreKeyspace(Keyspace):
     # -- commits -------------------------------------------------------------------------------------------------
 
     def _begin_checked(self, expected: dict[str, int | str | None]) -> str:
-        """Begin a transaction, check that the documents have the `expected` tokens, and return the transaction's id.
+        """Begin a transaction, check that the documents are unchanged, and return the transaction's id.
 
-        Raises: Conflict.
+        `expected` maps each document's name to its update time, or to None if it must not exist. Raises: Conflict.
         """
         response = self._read("batchGet", {"documents": list(expected), "newTransaction": {"readWrite": {}}})
         transaction = next(each["transaction"] for each in response if each.get("transaction"))
@@ -300,7 +301,7 @@ def _commit_token_write(commit_token: str, outcome: str) -> dict[str, Any]:
 
 
 def _text(key: bytes) -> str:
-    """Return a key as a document id. The leading "k" avoids reserved ids of the form __x__."""
+    """Encode a key as a document id. The prefix "k" avoids ids of the form __x__, which Firestore reserves."""
     return f"k{to_text(key)}"
 
 

@@ -1,4 +1,4 @@
-"""Group commit for keyspaces in local files that a single process uses.
+"""Group commit for the key-value engines that use local files and run in a single process.
 
 A writer thread collects concurrent commits and makes them durable with one sync.
 """
@@ -25,7 +25,10 @@ ScopedKey = tuple[bytes, bytes]  # scope and key
 
 
 class Commit(NamedTuple):
-    """One commit. `number` becomes the token of every key that it writes. A value of None deletes the key."""
+    """The writes of one commit, in which a value of None deletes the key.
+
+    `number` is the commit's serial number. It becomes the `Entry.token` of every key that the commit writes.
+    """
 
     number: int
     scope: bytes
@@ -38,7 +41,10 @@ class _Work(NamedTuple):
 
 
 class GroupedKeyspace(Keyspace):
-    """A keyspace with group commit. This class checks for conflicts; subclasses read entries and write whole groups."""
+    """Base class for key-value engines that write several commits to disk as one group.
+
+    This class checks each commit for conflicts. A subclass implements the reads, and `write`, which stores a group.
+    """
 
     shared = False
 
@@ -69,7 +75,7 @@ class GroupedKeyspace(Keyspace):
         return self._broken or self._trouble
 
     def check(self) -> Health:
-        """Check that the disk has free space. If the last write failed, also try a write."""
+        """Check that the disk has free space. If the last write failed, also test whether writing works again."""
         if self._broken or self._thread is None:
             return Health(False, self._broken or "not open")
         try:
@@ -83,14 +89,17 @@ class GroupedKeyspace(Keyspace):
 
     @abstractmethod
     def write(self, commits: Sequence[Commit]) -> None:
-        """Make all commits durable, and then visible to readers.
+        """Write a group of commits to stable storage, and then make them visible to readers.
 
-        Raises: SlowDown or MetadataUnavailable if no commit was applied and later writes may succeed. Any other error
-        means that the outcome is unknown.
+        An implementation raises SlowDown or MetadataUnavailable only if it applied none of the commits and later writes
+        may succeed. Any other error means that the outcome is unknown.
         """
 
     def _perform(self, tickets: list[runtime.Ticket[_Work, None]]) -> None:
-        """Check a group's commits in order, write those that pass, and fail the others. Runs in the writer thread."""
+        """Process one group of commits in the writer thread.
+
+        Check each commit for conflicts, in order. Fail those that conflict, and write the rest together.
+        """
         commits: list[Commit] = []
         written: dict[ScopedKey, int | None] = {}  # the tokens that this group changes
         accepted: list[runtime.Ticket[_Work, None]] = []
@@ -118,7 +127,10 @@ class GroupedKeyspace(Keyspace):
             _fail_all(tickets, OutcomeUnknown("The metadata could not be written. The outcome is unknown."))
 
     def _current_token(self, written: Mapping[ScopedKey, int | None], scope: bytes, key: bytes) -> int | None:
-        """Return a key's token after the earlier commits of this group, or None if the key does not exist."""
+        """Return a key's `Entry.token` as the next commit should see it, or None if the key does not exist.
+
+        `written` contains the changes by earlier commits of the same group, which are not stored yet.
+        """
         if (scope, key) in written:
             return written[scope, key]
         found = self.get(scope, key)
@@ -137,7 +149,10 @@ class FileStore(KeyValueStore):
     backup_advice = "Stop the server and copy the metadata directory, or use a file system snapshot."
 
     def migrate(self) -> None:
-        """Do nothing, because no earlier release had these engines. This saves reading the files an extra time."""
+        """Do nothing, because these engines have no data from earlier releases to migrate.
+
+        The inherited method would read all the files an extra time.
+        """
 
 
 __all__ = ["Commit", "FileStore", "GroupedKeyspace"]

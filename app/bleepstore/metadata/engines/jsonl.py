@@ -25,7 +25,10 @@ _PAGE: Final = 1_000
 
 
 class LinesKeyspace(GroupedKeyspace):
-    """An in-memory keyspace backed by JSON Lines files. A log smaller than `compact_min_bytes` is never compacted."""
+    """A keyspace that is kept in memory and persisted to a log of JSON Lines files.
+
+    The log is compacted as it grows, but never while it is smaller than `compact_min_bytes`.
+    """
 
     name = "local"
     value_max_bytes = 1 << 20
@@ -91,10 +94,10 @@ class LinesKeyspace(GroupedKeyspace):
         runtime.start_thread(lambda: self._compact(first))
 
     def _compact(self, first: int) -> None:
-        """Write all entries to a compacted file, while new commits are appended to another file.
+        """Write all entries to a compacted file, while new commits are appended to a separate log file.
 
-        The compacted file may already include some of the new commits. That is harmless, because they are replayed
-        after it at startup and produce the same result.
+        The compacted file may pick up some of those new commits. That is harmless: at startup, the log file is replayed
+        on top of the compacted file, and applying a commit again gives the same result.
         """
         try:
             self._files.replace(first, self._rows.all())
@@ -112,7 +115,7 @@ class _Rows(MemoryKeyspace):
             self._apply(commit.scope, Batch(writes=dict(commit.writes)))
 
     def all(self) -> Iterator[Sequence[Commit]]:
-        """Yield all entries in groups, as one `Commit` per key. Concurrent writes are allowed."""
+        """Yield all entries page by page, each entry as a `Commit` of its own. Other threads may write meanwhile."""
         with self._lock:
             scopes = list(self._scopes)
         for scope in scopes:

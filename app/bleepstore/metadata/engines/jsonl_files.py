@@ -129,10 +129,10 @@ class CommitFiles:
         self.newest = max(self.newest, number)
 
     def append(self, commits: Sequence[Commit]) -> None:
-        """Append commits and sync them.
+        """Append commits to the current file, and sync it.
 
-        Raises: SlowDown (the disk is full) or MetadataUnavailable if nothing was appended; OSError if the outcome is
-        unknown.
+        If nothing was appended, raises SlowDown for a full disk and MetadataUnavailable for any other cause. Raises
+        OSError if the outcome is unknown.
         """
         data = dump(commits)
         try:

@@ -8,8 +8,9 @@ A commit is one call of the function `change`, which locks the batch's keys. Wri
 keys that are only checked get a shared lock. All commits lock in the same order, so they cannot deadlock. Commits that
 change different keys of a bucket run concurrently.
 
-If the reply to a commit is lost, `writers.number` shows whether the commit was applied. Each commit names the number
-that it expects to find there. Changing the number therefore stops a commit that is still in flight from being applied.
+If the reply to a commit is lost, `writers.number` shows whether the commit was applied. If it was not, it may still be
+in flight, so the engine overwrites the number. That blocks the commit, because `change` applies a commit only if the
+number has the value that the commit expects.
 """
 
 from __future__ import annotations
@@ -57,7 +58,8 @@ _LOGIN_DENIED: Final = re.compile(
 _ENCODING_ADVICE: Final = "In the password, percent-encode special characters: / is %2F, @ is %40 and % is %25"
 _STALLED: Final = f"PostgreSQL: {NO_STANDBY}"
 
-# These statements run only at the first start, because ALTER TABLE blocks all access and waits for a running pg_dump.
+# These statements run only at the first start. At a later start, ALTER TABLE could wait for a running pg_dump, and
+# would block all access to the table meanwhile.
 _TABLES: Final = """
 CREATE TABLE {schema}.rows (
     scope bytea NOT NULL, key bytea NOT NULL, value bytea NOT NULL, token bigint NOT NULL, PRIMARY KEY (scope, key)
@@ -110,8 +112,8 @@ BEGIN
 END $$;
 """
 _GET: Final = "SELECT value, token FROM {schema}.rows WHERE scope = %b AND key = %b"
-# One index lookup per key. With `key = ANY (…)`, the planner scans the whole of any scope that is not yet in its
-# statistics.
+# This does one index lookup per key. With `key = ANY (…)` instead, PostgreSQL would scan the whole scope if the
+# planner's statistics do not include that scope yet.
 _GET_MANY: Final = """
 SELECT wanted.key, found.value, found.token FROM unnest(%b::bytea[]) AS wanted (key),
     LATERAL (SELECT value, token FROM {schema}.rows WHERE scope = %b AND key = wanted.key LIMIT 1) AS found
@@ -124,8 +126,9 @@ SELECT {schema}.change(%b, %b, %b::bigint[], %b::boolean[], %b, %b::bytea[], %b:
     %b::bytea[])
 """
 _REGISTER: Final = "INSERT INTO {schema}.writers (id) VALUES (%b)"
-# This statement waits for the lost commit to finish. It always writes the row, so when it returns, any synchronous
-# standby has that commit too.
+# Finds out whether a commit whose reply was lost was applied, and otherwise blocks it. If that commit is still running,
+# this statement waits for it. It always writes the row, so when it returns, any synchronous standby has that commit
+# too.
 _GIVE_UP: Final = """
 UPDATE {schema}.writers SET number = CASE number WHEN %b THEN %b ELSE number END WHERE id = %b RETURNING number
 """
@@ -142,7 +145,11 @@ class PostgresKeyspace(Keyspace):
     def __init__(
         self, url: str, schema: str = "bleepstore", connections_max: int = 10, *, requires_persistence: bool = True
     ) -> None:
-        """If `requires_persistence` is set, reject a server that may lose acknowledged writes. Raises: ConfigError."""
+        """Set up the connection pools. Raises: ConfigError if the URL is invalid.
+
+        If `requires_persistence` is set, `prepare` and `check` reject a database server that may lose acknowledged
+        writes.
+        """
         _check_url(url)
         self._url = url
         self._schema = schema
@@ -225,9 +232,9 @@ class PostgresKeyspace(Keyspace):
         return self._trouble or (_STALLED if self._pool.is_stalled else "")
 
     def _probe(self) -> str:
-        """Return why the server cannot be used, or an empty string.
+        """Run the health check. Return why the database server cannot be used, or an empty string if it can.
 
-        Retries once if the connection was lost, because the server may have restarted since it was opened.
+        If the connection turns out to be dead, retry once on a new one, because the database may have been restarted.
         """
         began_s = time.monotonic()
         try:
@@ -258,7 +265,10 @@ class PostgresKeyspace(Keyspace):
         return _STALLED if self._pool.find_stalled(connection) else ""
 
     def _change(self, values: Sequence[Any]) -> bool:
-        """Run a commit. Return False if it should be retried. Raises: psycopg.Error, SlowDown, OutcomeUnknown."""
+        """Send a commit to PostgreSQL. Return True if it was applied, or False if the caller should retry it.
+
+        Raises: psycopg.Error, SlowDown, OutcomeUnknown.
+        """
         with self._pool.writing() as connection:
             if connection.writer is None:
                 writer = secrets.randbits(63)
@@ -274,7 +284,8 @@ class PostgresKeyspace(Keyspace):
             else:
                 connection.counted += is_done
                 if not is_done and connection.rows(self._counted, connection.writer) != [(connection.counted,)]:
-                    # A dump has been restored, so `writers` would reject every commit on the existing connections.
+                    # `writers` no longer matches this connection's commit count, so a dump has been restored. Replace
+                    # all connections, because their commits would be rejected forever.
                     self._pool.renew()
                 return is_done
         if self._was_applied(connection, failure):
@@ -339,7 +350,10 @@ class PostgresKeyspace(Keyspace):
 
 
 def _check_url(url: str) -> None:
-    """Raise ConfigError if the URL is invalid. The message quotes none of it, as any part may contain the password."""
+    """Raise ConfigError if the URL is invalid.
+
+    The message never quotes the URL, because any part of a malformed URL may contain the password.
+    """
     if not url.startswith(("postgresql://", "postgres://")):
         raise ConfigError("metadata.postgres.url: expected a URL such as postgresql://user:password@host/database")
     try:
@@ -347,8 +361,8 @@ def _check_url(url: str) -> None:
     except psycopg.ProgrammingError as error:
         reason = re.sub(r'(?s)".*"', '"…"', str(error).strip())
         raise ConfigError(f"metadata.postgres.url: {reason}. {_ENCODING_ADVICE}") from None
-    # libpq would quote an invalid host or port in its connection error. Only a socket path, which begins with / or @,
-    # may contain an @.
+    # A password with unescaped characters can end up in the host or port, which libpq would quote in its connection
+    # error. A host may contain an @ only if it is a socket path, which begins with / or @.
     hosts, ports = str(parts.get("host", "")), str(parts.get("port", ""))
     if re.search(r"(^|,)[^,/@]+@", hosts) or re.search(r"[^\d, ]", ports):
         raise ConfigError(f"metadata.postgres.url: the host or the port is not valid. {_ENCODING_ADVICE}")
@@ -357,8 +371,8 @@ def _check_url(url: str) -> None:
 def _is_rejection(error: psycopg.Error) -> bool:
     """Return whether the error proves that the statement was rolled back.
 
-    A PANIC never proves it, whatever its code. The commit may already be in the write-ahead log, which recovery
-    replays.
+    An error with the severity PANIC never does, whatever its SQLSTATE. The commit may already be in the write-ahead
+    log, in which case crash recovery will apply it.
     """
     return error.diag.severity_nonlocalized == "ERROR" and (error.sqlstate or "").startswith(_REJECTIONS)
 

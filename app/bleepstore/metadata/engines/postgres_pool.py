@@ -1,8 +1,9 @@
 """A pool of PostgreSQL connections, shared by the threads of a process.
 
-A commit waits indefinitely for a synchronous standby, and its server process does not notice when the client
-disconnects. Cancelling the wait would let readers see a commit that the standby does not have. The pool therefore
-leaves such a server process running, and continues to count it against the connection limit.
+If a synchronous standby does not respond, a commit waits for it indefinitely. The PostgreSQL server process keeps
+waiting even after the client has timed out and disconnected. Cancelling the wait would let readers see a commit that
+the standby does not have. The pool therefore leaves that server process running, and continues to count it against the
+connection limit.
 """
 
 from __future__ import annotations
@@ -65,9 +66,9 @@ class _Bounded(psycopg.Connection[Any]):
 class Connection:
     """A PostgreSQL connection in autocommit mode. All methods may raise psycopg.Error.
 
-    `writer` is the connection's id in the `writers` table, or None before its first commit. `counted` is the number of
-    commits that it has made. `pid` identifies its server process, and is None until the pool first lends it for
-    writing.
+    writer    the connection's id in the `writers` table, or None before its first commit
+    counted   the number of commits made on this connection
+    pid       the id of its PostgreSQL server process, or None until it is first borrowed for a commit
     """
 
     def __init__(self, url: str, reply_max_s: int = REPLY_MAX_S) -> None:
@@ -107,7 +108,7 @@ class Connection:
 class Pool:
     """A pool of at most `size` connections, opened on demand. A thread waits up to `wait_max_s` for a free one.
 
-    `is_stalled` is the latest result of `find_stalled`.
+    `is_stalled` is true if the last call of `find_stalled` found commits stuck waiting for a synchronous standby.
     """
 
     def __init__(self, url: str, size: int, wait_max_s: float, reply_max_s: int = REPLY_MAX_S) -> None:
@@ -119,8 +120,9 @@ class Pool:
         self._idle: list[Connection] = []  # last in, first out, so a quiet server uses few connections
         self._permits = _permits(size)
         self._write_permits = _permits(max(1, size - max(1, size // READERS_SHARE)))
-        self._abandoned: set[int] = set()  # server processes that may still be committing; each keeps a permit
-        self._abandoned_max = size - 1  # one connection must remain to check whether they have ended
+        # Server processes whose connection was lost during a commit. Each still counts against `size`.
+        self._abandoned: set[int] = set()
+        self._abandoned_max = size - 1  # one connection must remain free to check whether those processes have ended
         self._lock = Lock()
         self.is_stalled = False
 
@@ -138,7 +140,8 @@ class Pool:
     def writing(self) -> Iterator[Connection]:
         """Borrow a connection for a commit. The caller must close it if the reply to the commit is lost.
 
-        Raises: SlowDown; psycopg.Error, also while earlier commits are waiting for a standby.
+        Raises: SlowDown if no connection becomes free in time; psycopg.Error if connecting fails or earlier commits are
+        stuck waiting for a synchronous standby.
         """
         until_s = time.monotonic() + self._wait_max_s
         _take(self._write_permits, self._wait_max_s)
@@ -147,7 +150,8 @@ class Pool:
             keeps_permit = False
             try:
                 with self._borrowed() as connection:
-                    # A lost reply replaces all connections, so each of them makes this check before it writes again.
+                    # This check runs once per connection. That is enough, because all connections are replaced after a
+                    # lost reply.
                     if connection.pid is None:
                         if self.find_stalled(connection):
                             raise psycopg.OperationalError(NO_STANDBY)
@@ -163,7 +167,10 @@ class Pool:
             self._write_permits.put(None)
 
     def find_stalled(self, connection: Connection) -> bool:
-        """Return whether abandoned commits are waiting for a standby. Release the permits of finished ones."""
+        """Return whether any commit is still waiting for a synchronous standby after its client gave up.
+
+        Abandoned commits of this pool count against its size. Free the slots of those that have stopped waiting.
+        """
         with self._lock:
             asked = set(self._abandoned)
         try:
@@ -199,7 +206,10 @@ class Pool:
                 self.close()
 
     def _abandon(self, pid: int) -> bool:
-        """Record that a connection was lost during a commit. Return whether its server process keeps the permit."""
+        """Record that the connection to the server process `pid` was lost during a commit.
+
+        That process may still be running. Return whether it continues to count against the pool's size.
+        """
         with self._lock:
             self.renew()
             if pid in self._abandoned or len(self._abandoned) >= self._abandoned_max:

@@ -7,8 +7,9 @@
 
 The braces put a whole scope into one hash slot, so the layout also suits Redis Cluster. A commit is one Lua script.
 
-After a failover, the old primary keeps its connections open and may return stale data. Each read is therefore followed
-by a no-op write in the same round trip. If Redis rejects that write because it is a replica, the engine reconnects.
+After a failover, the old primary becomes a replica but keeps its connections open, so it may return stale data. To
+detect this, each read is followed by a no-op write in the same round trip. A replica rejects that write, and the engine
+then reconnects.
 """
 
 from __future__ import annotations
@@ -100,7 +101,10 @@ class RedisKeyspace(Keyspace):
     value_max_bytes = 1 << 20
 
     def __init__(self, url: str, prefix: str = "", *, requires_persistence: bool = True) -> None:
-        """If `requires_persistence` is set, reject a server that may lose acknowledged writes. Raises: ConfigError."""
+        """Create the Redis clients. Raises: ConfigError if the URL is invalid.
+
+        If `requires_persistence` is set, `prepare` and `check` reject a Redis server that may lose acknowledged writes.
+        """
         self._prefix = prefix.encode()
         self._requires_persistence = requires_persistence
         self._trouble = ""
@@ -232,7 +236,8 @@ class RedisKeyspace(Keyspace):
 
         def attempt() -> Any:
             found, written = send()
-            if isinstance(found, NoScriptError):  # EVAL would need an additional permission in the user's ACL
+            # Load the script, because falling back to EVAL would need an additional permission in the user's ACL.
+            if isinstance(found, NoScriptError):
                 self._client.script_load(_SCAN)
                 found, written = send()
             if isinstance(found, redis.RedisError):
@@ -260,7 +265,10 @@ class RedisKeyspace(Keyspace):
         return found
 
     def _leave_replica(self, error: Exception) -> bool:
-        """Return whether the error came from a replica. If so, disconnect: a new connection may reach the primary."""
+        """Return whether the error shows that the server is a replica.
+
+        If so, also close the idle connections, because a new connection may reach the primary.
+        """
         if _is_replica_error(error):
             self._disconnect()
         return _is_replica_error(error)

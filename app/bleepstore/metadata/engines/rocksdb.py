@@ -3,9 +3,10 @@
     <length of the scope, 1 byte> <scope> <key>  ->  <number of the commit, 8 bytes> <value>
     0xff "newest"                                ->  the number of the last commit
 
-rocksdict holds the GIL during a write but releases it in `flush_wal`. Writes are therefore made without blocking, and
-the log is synced in a separate step (I8). Between the two steps, RocksDB exposes data that a power cut would lose, so
-reads of those keys wait for the sync (I9).
+The binding, rocksdict, holds the GIL during a write, so a write that waited for the disk would block the gevent hub.
+The engine therefore writes without syncing, and then syncs the log with `flush_wal`, which releases the GIL. Between
+the two steps, RocksDB exposes data that a power cut would lose, so reads of those keys wait for the sync. See the
+invariants I8 and I9 in app/DESIGN.md.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ _NEWEST: Final = b"\xffnewest"
 
 
 class _Unsynced(NamedTuple):
-    """The keys of the write that is being synced. `ended` is set when the sync finishes or fails."""
+    """The keys of a write that is not yet synced to disk. The event `ended` is set when the sync finishes or fails."""
 
     keys: frozenset[bytes]
     ended: Event
@@ -150,7 +151,11 @@ class RocksKeyspace(GroupedKeyspace):
             time.sleep(STALL_PAUSE_S)
 
     def _wait_for(self, unsynced: _Unsynced) -> None:
-        """Wait for a sync. Call this after a read that may have seen the unsynced keys. Raises: MetadataUnavailable."""
+        """Wait until a pending write has been synced to disk.
+
+        Call this after reading one of its keys, so that the read never returns data that a power cut could lose.
+        Raises: MetadataUnavailable.
+        """
         unsynced.ended.wait(WAIT_MAX_S)
         if self._unsynced is unsynced:
             raise MetadataUnavailable(f"the RocksDB database {self._path} has not synced its last commit to the disk.")

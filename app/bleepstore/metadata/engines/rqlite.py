@@ -1,8 +1,10 @@
 """The `raft` metadata engine, which runs the SQLite engine's statements on an rqlite cluster.
 
-Binary values are sent to rqlite and read from it as hexadecimal strings. `_BINARY_PARAMETERS` and `_BINARY_COLUMNS`
-find them in a statement. rqlite interprets a string parameter of the form x'ab' as binary, so such strings are
-hex-encoded too.
+Binary values are sent to rqlite and read from it as hexadecimal strings. The patterns `_BINARY_PARAMETERS` and
+`_BINARY_COLUMNS` find the binary parameters and columns in a statement.
+
+A string that looks like an SQL blob literal, such as x'ab', is hex-encoded too. Otherwise rqlite would store it as a
+binary value.
 """
 
 from __future__ import annotations
@@ -32,8 +34,8 @@ if TYPE_CHECKING:
 INLINE_MAX_BYTES: Final = 16_384  # hex encoding doubles the size in every node's log and in every response
 VERSION_NOTE: Final = "schema_version"
 
-# The rqlite read level for each `cluster.read_consistency` that reads from the leader. With the other settings, the
-# nearest node serves the read.
+# Maps values of `cluster.read_consistency` to rqlite's read levels. These values read from the leader. With any other
+# value, the nearest node serves the read.
 _LEADER_LEVELS: Final = {"leader": "weak", "linearizable": "linearizable", "strong": "strong"}
 _NEWEST: Final = "SELECT max(number) FROM operations"
 
@@ -52,7 +54,7 @@ class RqliteStore(RemoteSqlStore):
     backup_advice = "Use rqlite's own backups."
 
     def __init__(self, client: RqliteClient, consistency: str = "linearizable") -> None:
-        """`consistency` is one of the values of the setting `cluster.read_consistency`."""
+        """Use `client` to reach the cluster. `consistency` is the value of the setting `cluster.read_consistency`."""
         super().__init__()
         self._consistency = consistency
         self.inline_max_bytes = INLINE_MAX_BYTES
@@ -68,7 +70,10 @@ class RqliteStore(RemoteSqlStore):
         return cls(client, config.cluster.read_consistency)
 
     def migrate(self) -> None:
-        """Create or upgrade the schema. Raises: MetadataUnavailable, also if a newer release has written the data."""
+        """Create or upgrade the schema.
+
+        Raises: MetadataUnavailable if that fails, or if the schema is from a newer release.
+        """
         tables = self._client.query("SELECT count(*) FROM sqlite_master WHERE name = 'notes'", {})
         version = 0
         if tables[0][0]:
@@ -167,7 +172,10 @@ def _names(sql: str) -> frozenset[str]:
 
 
 def _bound(sql: str, named: Params) -> Query:
-    """Return the statement and the parameters that it uses, encoded so that rqlite does not alter their values."""
+    """Return a statement with its parameters, ready to send to rqlite.
+
+    Unused parameters are dropped. Values that rqlite would alter are hex-encoded, and the statement decodes them.
+    """
     used, sql = _names(sql), _unhex_parameters(sql)
     sent = {name: value for name, value in named.items() if name in used}
     for name, value in sent.items():
@@ -181,7 +189,7 @@ def _bound(sql: str, named: Params) -> Query:
 
 @cache
 def _without_returning(sql: str) -> str:
-    """Strip the RETURNING clause. With that clause, rqlite may commit the transaction even if the statement fails."""
+    """Strip the RETURNING clause, because rqlite may commit a transaction even if a statement with that clause fails."""
     return _RETURNING.sub("", sql)
 
 

@@ -24,12 +24,12 @@ REPLY_MAX_S: Final = 10.0
 CHECK_MAX_S: Final = 0.8  # per node
 NEARBY_MAX_S: Final = 2.0  # timeout for a read that another node could serve instead
 DEADLINE_S: Final = 8.0  # time for retries after a request first fails; electing a leader takes up to 5 s
-SILENT_S: Final = 30.0  # how long a node that has timed out is tried last
+SILENT_S: Final = 30.0  # after a node has timed out, it is tried last for this long
 PAUSE_S: Final = 0.05
 REDIRECTS_MAX: Final = 3
 IDLE_MAX: Final = 32  # idle connections kept per node
 
-# Before it responds, a node contacts all other nodes, by default with a timeout of 30 seconds.
+# To respond to /nodes, a node first contacts all other nodes. The default timeout for that is 30 seconds.
 _NODES: Final = "/nodes?ver=2&timeout=300ms"
 
 # A linearizable read waits until the last entry in the Raft log has been applied to the database. An entry for a node
@@ -54,7 +54,8 @@ Query = tuple[str, Mapping[str, Any]]
 class StatementFailed(Exception):
     """A statement failed and its transaction was rolled back. The message comes from SQLite.
 
-    `is_in_doubt` means that an earlier attempt got no response, and may have been applied or still be in flight.
+    If `is_in_doubt` is true, the transaction had been sent before without getting a response. That earlier attempt may
+    have been applied, or may still be in flight.
     """
 
     def __init__(self, message: str, *, is_in_doubt: bool) -> None:
@@ -109,9 +110,10 @@ class RqliteClient:
         return result.get("values") or []
 
     def query_nearby(self, queries: Sequence[Query], *, is_fresh: bool) -> list[list[Any]] | None:
-        """Return the rows of each query from the first node that can serve them, or None if no node can.
+        """Run queries on the first node that can serve them, which need not be the leader.
 
-        With `is_fresh`, the node must have heard from the leader within the last second.
+        Return the rows of each query, or None if no node can serve them. With `is_fresh`, a node qualifies only if it
+        has heard from the leader within the last second.
         """
         body = _body(queries)
         path = "/db/query?level=none" + ("&freshness=1s&freshness_strict" if is_fresh else "")
@@ -125,7 +127,7 @@ class RqliteClient:
         return None
 
     def is_ready(self) -> bool:
-        """Return whether some node knows the leader."""
+        """Return whether any node is ready, which means that it knows the cluster's leader."""
         for node in self._in_order():
             try:
                 if self._send(node, "GET", "/readyz", None, CHECK_MAX_S).status == 200:
@@ -141,10 +143,11 @@ class RqliteClient:
             self._close_idle(node)
 
     def _request(self, path: str, statements: Sequence[Query]) -> tuple[list[dict[str, Any]], bool]:
-        """Send a request to the leader, retrying until it responds. Try only once if the cluster is known to be down.
+        """Send a request to the leader. Return the results, and whether an earlier attempt may also have been applied.
 
-        Return the results, and whether the outcome of an earlier attempt is unknown. Raises: MetadataUnavailable if
-        nothing was applied; OutcomeUnknown.
+        A failed request is retried for DEADLINE_S, unless the cluster is already known to be down.
+
+        Raises: MetadataUnavailable if nothing was applied; OutcomeUnknown.
         """
         body, is_unknown = _body(statements), False
         allowed_s = 0.0 if self._is_unavailable else DEADLINE_S
@@ -221,7 +224,8 @@ class RqliteClient:
             reply = _Response(response.status, response.headers.get("Location", ""), response.read())
         except BaseException as error:
             connection.close()
-            self._close_idle(node)  # they may be dead too, and each would leave a write in doubt
+            # The idle connections may be dead too, and a write sent on a dead connection has an unknown outcome.
+            self._close_idle(node)
             if isinstance(error, TimeoutError):
                 self._silent_until_s[node] = time.monotonic() + SILENT_S
             raise
@@ -254,7 +258,7 @@ def _body(statements: Sequence[Query]) -> bytes:
 
 
 def _results(reply: _Response) -> tuple[str, list[dict[str, Any]] | None]:
-    """Parse a response into ("", results), or into (reason, None) if it has no results."""
+    """Parse an rqlite response. Return ("", results) on success, and (error message, None) otherwise."""
     if reply.status in (401, 403):
         raise MetadataUnavailable("rqlite rejects the user in metadata.raft.username.")
     try:

@@ -1,8 +1,10 @@
-"""Recovery of object keys of the form x'ab', which an earlier release let rqlite store as binary values.
+"""Repair of object keys that an earlier release stored incorrectly in rqlite.
 
-Such a key appears in no listing and matches no string. Its original case and surrounding whitespace were never stored,
-so it is restored as x'ab' in lower case. If another object already has that key, a suffix is added. Nothing is deleted
-or overwritten.
+rqlite treats a string that looks like an SQL blob literal, such as x'ab', as a binary value. An object key that was
+stored this way appears in no listing, and no lookup finds it.
+
+The key's original case and surrounding whitespace were never stored, so it is restored as x'ab' in lower case. If
+another object already has that key, a suffix is added. Nothing is deleted or overwritten.
 """
 
 from __future__ import annotations
@@ -46,10 +48,13 @@ _RENAME_OTHERS: Final = tuple(
 
 
 def recover_keys(client: RqliteClient) -> None:
-    """Convert all binary object keys back to strings, in one commit per key, and log each of them.
+    """Convert the object keys that rqlite stored as binary values back to strings, and log each converted key.
 
-    Several servers may do this concurrently. Each key is tried once, so a key that an older server writes again in the
-    meantime is left for the next start. Raises: the errors of `RqliteClient.execute`.
+    Each key is converted in its own commit, and several servers may do this concurrently. A server running an older
+    release may store a converted key as binary again. That key is left until the next start, because each key is tried
+    only once.
+
+    Raises: the errors of `RqliteClient.execute`.
     """
     tried: set[tuple[Any, ...]] = set()
     while found := sorted(set(map(tuple, client.query(f"{_FIND} LIMIT {PAGE_MAX}", {}))) - tried):
